@@ -6,6 +6,8 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 ARGS ?=
 # Number of seeds for `make sim`.
 SEEDS ?= 1000
+# Duration of each target of `make fuzz`.
+FUZZ_SECONDS ?= 300
 # The parts of `make soak`. Those in POD_PARTS are the marker `slow` and the files of multi-cluster-e2e/pods/soak.
 POD_PARTS := slow $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
 PARTS ?= default-failover with-telemetry wan $(POD_PARTS) conformance gateway-conformance
@@ -13,23 +15,51 @@ PARTS ?= default-failover with-telemetry wan $(POD_PARTS) conformance gateway-co
 MCS_SUITE ?= $(SUITE)
 GATEWAY_SUITE ?= $(SUITE)
 PYTEST := multi-cluster-e2e/pods/run.sh
-# The binaries that a lab runs.
-LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
+# `make check` checks the files that differ from this commit.
+BASE ?= HEAD
+
+FALLBACK := $(shell deploy/setup/toolchain.sh)
+ifneq ($(FALLBACK),)
+export RUSTUP_TOOLCHAIN := $(FALLBACK)
+endif
+
+# Each build selects the workspace, so that all builds use the same features of the dependencies.
+BUILD := $(CARGO) build --locked --workspace
+SHIPPED := isthmus isthmus-agent isthmus-gateway isthmus-node isthmus-server
+LAB := $(addprefix --bin ,$(SHIPPED) isthmus-lab)
+
+NEXTEST := "$$(deploy/setup/nextest.sh)" nextest run --locked --workspace --tests
+# Many tests wait for timeouts, so more of them run than there are cores.
+export NEXTEST_TEST_THREADS ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+# The Rust tests that are slow, or need root, Go or installed software. `make test-system` runs them, and `make test` all others.
+SYSTEM_CRATES := $(addprefix multi-cluster-e2e-,bench fuzz history kube lab packets scenarios sim torture)
+SYSTEM_TESTS := $(foreach crate,$(SYSTEM_CRATES),package($(crate)) |) \
+	(binary_id(federation-server::it) & test(/^dashboard::/)) | test(/real_disks|power_failure|haproxy/) | \
+	test(renewed_certificate_of_the_same_key)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e soak programs optimized next docs docs-check chart-check dist rust-tests lint-and-rust-tests lab-check pod-tests default-failover \
-	with-telemetry wan $(POD_PARTS) network-tools check torture bench sim setup envoy istio-crds kubernetes prometheus chromium build fmt lint \
-	deny clean kind kind-down images conformance gateway-conformance interop upgrade
+.PHONY: help lab test lint test-system check e2e soak lab-programs programs optimized next rust-tests system-tests docs docs-check chart-check \
+	lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan $(POD_PARTS) torture bench sim fuzz setup envoy \
+	istio-crds kubernetes prometheus chromium luacheck namespace-tools network-tools build dist fmt deny clean kind kind-down images conformance \
+	gateway-conformance interop upgrade
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
 
-lab: envoy ## Build and run three clusters and three federation servers as local processes, until Ctrl-C
-	$(CARGO) build --locked $(LAB)
+lab: envoy lab-programs ## Build and run three clusters and three federation servers as local processes, until Ctrl-C
 	exec $(TARGET)/debug/isthmus-lab up --envoy $(ARGS)
 
-test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
-	@deploy/setup/stages.sh setup programs docs-check chart-check lint-and-rust-tests lab-check pod-tests
+test: ## Run the unit tests, the golden files, and the tests with real servers, Envoys and node proxies; needs no root
+	@deploy/setup/stages.sh envoy namespace-tools lab-programs rust-tests lab-check
+
+lint: ## Check formatting and lints
+	@deploy/setup/stages.sh --keep-going lint-rust lint-scripts
+
+test-system: ## Run the tests with API servers, long links, disk images, a browser and pods, and the simulation; needs root
+	@deploy/setup/stages.sh setup programs docs-check chart-check system-tests pod-tests
+
+check: ## Lint and test what the working tree has changed; or a branch: make check BASE=origin/main; or a crate: make check CRATE=agent-xds
+	@deploy/setup/stages.sh check-changes
 
 e2e: next ## Test the whole product in one kind lab; or one phase, and keep the lab: make e2e ARGS="-m policy --keep"
 	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --other-binaries=$(abspath $(TARGET))/next $(ARGS)
@@ -37,31 +67,43 @@ e2e: next ## Test the whole product in one kind lab; or one phase, and keep the 
 soak: ## Run the tests that need real time or outside suites; or some of them: make soak PARTS="churn flagger"
 	@deploy/setup/stages.sh --keep-going $(PARTS)
 
-# The stages of `test`, `e2e` and `soak`.
+# The stages of the targets above.
+lab-programs:
+	$(BUILD) $(LAB)
+
 programs:
-	$(CARGO) build --locked --workspace --bins
+	$(BUILD) --bins
 
-OPTIMIZED = $(CARGO) build --locked --profile optimized --workspace --exclude multi-cluster-e2e-sim
 optimized:
-	$(OPTIMIZED) $(addprefix --bin ,isthmus isthmus-agent isthmus-gateway isthmus-lab isthmus-node isthmus-server)
+	$(BUILD) --profile optimized $(LAB)
 
-# The second build for the upgrade test: the agent, the gateway and the server without debug assertions. A debug build overloads two cores.
-# Cargo writes both builds to the same files, so the first one is restored at the end.
+# The second image of the upgrade test. Its programs differ only by an unused section.
 next: optimized
-	$(OPTIMIZED) $(addprefix --bin isthmus-,agent gateway server) \
-		$(patsubst %,--config profile.optimized.package.%.debug-assertions=false,agent-agent east-west-gateway-gateway federation-server)
-	mkdir -p $(TARGET)/next && cp $(addprefix $(TARGET)/optimized/,isthmus isthmus-agent isthmus-gateway isthmus-node isthmus-server) $(TARGET)/next
-	$(MAKE) optimized
+	mkdir -p $(TARGET)/next
+	for program in $(SHIPPED); do \
+		objcopy --add-section .next=LICENSE $(TARGET)/optimized/$$program $(TARGET)/next/$$program || exit; \
+	done
 
-# Many tests wait for timeouts, so more of them run than there are cores. Clippy checks the examples, which take long to link.
 # The only documentation tests are those of agent-objects.
 rust-tests:
-	RUST_TEST_THREADS=$$((2 * $$(nproc))) $(CARGO) test --locked --workspace --tests --no-fail-fast
-	$(CARGO) test --locked --doc -p multi-cluster-e2e-features -p agent-objects
+	$(NEXTEST) $(addprefix --exclude ,$(SYSTEM_CRATES)) --filterset 'not ($(SYSTEM_TESTS))' $(ARGS)
+	$(CARGO) test --locked --doc -p agent-objects
 
-# The lints get the CPU while the tests wait for timeouts.
-lint-and-rust-tests:
-	@nice -n 19 $(MAKE) lint & $(MAKE) rust-tests; status=$$?; wait $$! || { echo "make lint has failed" >&2; exit 1; }; exit $$status
+system-tests:
+	$(NEXTEST) --filterset '$(SYSTEM_TESTS)' $(ARGS)
+
+# Only clippy compiles the examples, which take long to link.
+lint-rust:
+	$(CARGO) fmt --all -- --check
+	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+
+lint-scripts:
+	multi-cluster-e2e/pods/lint.sh
+	deploy/setup/luacheck.sh
+	"$$(deploy/setup/kubernetes.sh actionlint)/actionlint" .github/workflows/*.yaml
+
+check-changes:
+	@CARGO='$(CARGO)' MAKE='$(MAKE)' BASE='$(BASE)' CRATE='$(CRATE)' SYSTEM_TESTS='$(SYSTEM_TESTS)' deploy/setup/check.sh
 
 docs-check:
 	@"$$(deploy/setup/python.sh)/python" multi-cluster-e2e/reference/generate.py --check $(TARGET)/debug
@@ -75,11 +117,11 @@ lab-check:
 
 # The default FailoverPolicy follows measured latency, which parallel tests distort.
 default-failover: envoy programs
-	ISTHMUS_DEFAULT_FAILOVER=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p multi-cluster-e2e-scenarios --test it -- --test-threads 1 \
+	ISTHMUS_DEFAULT_FAILOVER=1 $(CARGO) test --locked -p multi-cluster-e2e-scenarios --test it -- --test-threads 1 \
 		$(addprefix scenarios::,dead_link drain flapping_link killed_targets no_reachable_exporter packet_loss_to_servers partial_partition)
 
 wan: network-tools programs ## Test connections, leases and the leader for ten minutes on long and lossy links (requires root)
-	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p multi-cluster-e2e-scenarios --test it -- \
+	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(CARGO) test --locked -p multi-cluster-e2e-scenarios --test it -- \
 		--test-threads 3 wan::endurance wan::paths
 
 pod-tests:
@@ -93,28 +135,24 @@ $(POD_PARTS): optimized
 
 # Telemetry changes all filter chains, so the tests of routes and policies run with it too.
 with-telemetry: envoy
-	ISTHMUS_TELEMETRY=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p agent-agent --test it -- access:: ingress:: routing::
-
-# With the package `features`, cargo reuses the dependencies that other targets built. The agent's tests start other binaries.
-check: $(if $(filter agent-agent,$(CRATE)),programs) ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model
-	$(if $(CRATE),,$(error name a crate: make check CRATE=federation-model))
-	$(CARGO) clippy --locked --all-targets -p multi-cluster-e2e-features \
-		$$($(CARGO) tree --locked --workspace --invert $(CRATE) --depth 1 --prefix none | awk 'NF { print "-p", $$1 }' | sort -u) -- -D warnings
-	$(CARGO) test --locked --all-targets -p multi-cluster-e2e-features -p $(CRATE)
+	ISTHMUS_TELEMETRY=1 $(CARGO) test --locked -p agent-agent --test it -- access:: ingress:: routing::
 
 torture: ## Inject faults into real servers under load, and check the recorded history: make torture ROUNDS=100 ARGS="--servers 5"
-	$(CARGO) build --locked -p multi-cluster-e2e-torture -p multi-cluster-e2e-lab -p federation-server -p federation-cli
+	$(BUILD) $(addprefix --bin ,isthmus isthmus-lab isthmus-server isthmus-torture)
 	$(TARGET)/debug/isthmus-torture --rounds $(or $(ROUNDS),100) $(ARGS)
 
 bench: envoy ## Run a benchmark with release builds: make bench ARGS=failover
-	$(CARGO) build --locked --release --workspace --exclude multi-cluster-e2e-sim --bins
+	$(BUILD) --release $(LAB) --bin isthmus-bench
 	$(TARGET)/release/isthmus-bench $(or $(ARGS),propagation)
 
 sim: ## Simulate the federation with many seeds: make sim SEEDS=10000; or with one: make sim ARGS="--seed 17 --verbose"
-	$(CARGO) build --locked --profile optimized -p multi-cluster-e2e-sim
+	$(BUILD) --profile optimized --bin isthmus-sim
 	$(TARGET)/optimized/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
 
-setup: envoy prometheus kubernetes istio-crds chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, Istio's CRDs, a browser, HAProxy, Squid, Unbound
+fuzz: ## Fuzz the parsers that run before authentication, 5 minutes for each target: make fuzz FUZZ_SECONDS=60 ARGS=dns
+	@CARGO="$(CARGO)" multi-cluster-e2e/fuzz/run.sh $(FUZZ_SECONDS) $(ARGS)
+
+setup: envoy prometheus kubernetes istio-crds chromium network-tools luacheck ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, Istio's CRDs, a browser, HAProxy, Squid, Unbound
 
 envoy: ## Download the pinned Envoy to the cache, and print its path
 	@deploy/setup/tools.sh
@@ -135,12 +173,19 @@ istio-crds:
 chromium: ## Find or install the browser for the dashboard tests
 	@deploy/setup/chromium.sh || [ "$${ISTHMUS_REQUIRE:-}" != all ]
 
+# Without them, the tests in network namespaces are skipped.
+namespace-tools:
+	@deploy/setup/namespace-tools.sh || [ "$${ISTHMUS_REQUIRE:-}" != all ]
+
+luacheck:
+	@deploy/setup/luacheck.sh --install
+
 # Without them, the tests with real packets or an HTTP proxy are skipped.
 network-tools:
 	@deploy/setup/network-tools.sh || [ "$${ISTHMUS_REQUIRE:-}" != all ]
 
-build: ## Build all binaries for release
-	$(CARGO) build --locked --release --workspace --exclude multi-cluster-e2e-sim --bins
+build: ## Build the binaries of a release in target/release
+	$(BUILD) --release $(addprefix --bin ,$(SHIPPED)) $(ARGS)
 
 images: ## Build the container image isthmus
 	@deploy/images/build.sh $(ARGS)
@@ -158,7 +203,7 @@ gateway-conformance: ## Run the Gateway API conformance suite on a kind cluster,
 	@deploy/kind/gateway-conformance.sh "$(GATEWAY_SUITE)" $(ARGS)
 
 interop: ## Test SPIFFE federation with a SPIRE server in both directions: make interop SPIRE=PATH
-	$(CARGO) build --locked --workspace --example spire
+	$(BUILD) --example spire
 	$(TARGET)/debug/examples/spire "$(SPIRE)"
 
 upgrade: envoy programs ## Run the binaries of an earlier release beside the current ones: make upgrade PREVIOUS=DIR
@@ -172,13 +217,6 @@ dist: ## Build the files of a release in dist/: CLI archive, image, chart, SBOM 
 
 fmt: ## Format the sources
 	$(CARGO) fmt --all
-
-lint: ## Check formatting and lints
-	$(CARGO) fmt --all -- --check
-	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
-	multi-cluster-e2e/pods/lint.sh
-	deploy/setup/luacheck.sh
-	"$$(deploy/setup/kubernetes.sh actionlint)/actionlint" .github/workflows/*.yaml
 
 deny: ## Check licenses, advisories and sources of dependencies (requires cargo-deny)
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \

@@ -24,7 +24,7 @@ jobs:
       - name: Compare the tag with the version
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Install Rust
-        run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
+        run: rustup toolchain install
       - if: runner.os == 'Linux'
         uses: actions/setup-go@v6
         with: {go-version-file: deploy/setup/kubernetes/go.mod, cache: false}

@@ -102,6 +102,12 @@ refuse --set gateway.replicas=-1
 refuse --set gatway.replicas=1
 refuse --set servers=
 refuse --set server.enabled=true
+refuse --set 'gateway.importsFrom={10.0.0.1}'
+[ "$(grep -c '^  externalTrafficPolicy: Local' full.yaml)" = 2 ] || problem "a Service ignores externalTrafficPolicy"
+"$bin/helm" template isthmus "$here" --values "$here/ci/full-values.yaml" --show-only templates/network.yaml \
+    --set 'networkPolicy.enabled=true,networkPolicy.nodeRanges={192.0.2.0/24}' >network.yaml 2>render
+[ "$(grep -A4 endPort network.yaml | grep -c -e namespaceSelector -e 192.0.2.0/24 -e 2001:db8::/64)" = 3 ] ||
+    problem "the NetworkPolicy does not name the clients of imports"
 refuse --set globalDns.enabled=true
 for wrong in zone=example.com nameServer=ns3.example.com 'namespaces={edge,*}'; do
     refuse --values "$here/ci/global-dns-values.yaml" --set "globalDns.$wrong"

@@ -116,6 +116,8 @@ networkPolicy:
   enabled: false
   # Peers that may read metrics, such as Prometheus. Default: all.
   adminFrom: []
+  # Address ranges of the nodes and their tunnels, which may reach the ports for imports besides pods. Default: all private ranges.
+  nodeRanges: []
 
 podMonitor:
   # Creates a PodMonitor for the Prometheus operator.
@@ -187,6 +189,9 @@ server:
     loadBalancerClass: ""
     # Address ranges that may connect to the load balancer: those of all clusters and operators.
     loadBalancerSourceRanges: []
+    # Local keeps the addresses of clients, so that each has its own share of the limits. Empty or Cluster: clients appear as the nodes.
+    # With Local, a node port works only on the node of the server.
+    externalTrafficPolicy: ""
   # Volume for the Raft log. It must outlive the pod.
   storage:
     # Size of the PersistentVolumeClaim.
@@ -310,16 +315,23 @@ gateway:
     loadBalancerClass: ""
     # Address ranges that may connect to the load balancer.
     loadBalancerSourceRanges: []
+    # Local keeps the addresses of clients, so that each has its own share of the limits. Empty or Cluster: clients appear as the nodes.
+    externalTrafficPolicy: ""
   # Seconds that a stopping gateway waits for its connections to end. Below 20, requests of sidecars can fail.
   drainSeconds: 30
   # Limit for open connections per gateway, separately for each direction.
   maxConnections: 10000
   # The same for connections from other clusters to each service port, and from each cluster: how many are open, and how many are
-  # new in a second. 0: no limit. The limits of a relay apply to each destination cluster; 0: 5000 open, and 1000 new in a second.
+  # new in a second. 0: no limit. The limits of a relay apply to each source and destination; 0: 5000 open, and 1000 new in a second.
+  # maxHandshakes limits the TLS handshakes of all clients; 0: 2048.
   limits: {serviceConnections: 0, serviceConnectionsPerSecond: 0, clusterConnections: 0, clusterConnectionsPerSecond: 0,
-           relayConnections: 0, relayConnectionsPerSecond: 0}
-  # Whether a load balancer puts a PROXY protocol header (version 2) before each connection. Others are then refused.
+           relayConnections: 0, relayConnectionsPerSecond: 0, maxHandshakes: 0}
+  # Whether a load balancer puts a PROXY protocol header (version 1 or 2) before each connection. Others are then refused.
   proxyProtocol: false
+  # Address ranges that may send that header, as the gateway sees them. Other peers are refused. Default: all.
+  proxyProtocolFrom: []
+  # Address ranges that may use imports, besides the pods and nodes of this cluster.
+  importsFrom: []
   # Whether proxies of other clusters can also connect with HBONE, at port 15008. East-west gateways do not need it.
   hbone: false
   # CPU and memory of the container.

@@ -10,7 +10,7 @@ FROM tools AS build
 WORKDIR /source
 COPY . .
 ARG COMMIT=unknown
-RUN ISTHMUS_COMMIT=${COMMIT} cargo build --locked --release --workspace --exclude multi-cluster-e2e-sim \
+RUN ISTHMUS_COMMIT=${COMMIT} cargo build --locked --release --workspace \
     --bin isthmus --bin isthmus-agent --bin isthmus-gateway --bin isthmus-node --bin isthmus-server
 RUN cd target/release && /source/deploy/images/rootfs.sh /rootfs isthmus isthmus-agent isthmus-gateway isthmus-node isthmus-server "$(command -v nft)"
 

@@ -20,7 +20,7 @@ if [ -z "$from" ]; then
     binaries=$programs
     [ "$sample" = false ] || binaries="$binaries isthmus-lab"
     # shellcheck disable=SC2046,SC2086 # one flag for each binary
-    (cd "$root" && "${CARGO:-cargo}" build --locked --profile "$profile" --workspace --exclude multi-cluster-e2e-sim \
+    (cd "$root" && "${CARGO:-cargo}" build --locked --profile "$profile" --workspace \
         $(printf -- '--bin %s ' $binaries)) >&2
     from=${CARGO_TARGET_DIR:-$root/target}/$built
 fi

@@ -14,6 +14,14 @@ say() {
     printf '%s: %s\n' "${0##*/}" "$1" >&2
 }
 
+# skip REASON: reports that this machine cannot run the calling check, and exits. See federation/testkit/src/skip.rs.
+skip() {
+    [ "${ISTHMUS_REQUIRE:-}" != all ] || fail "$1" 69
+    say "skipped: $1"
+    printf '%s: %s\n' "${0##*/}" "$1" >>"${ISTHMUS_SKIP_LOG:-/dev/null}"
+    exit 0
+}
+
 # macOS has only shasum.
 command -v sha256sum >/dev/null 2>&1 || sha256sum() { shasum -a 256 "$@"; }
 

@@ -1,6 +1,8 @@
-//! Builds the CNI plugin, which `isthmus-node` contains. It is linked statically, because a node can have any C library or none.
+//! Builds the CNI plugin, which `isthmus-node` contains. It is linked statically, because a node
+//! can have any C library or none.
 //!
-//! Cargo can link only a whole build that way. The plugin needs only the standard library, so one call of the compiler is enough.
+//! Cargo can link only a whole build that way. The plugin needs only the standard library, so one
+//! call of the compiler is enough.
 
 use std::env;
 use std::error::Error;
@@ -11,6 +13,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for module in ["plugin", "chain", "json"] {
         println!("cargo::rerun-if-changed=src/cni/{module}.rs");
     }
+
     let status = Command::new(env::var("RUSTC")?)
         .args([
             "src/cni/plugin.rs",
@@ -28,11 +31,13 @@ fn main() -> Result<(), Box<dyn Error>> {
         .arg("-o")
         .arg(Path::new(&env::var("OUT_DIR")?).join("cni-plugin"))
         .status()?;
+
     if !status.success() {
         return Err(
             "cannot build the CNI plugin; if libc.a is missing, install libc6-dev or glibc-static"
                 .into(),
         );
     }
+
     Ok(())
 }

@@ -15,7 +15,9 @@ fn main() {
     for directory in ["chart", "crds", "alerts", "dashboards"] {
         println!("cargo::rerun-if-changed=../../deploy/{directory}");
     }
+
     println!("cargo::rerun-if-env-changed=ISTHMUS_COMMIT");
+
     // Debug builds have no commit, because each commit would rebuild them.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
     if is_release

@@ -21,7 +21,7 @@ PHASES = {
     "isolation": "the resources of one namespace change nothing for the others",
     "istio": "both semantics, and Istio's gateways and extensions",
     "disruption": "crashes, rollouts, failed nodes and a CA rotation",
-    "upgrade": "an upgrade to another build, and its rollback",
+    "upgrade": "an upgrade to another image, and its rollback",
     "nat": "a cluster behind NAT, and a relay around a cut link",
     "global_dns": "one public name, spill-over and a rehearsed loss of a cluster",
     "uninstall": "`isthmus uninstall`",
@@ -49,7 +49,7 @@ def pytest_configure(config: pytest.Config) -> None:
     if any("::" in argument for argument in config.args):
         config.option.markexpr = ""
     parts = {soak_marker(file): "a part of `make soak`" for file in HERE.glob("soak/test_*.py")}
-    suites = {"smoke": "the tests of `make test`", "slow": "tests of a phase that `make soak` runs instead of `make e2e`"}
+    suites = {"smoke": "the tests of `make test-system`", "slow": "tests of a phase that `make soak` runs instead of `make e2e`"}
     for name, meaning in (PHASES | parts | suites).items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
 

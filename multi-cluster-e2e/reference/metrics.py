@@ -31,9 +31,10 @@ SECTIONS = {
     "federation": "Server",
 }
 NAME, HELP = r'"(?P<name>(?!istio_)[a-z][a-z_]+)"', r'"(?P<help>(?:[A-Z1]|xDS)[^"{]* [^"{]*)"'
-# A name with its help text, or with a variable that the statement before has set. `rest` ends at the next string.
+# A name with its help text, as arguments or as variables. `rest` ends at the next string.
 REGISTRATIONS = [
     rf"(?:(?P<field>\w+): register\(\s*registry,\s*)?{NAME},\s*{HELP}(?=(?P<rest>[^\"]*))",
+    rf"let name = {NAME};\s*let help =\s*{HELP};(?P<field>)(?=(?P<rest>[^\"]*))",
     rf"let (?P<variable>\w+) =\s*{HELP};(?P<field>)(?=[^\"]*{NAME},\s*(?P=variable)\b(?P<rest>[^\"]*))",
 ]
 TYPE = r"(Counter|Gauge|Histogram|Info)"

@@ -1,7 +1,8 @@
-//! Assembles the agent from its parts. It serves the last known good view of the federation until it reaches a
-//! server.
+//! Assembles the agent from its parts. It serves the last known good view of the federation until
+//! it reaches a server.
 //!
-//! Reading order: `agent` (start) → `source` → `planner` → `federation` (join, publish, watch) → `kubernetes` → `leadership` and `replicas`.
+//! Reading order: `agent` (start) → `source` → `planner` → `federation` (join, publish, watch) →
+//! `kubernetes` → `leadership` and `replicas`.
 
 mod agent;
 pub(crate) mod analysis;
@@ -125,8 +126,8 @@ On Kubernetes, instead of [source] and [[gateways]]:
 /// Starts the agent and returns once it is a member of the federation.
 ///
 /// # Errors
-/// If the agent cannot start, with a matching exit code: for example a port in use, a data directory of another
-/// cluster, or a rejected token.
+/// If the agent cannot start, with a matching exit code: for example a port in use, a data
+/// directory of another cluster, or a rejected token.
 pub async fn start(config: Config, process: &Process) -> Result<(), Failure> {
     Agent::bind(config, process).await?.run(process).await
 }

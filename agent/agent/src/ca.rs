@@ -1,10 +1,11 @@
 //! The CA of this cluster's trust domain and its rotation.
 //!
-//! The CA key is stored only in the data directory and its mirror. A CA signs only after all clusters trust it, and
-//! is removed only when no certificate that it issued is in use.
+//! The CA key is stored only in the data directory and its mirror. A CA signs only after all
+//! clusters trust it, and is removed only when no certificate that it issued is in use.
 //!
-//! Reading order: [`source`] (how a CA is created) → [`store`] (its files) → [`rotation`] (which CA signs, and what to
-//! do next) → [`manager`] (the task). `docs/internals/trust.md` describes a whole rotation.
+//! Reading order: [`source`] (how a CA is created) → [`store`] (its files) → [`rotation`] (which CA
+//! signs, and what to do next) → [`manager`] (the task). `docs/internals/trust.md` describes a
+//! whole rotation.
 
 pub mod agent_certificate;
 pub mod manager;

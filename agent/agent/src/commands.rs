@@ -1,8 +1,9 @@
-//! The subcommands of `isthmus-agent`: `check` verifies the environment of an agent, `coredns` edits the CoreDNS
-//! configuration of the cluster, `capture` redirects the connections of pods on a node. Without a subcommand, the process
-//! runs the agent.
+//! The subcommands of `isthmus-agent`: `check` verifies the environment of an agent, `coredns`
+//! edits the CoreDNS configuration of the cluster, `capture` redirects the connections of pods on a
+//! node. Without a subcommand, the process runs the agent.
 //!
-//! Exit codes: 0 success, 1 problems found or command failed, 2 check not possible or invalid command line.
+//! Exit codes: 0 success, 1 problems found or command failed, 2 check not possible or invalid
+//! command line.
 
 mod capture;
 mod check;
@@ -57,6 +58,7 @@ pub fn main() -> ExitCode {
             .iter()
             .any(|name| first == name)
     });
+
     if is_subcommand {
         run(args)
     } else {
@@ -78,14 +80,17 @@ fn run(args: Vec<OsString>) -> ExitCode {
             };
         }
     };
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
+
     let (runtime, command_line) = match (runtime, CommandLine::from_arg_matches(&matches)) {
         (Ok(runtime), Ok(command_line)) => (runtime, command_line),
         (Err(error), _) => return failed(&error),
         (_, Err(error)) => return failed(&error),
     };
+
     match command_line.command {
         Command::Check(args) => runtime.block_on(check::run(&args)),
         Command::Coredns(args) => runtime.block_on(coredns::run(&args)),

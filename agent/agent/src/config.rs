@@ -1,6 +1,7 @@
 //! The configuration file (TOML). All invalid values are reported at once.
 //!
-//! Reading order: [`Config`] → [`kubernetes`] → [`environment`] (variables of the pod) → `raw` (parsing).
+//! Reading order: [`Config`] → [`kubernetes`] → [`environment`] (variables of the pod) → `raw`
+//! (parsing).
 
 mod authorizers;
 mod connectivity;
@@ -61,11 +62,13 @@ pub struct Config {
     pub region: Option<Region>,
     /// The zone of endpoints that have none.
     pub zone: Option<Zone>,
-    /// Whether pods of headless exports get a VIP if they have a hostname, so that other networks reach them.
+    /// Whether pods of headless exports get a VIP if they have a hostname, so that other networks
+    /// reach them.
     pub pod_vips: bool,
     /// The directory for persistent data.
     pub data_dir: PathBuf,
-    /// The servers of the federation. Addresses published by the servers replace the configured ones.
+    /// The servers of the federation. Addresses published by the servers replace the configured
+    /// ones.
     pub servers: Servers,
     /// The file with the join token. Not needed after joining.
     pub token_file: Option<PathBuf>,
@@ -87,7 +90,8 @@ pub struct Config {
     pub dns_upstream: Vec<SocketAddr>,
     /// The listener for status, metrics and probes.
     pub http: SocketAddr,
-    /// The gateway addresses for other clusters. If empty on Kubernetes, they are taken from the gateways' Service.
+    /// The gateway addresses for other clusters. If empty on Kubernetes, they are taken from the
+    /// gateways' Service.
     pub gateways: Vec<Gateway>,
     /// The same, for gateways with a host name.
     pub named_gateways: Vec<NamedGateway>,
@@ -148,7 +152,8 @@ impl From<ConfigProblem> for Failure {
 }
 
 impl Config {
-    /// Reads a file, and sets the cluster domain of this process. Defaults come from its environment.
+    /// Reads a file, and sets the cluster domain of this process. Defaults come from its
+    /// environment.
     ///
     /// # Errors
     /// If the file cannot be parsed, or contains invalid values.
@@ -158,10 +163,12 @@ impl Config {
         let text = String::from_utf8(bytes).map_err(|_| ConfigError::NotText {
             path: path.to_owned(),
         })?;
+
         let config = Self::parse_in(path, &text, &Environment::from_process())?;
         if let Some(domain) = config.cluster_domain.clone() {
             set_cluster_domain(domain);
         }
+
         Ok(config)
     }
 
@@ -190,7 +197,8 @@ impl Config {
             })
     }
 
-    /// The settings of the translation; `None` if neither sidecars nor standalone Envoys are in the mesh.
+    /// The settings of the translation; `None` if neither sidecars nor standalone Envoys are in the
+    /// mesh.
     pub fn mesh_settings(&self) -> Option<MeshSettings> {
         let settings = match self.kubernetes() {
             Some(kubernetes) if kubernetes.sidecars.is_some() => kubernetes.mesh_settings(),
@@ -205,6 +213,7 @@ impl Config {
             },
             _ => return None,
         };
+
         Some(MeshSettings {
             global_hosts: self.global_hosts.clone(),
             ..settings

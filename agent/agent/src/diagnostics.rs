@@ -1,6 +1,7 @@
 //! The pages behind `isthmus explain` and `isthmus authz`. They read the same IR as the proxies.
 //!
-//! Reading order: `request` (the parameters) → `service` and `gateway` (routes and endpoints) → `access` and `enforcement` (authorization).
+//! Reading order: `request` (the parameters) → `service` and `gateway` (routes and endpoints) →
+//! `access` and `enforcement` (authorization).
 
 mod access;
 mod enforcement;
@@ -40,7 +41,6 @@ type Page = Result<Json<Value>, Error>;
 type Name = Path<(String, String)>;
 type Parameters = Query<Vec<(String, String)>>;
 
-/// The pages.
 pub fn pages(mesh: MeshReceiver, clients: PlaintextClients) -> Router {
     let plaintext =
         async move |mesh| current(&mesh).map(|ir| Json(plaintext::render(&ir, &clients)));
@@ -58,6 +58,7 @@ fn current(mesh: &State<MeshReceiver>) -> Result<Arc<Ir>, Error> {
         .borrow()
         .as_ref()
         .map(|published| Arc::clone(&published.ir));
+
     ir.ok_or_else(|| {
         (
             StatusCode::SERVICE_UNAVAILABLE,
@@ -95,10 +96,12 @@ async fn gateway_page(
     let host = request
         .host()
         .ok_or_else(|| invalid("add the host of the request: header=host: NAME"))?;
+
     // The Envoys of Istio Gateways are known by the name of their Deployment.
     let gateway = [&resource_name(&name), &name, &format!("{name}-istio")]
         .into_iter()
         .find_map(|name| ir.ingress(&format!("{namespace}/{name}")));
+
     let gateway = gateway.ok_or_else(|| {
         (
             StatusCode::NOT_FOUND,
@@ -113,13 +116,15 @@ async fn access_page(
     Path((namespace, name)): Name,
     Query(mut parameters): Parameters,
 ) -> Page {
-    let (ir, service) = (current(&mesh)?, format!("{namespace}/{name}"));
+    let ir = current(&mesh)?;
+    let service = format!("{namespace}/{name}");
     let service: ServiceId = service
         .parse()
         .map_err(|_| invalid(format!("{service} is no service")))?;
     let [client] = take(&mut parameters, "client")
         .try_into()
         .map_err(|_| invalid("add the client: client=NAME"))?;
+
     let source = take(&mut parameters, "address")
         .pop()
         .map(|address| address.parse())
@@ -127,6 +132,7 @@ async fn access_page(
     let source = source.map_err(|_| invalid("address is not an IP address"))?;
     let is_tcp = !take(&mut parameters, "tcp").is_empty();
     let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?;
+
     access::check(
         &ir,
         &service,
@@ -163,13 +169,16 @@ pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
         .catalog
         .ports()
         .filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp);
+
     let rules = ports
         .filter_map(|(id, ..)| routes.get_key_value(&id))
         .flat_map(|(id, routes)| {
             let rules = routes.rules.0.iter().take(MAX_RULES);
             rules.map(move |rule| (&id.port.service.namespace, (&id.port, rule)))
         });
+
     let mut reported = BTreeMap::new();
+
     for (id, rules) in crate::report_limits::rules(rules) {
         let rules = rules.into_iter().map(|rule| RouteRule {
             source: text(&rule.source),
@@ -179,5 +188,6 @@ pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
         });
         reported.insert((id.service.clone(), id.port), rules.collect());
     }
+
     reported
 }

@@ -1,5 +1,5 @@
-//! The agent as a member of the federation: its stored [`membership`], [`joining`], and the [`publication`] of its
-//! cluster.
+//! The agent as a member of the federation: its stored [`membership`], [`joining`], and the
+//! [`publication`] of its cluster.
 //!
 //! The protocol is implemented by `federation-client`.
 

@@ -1,7 +1,9 @@
 //! The admission webhooks: one adds sidecars to new pods, and one validates resources.
 //!
-//! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] → [`registration`] → [`server`].
+//! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] →
+//! [`registration`] → [`server`].
 
+mod body_budget;
 pub mod certificate;
 mod connections;
 pub mod registration;

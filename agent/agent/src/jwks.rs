@@ -1,7 +1,8 @@
-//! Fetches JSON Web Key Sets (JWKS) from the URLs in RequestAuthentications, for all sidecars and Gateways.
+//! Fetches JSON Web Key Sets (JWKS) from the URLs in RequestAuthentications, for all sidecars and
+//! Gateways.
 //!
-//! The last keys stay in use while a URL cannot be read, also after a restart. Without them, a URL has no entry until the first
-//! attempt has ended.
+//! The last keys stay in use while a URL cannot be read, also after a restart. Without them, a URL
+//! has no entry until the first attempt has ended.
 
 mod fetch;
 pub mod saved;
@@ -23,7 +24,8 @@ pub use self::fetch::{FetchError, Fetcher};
 
 /// How often keys are fetched again. Issuers publish a new key before they use it.
 const REFRESH: Duration = Duration::from_secs(300);
-/// Maximum number of URLs. Each namespace has a fair share. Others have no keys, so that their tokens are rejected.
+/// Maximum number of URLs. Each namespace has a fair share. Others have no keys, so that their
+/// tokens are rejected.
 const MAX_URLS: usize = 1_000;
 /// A set without keys.
 const NONE: &str = r#"{"keys":[]}"#;
@@ -56,13 +58,15 @@ fn select_urls(named: BTreeSet<(&str, String)>) -> BTreeSet<String> {
     selected
 }
 
-/// The URLs that the first translation still waits for. Without their keys, running proxies would reject valid tokens after a
-/// restart of the agent. Later URLs do not count, so that a namespace cannot extend the wait.
+/// The URLs that the first translation still waits for. Without their keys, running proxies would
+/// reject valid tokens after a restart of the agent. Later URLs do not count, so that a namespace
+/// cannot extend the wait.
 #[derive(Debug, Default)]
 pub struct FirstJwks(Option<BTreeSet<String>>);
 
 impl FirstJwks {
-    /// Whether the first attempt for one of these URLs has not ended. `urls` returns the current ones.
+    /// Whether the first attempt for one of these URLs has not ended. `urls` returns the current
+    /// ones.
     pub fn is_missing(
         &mut self,
         urls: impl FnOnce() -> BTreeSet<String>,
@@ -87,16 +91,20 @@ pub async fn follow(
 ) {
     // Each URL has its own task, so that none waits for a slow server of another one.
     let mut tasks: BTreeMap<String, AbortOnDropHandle<()>> = BTreeMap::new();
+
     // Before that, no keys seem to be in use.
     tokio::select! {
         _ = source.wait_for(|source| source.loaded) => {}
         () = drain.wait() => return,
     }
+
     loop {
         let state = Arc::clone(&source.borrow_and_update());
-        let (wanted, fetched) = (urls(&state), select_urls(named_urls(&state)));
+        let wanted = urls(&state);
+        let fetched = select_urls(named_urls(&state));
         drop(state);
         tasks.retain(|url, _| fetched.contains(url));
+
         keys.send_if_modified(|keys| {
             let is_unused = keys.keys().any(|url| !wanted.contains(url));
             if is_unused {
@@ -104,10 +112,12 @@ pub async fn follow(
             }
             is_unused
         });
+
         for url in wanted {
             if tasks.contains_key(&url) {
                 continue;
             }
+
             if fetched.contains(&url) {
                 let task = follow_url(fetcher.clone(), url.clone(), keys.clone());
                 tasks.insert(url, AbortOnDropHandle::new(tokio::spawn(task)));
@@ -115,6 +125,7 @@ pub async fn follow(
                 publish(&keys, &url, None);
             }
         }
+
         tokio::select! {
             Ok(()) = source.changed() => {}
             () = drain.wait() => return,
@@ -124,10 +135,12 @@ pub async fn follow(
 
 async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl>) {
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
+
     let mut is_failing = false;
     loop {
         let fetched = fetcher.fetch(&url).await;
         let was_failing = std::mem::replace(&mut is_failing, fetched.is_err());
+
         let delay = match &fetched {
             Ok(_) => {
                 backoff.reset();
@@ -143,6 +156,7 @@ async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl
                 backoff.next_delay()
             }
         };
+
         publish(&keys, &url, fetched.ok());
         sleep(delay).await;
     }
@@ -155,10 +169,12 @@ fn publish(keys: &watch::Sender<JwksByUrl>, url: &str, fetched: Option<Arc<str>>
         let new = fetched
             .or_else(|| last.cloned())
             .unwrap_or_else(|| NONE.into());
+
         let is_new = last != Some(&new);
         if is_new {
             Arc::make_mut(keys).insert(url.to_owned(), new);
         }
+
         is_new
     });
 }

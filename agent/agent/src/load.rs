@@ -1,6 +1,8 @@
-//! The load of this cluster's clients, for spill-over: the demand that the replicas measure, and the rooms that the servers assign.
+//! The load of this cluster's clients, for spill-over: the demand that the replicas measure, and
+//! the rooms that the servers assign.
 //!
-//! The leader adds up the demand of all replicas, and sends the sum and its rooms to the followers (`replicas/load_exchange.rs`).
+//! The leader adds up the demand of all replicas, and sends the sum and its rooms to the followers
+//! (`replicas/load_exchange.rs`).
 
 mod state;
 
@@ -28,10 +30,11 @@ pub struct Loads {
 impl Loads {
     /// Samples the demand of this replica until the drain.
     pub(crate) async fn run(self, meter: DemandMeter, drain: DrainWatcher) {
-        let (mut capacities, mut samples) =
-            (self.capacities.subscribe(), interval(SAMPLE_INTERVAL));
+        let mut capacities = self.capacities.subscribe();
+        let mut samples = interval(SAMPLE_INTERVAL);
         capacities.mark_changed();
         samples.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
         let mut is_needed = false;
         loop {
             tokio::select! {
@@ -86,17 +89,16 @@ impl Loads {
         });
     }
 
-    /// The receiver is also notified of samples that change nothing. Unchanged parts keep their pointers.
+    /// The receiver is also notified of samples that change nothing. Unchanged parts keep their
+    /// pointers.
     pub(crate) fn subscribe(&self) -> watch::Receiver<LoadState> {
         self.state.subscribe()
     }
 
     /// The measured services, with the demand of the cluster and the result of the last plan.
     pub(crate) fn services(&self) -> Vec<(ServiceId, Rate, CapacityUse)> {
-        let (demand, capacities) = (
-            Arc::clone(&self.state.borrow().total),
-            self.capacities.borrow(),
-        );
+        let demand = Arc::clone(&self.state.borrow().total);
+        let capacities = self.capacities.borrow();
         demand
             .iter()
             .filter_map(|(id, demand)| Some((id.clone(), *demand, *capacities.get(id)?)))

@@ -1,6 +1,7 @@
 //! The `isthmus-agent` binary. The library documentation describes the agent.
 
-/// Messages and views are allocated on one thread and freed on another. The allocator of glibc takes locks for this.
+/// Messages and views are allocated on one thread and freed on another. The allocator of glibc
+/// takes locks for this.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -45,10 +45,12 @@ impl Metrics {
     /// Creates and registers the metrics.
     pub fn register(registry: &mut Registry) -> Self {
         let registry = registry.sub_registry_with_prefix("isthmus_agent");
+
         // 10 µs to 10 s.
         let plan_seconds = Histogram::new(exponential_buckets(0.000_01, 4.0, 11));
         let help = "Time from a change of the input until the new plan is applied in the agent";
         registry.register("plan_seconds", help, plan_seconds.clone());
+
         Self {
             problems: register(
                 registry,
@@ -102,6 +104,7 @@ impl Metrics {
                 .iter()
                 .filter(|problem| problem.reason == *reason)
                 .count();
+
             self.problems
                 .get_or_create(&ReasonLabel {
                     reason: reason.as_str(),
@@ -120,6 +123,7 @@ impl Metrics {
     ) {
         self.plans.inc();
         self.plan_seconds.observe(duration.as_secs_f64());
+
         for (state, count) in [
             ("valid", local.exports.len()),
             ("invalid", local.invalid.len()),
@@ -128,6 +132,7 @@ impl Metrics {
                 .get_or_create(&StateLabel { state })
                 .set(to_gauge(count));
         }
+
         self.names.set(to_gauge(names));
         self.revision
             .set(i64::try_from(revision.0).unwrap_or(i64::MAX));

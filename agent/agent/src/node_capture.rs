@@ -1,7 +1,8 @@
-//! Redirects the connections of the pods on this node to their sidecars, for pods without the capability `NET_ADMIN`.
+//! Redirects the connections of the pods on this node to their sidecars, for pods without the
+//! capability `NET_ADMIN`.
 //!
-//! It needs the process ids of the host, and the capabilities `NET_ADMIN`, `SYS_ADMIN` (to enter network namespaces) and
-//! `SYS_PTRACE` (to find them).
+//! It needs the process ids of the host, and the capabilities `NET_ADMIN`, `SYS_ADMIN` (to enter
+//! network namespaces) and `SYS_PTRACE` (to find them).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use tokio::sync::watch;
 /// The first and the longest delay until it looks again for the network namespaces of waiting pods.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
-/// What was done for a pod: its network namespace, or the error. The namespace stays open, so that the next one of the pod has another number.
+/// What was done for a pod: its network namespace, or the error. The namespace stays open, so that
+/// the next one of the pod has another number.
 type Done = BTreeMap<String, Result<Network, String>>;
 
 /// Loads the rules of a pod into an empty network namespace.
@@ -46,17 +48,21 @@ pub async fn run(mut waiting: watch::Receiver<WaitingPods>) -> Result<(), String
     let node = node_network()?;
     let mut done = Done::new();
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);
+
     loop {
         let pods = waiting.borrow_and_update().clone();
         done.retain(|uid, _| pods.contains_key(uid));
+
         // This takes milliseconds, and the process has nothing else to do.
         redirect_all(&pods, node, &mut done);
+
         tokio::select! {
             changed = waiting.changed() => match changed {
                 Ok(()) => backoff.reset(),
                 Err(_) => return Ok(()),
             },
-            // A pod waits until Envoy's probe has passed. Until then, it can get another network namespace.
+            // A pod waits until Envoy's probe has passed. Until then, it can get another network
+            // namespace.
             () = backoff.wait(), if !pods.is_empty() => {}
         }
     }
@@ -66,12 +72,14 @@ fn redirect_all(pods: &WaitingPods, node: NetworkId, done: &mut Done) {
     if pods.is_empty() {
         return;
     }
+
     for (uid, network) in netns::find(pods.keys(), node) {
         let Some(pod) = pods.get(&uid) else { continue };
         let last = done.get(&uid).map(Result::as_ref);
         if last.is_some_and(|last| last.is_ok_and(|last| last.id == network.id)) {
             continue;
         }
+
         let result = redirect(pod, &network);
         match &result {
             Ok(()) => tracing::info!(pod = pod.name, "connections are redirected to the sidecar"),
@@ -82,6 +90,7 @@ fn redirect_all(pods: &WaitingPods, node: NetworkId, done: &mut Done) {
                 "the pod waits: cannot redirect its connections, retrying"
             ),
         }
+
         done.insert(uid, result.map(|()| network));
     }
 }

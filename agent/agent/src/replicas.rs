@@ -1,9 +1,12 @@
-//! What the replicas of an agent share. All of them serve; the holder of a Lease also writes and publishes.
+//! What the replicas of an agent share. All of them serve; the holder of a Lease also writes and
+//! publishes.
 //!
-//! Each replica reads the API server and the federation itself. Only what it learns from its own gateways and proxies passes through the
-//! leader, so a replica without a leader still follows every change.
+//! Each replica reads the API server and the federation itself. Only what it learns from its own
+//! gateways and proxies passes through the leader, so a replica without a leader still follows
+//! every change.
 //!
-//! Reading order: `observations` with `load_exchange` → [`follower`] → [`leader`] with [`followers`] → [`state_backup`] → [`unresponsive`].
+//! Reading order: `observations` with `load_exchange` → [`follower`] → [`leader`] with
+//! [`followers`] → [`state_backup`] → [`unresponsive`].
 
 pub mod follower;
 pub mod followers;

@@ -39,6 +39,7 @@ pub(crate) fn problems<'a>(all: impl Iterator<Item = &'a Problem>) -> Vec<String
         Some(Subject::Object(_, key)) => (Some(&key.namespace), problem),
         _ => (None, problem),
     });
+
     let text = |problem: &Problem| {
         problem
             .to_string()
@@ -58,12 +59,14 @@ pub(crate) fn causes(all: impl IntoIterator<Item = String>) -> Vec<String> {
             .take(MAX_PROBLEM_CHARACTERS)
             .collect::<String>()
     });
+
     cut.filter(|cause| seen.insert(cause.clone()))
         .take(MAX_CAUSES)
         .collect()
 }
 
-/// Groups rules by their service or port. Each item has the namespace, the key of the group, and a rule.
+/// Groups rules by their service or port. Each item has the namespace, the key of the group, and a
+/// rule.
 pub(crate) fn rules<N: Ord, K: Ord, R>(
     all: impl IntoIterator<Item = (N, (K, R))>,
 ) -> BTreeMap<K, Vec<R>> {
@@ -114,6 +117,7 @@ mod tests {
                 namespace: namespace.into(),
                 name: name.into(),
             };
+
             let subject = Subject::Object(&VirtualService::RESOURCE, key);
             Problem::of_object(
                 Severity::Error,

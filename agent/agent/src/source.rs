@@ -1,5 +1,6 @@
-//! Where the cluster's objects come from without an API server: a directory of YAML ([`files`]). On Kubernetes
-//! `agent_kubernetes::source` is used. Both publish a new [`SourceState`] at every change.
+//! Where the cluster's objects come from without an API server: a directory of YAML ([`files`]). On
+//! Kubernetes `agent_kubernetes::source` is used. Both publish a new [`SourceState`] at every
+//! change.
 
 pub mod files;
 

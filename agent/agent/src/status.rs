@@ -71,6 +71,7 @@ impl StatusPage {
     /// The present status.
     pub fn render(&self) -> Value {
         let local = Arc::clone(&self.local.borrow());
+
         let view = Arc::clone(&self.view.borrow());
         let mut page = json!({
             "version": federation_kit::build_info::version(),
@@ -90,9 +91,11 @@ impl StatusPage {
             "loads": self.loads(),
             "policies": self.policies(&view),
         });
+
         if let Some(kubernetes) = &self.kubernetes {
             merge(&mut page, json!({"kubernetes": kubernetes.render()}));
         }
+
         let published = self.ir.as_ref().and_then(|ir| ir.borrow().clone());
         if let Some(published) = published.filter(|published| !published.ir.nodes.is_empty()) {
             merge(
@@ -100,9 +103,11 @@ impl StatusPage {
                 json!({"ambient_pods_to_replace": published.ir.ambient_pods_without_wait()}),
             );
         }
+
         if let Some(replica) = &self.replica {
             merge(&mut page, json!({"replica": replica.render()}));
         }
+
         page
     }
 
@@ -113,11 +118,13 @@ impl StatusPage {
             return json!({"connected": false, "server": null, "revision": view.revision, "age_millis": null,
                           "problem": problem.as_deref().unwrap_or("not a member yet")});
         };
+
         let watch = client.watch.borrow().clone();
         let lease = client.lease.borrow().clone();
         let age = watch
             .last_message_at
             .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
+
         json!({
             "connected": watch.is_connected(),
             "server": watch.server,
@@ -142,7 +149,8 @@ impl StatusPage {
     }
 
     fn source(&self) -> Value {
-        let (source, routes) = (self.source.borrow(), self.route_problems.borrow());
+        let source = self.source.borrow();
+        let routes = self.route_problems.borrow();
         let ok = source.ok()
             && routes
                 .iter()
@@ -157,10 +165,12 @@ impl StatusPage {
             .get()
             .map(|client| client.publish.borrow().exports.clone())
             .unwrap_or_default();
+
         let is_follower = self
             .replica
             .as_ref()
             .is_some_and(|replica| !replica.role.borrow().publishes());
+
         let invalid = local
             .invalid
             .iter()
@@ -169,6 +179,7 @@ impl StatusPage {
             json!({"service": service.to_string(), "state": "invalid", "reason": invalid.to_string(),
                    "revision": null})
         });
+
         let valid = local.exports.iter().map(|(service, own)| {
             let of_leader = if is_follower {
                 view.exports
@@ -177,29 +188,36 @@ impl StatusPage {
             } else {
                 None
             };
+
             let of_leader = of_leader.map(|export| ItemState::Committed {
                 generation: export.generation,
                 revision: view.revision,
             });
+
             let mut export = item_state(
                 of_leader
                     .as_ref()
                     .or_else(|| published.get(service))
                     .unwrap_or(&ItemState::Pending),
             );
-            let (ready, total) = (own.export.ready(), own.export.total());
+
+            let ready = own.export.ready();
+            let total = own.export.total();
             merge(
                 &mut export,
                 json!({"service": service.to_string(), "ready": ready, "total": total}),
             );
+
             let error = local.invalid.get(service);
             let problem =
                 error.map(|error| format!("{error}; the last valid settings stay in use"));
             if let Some(problem) = problem.or_else(|| local.warning(service, view)) {
                 merge(&mut export, json!({"problem": problem}));
             }
+
             export
         });
+
         let withdrawn = published
             .keys()
             .filter(|service| !local.exports.contains_key(service) && !local.invalid.contains_key(service))
@@ -219,6 +237,7 @@ impl StatusPage {
                 .keys()
                 .map(|conflict| conflict.reason())
                 .collect();
+
             json!({
                 "service": imported.import.service.to_string(),
                 "host": imported.import.service.host(),
@@ -229,6 +248,7 @@ impl StatusPage {
                 "conflicts": conflicts,
             })
         });
+
         rendered.collect()
     }
 

@@ -1,7 +1,7 @@
 //! The agent's data directory.
 //!
-//! Reading order: [`data_dir`] → [`identity_files`] and [`identity_mirror`] (files that must survive the loss of the directory) →
-//! [`egress_ports`].
+//! Reading order: [`data_dir`] → [`identity_files`] and [`identity_mirror`] (files that must
+//! survive the loss of the directory) → [`egress_ports`].
 
 pub mod data_dir;
 pub mod egress_ports;

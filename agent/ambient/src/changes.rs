@@ -1,4 +1,5 @@
-//! Updates of a node's configuration. They come from two versions of the IR, so the agent needs no copy for each node.
+//! Updates of a node's configuration. They come from two versions of the IR, so the agent needs no
+//! copy for each node.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,9 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
 
-/// The newest version of [`Changes`]. Version 2 adds the routes of classes, and the waypoints of other clusters.
-/// `docs/internals/protocols.md` has the rules for a new one.
-pub const PROTOCOL_VERSION: u32 = 2;
+/// The newest version of [`Changes`]. Version 2 adds the routes of classes, and the waypoints of
+/// other clusters. Version 3 adds the exported ports of pods. `docs/internals/protocols.md` has the
+/// rules for a new one.
+pub const PROTOCOL_VERSION: u32 = 3;
 
 /// A backend, and the waypoint that routes its requests.
 type Routed<'a> = (&'a Arc<Backend>, Option<&'a Arc<Waypoint>>);
@@ -37,20 +39,22 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// The changes since `last` for the node proxy in the pod `proxy`. `None` while the IR lacks that pod.
+    /// The changes since `last` for the node proxy in the pod `proxy`. `None` while the IR lacks
+    /// that pod.
     pub fn between(last: Option<&Ir>, ir: &Ir, proxy: &str) -> Option<Self> {
         let node = ir.nodes.get(proxy)?;
         let last = last.and_then(|last| Some((last, last.nodes.get(proxy)?)));
+
         // The order of all endpoints depends on the topology.
         let last = last.filter(|(_, last)| last.topology == node.topology);
-        let (old, new) = (
-            last.map(|(ir, node)| NodeView::new(ir, node))
-                .unwrap_or_default(),
-            NodeView::new(ir, node),
-        );
+        let old = last
+            .map(|(ir, node)| NodeView::new(ir, node))
+            .unwrap_or_default();
+        let new = NodeView::new(ir, node);
         let route = |&(backend, waypoint): &Routed<'_>| {
             Route::new(backend, waypoint, &node.topology, &ir.trust().cluster).into()
         };
+
         Some(Self {
             is_complete: last.is_none(),
             federation: if old.federation == new.federation {
@@ -73,14 +77,21 @@ impl Changes {
     /// Leaves out what a node proxy with an earlier [`PROTOCOL_VERSION`] cannot read.
     #[must_use]
     pub fn in_version(mut self, version: u32) -> Self {
+        if version >= 3 {
+            return self;
+        }
+        for member in self.members_mut() {
+            member.exported_ports.clear();
+        }
+
         if version >= 2 {
             return self;
         }
-        for pod in self.pods.iter_mut().filter_map(|(_, pod)| pod.as_mut()) {
-            let member = Arc::make_mut(pod).member.as_mut().map(Arc::make_mut);
-            if let Some(waypoint) = member.and_then(|member| member.waypoint.as_mut()) {
-                waypoint.equals.clear();
-            }
+        for waypoint in self
+            .members_mut()
+            .filter_map(|member| member.waypoint.as_mut())
+        {
+            waypoint.equals.clear();
         }
         Self {
             classes: Vec::new(),
@@ -89,11 +100,17 @@ impl Changes {
         }
     }
 
+    fn members_mut(&mut self) -> impl Iterator<Item = &mut Member> {
+        let pods = self.pods.iter_mut().filter_map(|(_, pod)| pod.as_mut());
+        pods.filter_map(|pod| Arc::make_mut(pod).member.as_mut().map(Arc::make_mut))
+    }
+
     /// Updates the configuration.
     pub fn apply(self, config: &mut NodeConfig) {
         if self.is_complete {
             *config = NodeConfig::default();
         }
+
         config.federation = self.federation.or_else(|| config.federation.take());
         patch(&mut config.routes, self.routes);
         patch(&mut config.peers, self.peers);
@@ -103,7 +120,8 @@ impl Changes {
     }
 }
 
-/// The entries of a [`NodeConfig`] in one version of the IR. Routes and peers are encoded only if they have changed.
+/// The entries of a [`NodeConfig`] in one version of the IR. Routes and peers are encoded only if
+/// they have changed.
 #[derive(Default)]
 struct NodeView<'a> {
     federation: Option<Arc<Federation>>,
@@ -122,11 +140,13 @@ impl<'a> NodeView<'a> {
             peers: ir.workloads.peers().collect(),
             ..Self::default()
         };
+
         let mut classes = BTreeMap::new();
         for (uid, pod) in &node.pods {
             let Some(network) = pod.network.clone() else {
                 continue;
             };
+
             let member = Member::new(ir, pod).map(Arc::new);
             view.pods.insert(
                 uid.clone(),
@@ -138,6 +158,7 @@ impl<'a> NodeView<'a> {
                 }
                 .into(),
             );
+
             let client = ir.for_workload(pod);
             if pod.mode.is_ambient()
                 && let Some((class, _)) = client.layers().own
@@ -151,10 +172,12 @@ impl<'a> NodeView<'a> {
                 }
             }
         }
+
         view
     }
 
-    /// Returns whether there are any. Many DestinationRules have only settings that node proxies ignore.
+    /// Returns whether there are any. Many DestinationRules have only settings that node proxies
+    /// ignore.
     fn add_class_routes(&mut self, ir: &'a Ir, class: &Arc<str>, client: ClientView<'a>) -> bool {
         let differs = |own: &&Arc<Backend>| {
             let common = client.layers().common.get(&own.id);
@@ -163,6 +186,7 @@ impl<'a> NodeView<'a> {
                     != (&own.port, &own.hints, &own.locality)
             })
         };
+
         let before = self.class_routes.len();
         let routes = by_address(ir, client.own_backends().filter(differs));
         self.class_routes
@@ -220,12 +244,14 @@ mod tests {
     #[test]
     fn route_of_a_class_applies_to_its_pods_from_version_2() {
         let address = parse("10.96.0.1:80");
+
         for (version, expected) in [(1, [false, false]), (PROTOCOL_VERSION, [true, false])] {
             let changes = Changes {
                 classes: vec![("shop/cart".to_owned(), Some("shop".into()))],
                 class_routes: vec![(("shop".into(), address), Some(Route::to(Vec::new()).into()))],
                 ..Changes::default()
             };
+
             let mut config = NodeConfig::default();
             changes.in_version(version).apply(&mut config);
             assert_eq!(

@@ -54,7 +54,8 @@ pub struct PodConfig {
 }
 
 impl NodeConfig {
-    /// The route from the pod `namespace/name` to a destination. `None`: the destination is outside of the mesh.
+    /// The route from the pod `namespace/name` to a destination. `None`: the destination is outside
+    /// of the mesh.
     pub fn route(&self, client: &str, destination: SocketAddr) -> Option<Arc<Route>> {
         let own = self
             .classes
@@ -63,10 +64,12 @@ impl NodeConfig {
         if let Some(route) = own.or_else(|| self.routes.get(&destination)) {
             return Some(Arc::clone(route));
         }
+
         let peer = self
             .peers
             .get(&destination.ip())
             .filter(|peer| peer.mtls.contains(destination.port()))?;
+
         let via = Via::sidecar(destination.port(), POD_HOST, [peer.id.clone()]);
         let target = Target::new(
             destination,
@@ -76,13 +79,15 @@ impl NodeConfig {
         Some(Route::to(vec![target]).into())
     }
 
-    /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters before it decrypts a connection.
+    /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters
+    /// before it decrypts a connection.
     pub fn needs_detection(&self, route: &Route) -> bool {
         let ignores_http = |target: &Target| {
             self.peers
                 .get(&target.address.ip())
                 .is_some_and(|peer| !peer.reads_http)
         };
+
         route.port.app == AppProtocol::Undeclared
             && (route.http.is_some()
                 || route
@@ -101,11 +106,13 @@ impl PodConfig {
             .waypoint
             .as_ref()
             .filter(|waypoint| waypoint.route.port.targets().next().is_none())?;
+
         let state = if waypoint.id.is_some() {
             "has no ready pod"
         } else {
             "does not exist"
         };
+
         Some(format!(
             "the waypoint {} of {} {state}",
             waypoint.name, self.name

@@ -60,6 +60,7 @@ impl From<Message> for Federation {
             .into_iter()
             .map(|bundle| (bundle.trust_domain.clone(), bundle))
             .collect();
+
         Self {
             trust: Trust {
                 cluster,
@@ -81,6 +82,7 @@ impl From<Federation> for Message {
             bundles,
             cluster_domains,
         } = Arc::unwrap_or_clone(trust);
+
         Self {
             cluster,
             trust_domain,

@@ -2,7 +2,8 @@
 //!
 //! The JSON of these types is a protocol between releases: see [`PROTOCOL_VERSION`] .
 //!
-//! Reading order: [`NodeConfig`] → [`Route`] → [`Member`] → [`ConnectionPolicy`] → [`PodWaypoint`] → [`Changes`].
+//! Reading order: [`NodeConfig`] → [`Route`] → [`Member`] → [`ConnectionPolicy`] → [`PodWaypoint`]
+//! → [`Changes`].
 
 mod changes;
 mod config;

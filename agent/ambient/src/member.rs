@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::workload_info::WorkloadInfo;
-use agent_ir::{Ir, Workload};
+use agent_ir::{Ir, TargetPorts, Workload};
 use agent_policy::{Call, Connection, ConnectionChecks, Domain, PolicyStage, Sent, Verdict};
 use federation_model::{AppProtocol, ServiceId, SpiffeId};
 use serde::{Deserialize, Serialize};
@@ -23,10 +23,12 @@ pub struct Member {
     pub workload: Arc<WorkloadInfo>,
     /// Its policies.
     pub policy: ConnectionPolicy,
-    /// Its waypoint.
     pub waypoint: Option<PodWaypoint>,
     /// The service ports of which it is an endpoint, ready or not.
     pub services: BTreeSet<ServicePortId>,
+    /// The ports to which its exports lead. Since version 3 of the protocol.
+    #[serde(default, skip_serializing_if = "TargetPorts::is_empty")]
+    pub exported_ports: TargetPorts,
     /// The first Service for each of its ports, with its DNS name.
     pub port_services: BTreeMap<u16, (ServiceId, Arc<str>)>,
 }
@@ -56,29 +58,44 @@ impl Member {
         if !pod.mode.is_ambient() {
             return None;
         }
+
         let ConnectionChecks {
             mtls_required,
             policies,
             ..
         } = ir.checks(pod);
+
         let tcp_ports = pod
             .protocols
             .iter()
             .filter(|(_, app)| **app == AppProtocol::Tcp)
             .map(|(port, _)| *port);
+
         let with_host = |id: &ServiceId| (id.clone(), Domain::Cluster.host(id).into());
+
         Some(Self {
             id: pod.id.clone(),
             workload: Arc::clone(&pod.info),
             policy: ConnectionPolicy::new(&policies, mtls_required, tcp_ports.collect()),
             waypoint: PodWaypoint::new(ir, pod, &policies),
             services: ir.services_of(pod).cloned().collect(),
+            exported_ports: ir.exported_ports(pod),
             port_services: pod
                 .port_services
                 .iter()
                 .map(|(port, id)| (*port, with_host(id)))
                 .collect(),
         })
+    }
+
+    /// Whether a connection to `port` counts as a connection to `service`. A client with a route to
+    /// the pod chooses both.
+    pub fn serves(&self, service: &ServicePortId, port: u16) -> bool {
+        self.services.contains(service)
+            && self
+                .exported_ports
+                .get(service)
+                .is_none_or(|ports| ports.contains(&port))
     }
 
     /// The checks of the node proxy for connections that take `hop`.
@@ -88,6 +105,7 @@ impl Member {
         } else {
             Hop::Direct
         };
+
         ConnectionChecks {
             trust: Arc::clone(&federation.trust),
             exports: Arc::clone(&federation.exports),
@@ -107,29 +125,35 @@ impl Member {
             }
             return Err("the client is not the waypoint of the pod".to_owned());
         }
+
         let decision = self
             .checks(federation, inbound.hop)
             .decide(inbound.service.as_ref(), inbound.call());
         if decision.verdict != Verdict::Allowed {
             return Err(decision.reason);
         }
+
         self.authorize_routed(federation, inbound)
     }
 
-    /// A client must not gain access by the identity of a waypoint, unless a policy names that waypoint.
+    /// A client must not gain access by the identity of a waypoint, unless a policy names that
+    /// waypoint.
     fn authorize_routed(&self, federation: &Federation, inbound: &Inbound) -> Result<(), String> {
         let (Some(waypoint), Some(client)) = (&inbound.client, &inbound.routed_for) else {
             return Ok(());
         };
+
         let (rules, sent) = match &self.waypoint {
             Some(own) if inbound.hop == Hop::ToWaypoint => (&own.rules, Sent::Any),
             _ => (&self.policy.rules, Sent::Tcp),
         };
+
         let mut call = Call {
             client: Some(client),
             sent,
             ..inbound.call()
         };
+
         call.connection.source = None;
         let own = &federation.trust.trust_domain;
         if rules.favors(own, waypoint, Some(client))
@@ -139,6 +163,7 @@ impl Member {
                 "the policies treat {client} worse than the waypoint that has routed its requests"
             ));
         }
+
         Ok(())
     }
 

@@ -33,6 +33,7 @@ impl ConnectionPolicy {
             .rate_limits
             .first()
             .map(|(name, _)| format!("RateLimitPolicy {name}"));
+
         Self {
             required,
             rules: policies.tcp.clone(),
@@ -55,6 +56,7 @@ impl PolicyStage for AtHop<'_> {
                 reason: "the waypoint decides".to_owned(),
             };
         }
+
         if let Some(name) = &policy.http_policy
             && hop == Hop::Direct
             && !policy.tcp_ports.contains(&call.port.get())
@@ -64,6 +66,7 @@ impl PolicyStage for AtHop<'_> {
                 reason: format!("{name} needs a waypoint or a sidecar"),
             };
         }
+
         let mut decision = policy.rules.decide(
             own,
             Call {
@@ -72,11 +75,13 @@ impl PolicyStage for AtHop<'_> {
             },
             true,
         );
+
         if decision.verdict == Verdict::Denied && policy.has_http_rules && hop == Hop::Direct {
             decision
                 .reason
                 .push_str("; conditions on HTTP requests need a waypoint or a sidecar");
         }
+
         decision
     }
 }

@@ -45,12 +45,14 @@ impl Route {
         let gateways = |endpoint: &Endpoint| {
             Some((endpoint.address, endpoint.remote.as_ref()?.gateways.clone()))
         };
+
         let encode = |port: &PortEndpoints| Self {
             service: Some((backend.id.port.service.clone(), backend.id.host().into())),
             port: port.into(),
             http: None,
             gateways: port.endpoints().filter_map(gateways).collect(),
         };
+
         let port = backend.preferring(backend.relevant_place(node));
         let http = waypoint
             .map(|waypoint| encode(&through(waypoint, port.clone(), &backend.id, local)).into());
@@ -68,7 +70,8 @@ impl Route {
     }
 }
 
-/// Replaces the endpoints that the waypoint can reach. Its Envoys get the priority and the total weight of the first ones.
+/// Replaces the endpoints that the waypoint can reach. Its Envoys get the priority and the total
+/// weight of the first ones.
 fn through(
     waypoint: &Waypoint,
     mut port: PortEndpoints,
@@ -81,22 +84,27 @@ fn through(
     if priorities.is_empty() {
         priorities.push(Priority::default());
     }
+
     let first = priorities
         .iter()
         .position(|priority| priority.endpoints.iter().any(is_replaced))
         .unwrap_or_default();
+
     for (index, Priority { endpoints }) in priorities.iter_mut().enumerate() {
         let removed = endpoints.extract_if(.., |endpoint| is_replaced(endpoint));
         let total = removed
             .map(|endpoint| endpoint.weight)
             .fold(0, u32::saturating_add);
+
         if index == first {
-            // Dividing a small total between the Envoys would change the share of the other clusters.
+            // Dividing a small total between the Envoys would change the share of the other
+            // clusters.
             let scale = if endpoints.is_empty() {
                 1
             } else {
                 count.max(1)
             };
+
             endpoints
                 .iter_mut()
                 .for_each(|remote| remote.weight = remote.weight.saturating_mul(scale));
@@ -105,6 +113,7 @@ fn through(
             endpoints.extend(envoys.map(|envoy| Endpoint { weight, ..envoy }));
         }
     }
+
     priorities.retain(|priority| !priority.endpoints.is_empty());
     port
 }

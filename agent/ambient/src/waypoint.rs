@@ -40,7 +40,6 @@ pub enum Hop {
     Direct,
     /// To the application, because it is not HTTP.
     NotHttp,
-    /// To the waypoint.
     ToWaypoint,
     /// To the application, with requests that the waypoint has allowed.
     FromWaypoint,
@@ -49,10 +48,12 @@ pub enum Hop {
 impl PodWaypoint {
     pub(crate) fn new(ir: &Ir, pod: &Workload, policies: &EffectivePolicies) -> Option<Self> {
         let name = pod.labels.get(USE_WAYPOINT)?.clone();
-        let (waypoint, server_name) = (ir.waypoint(pod), pod_name(&pod.network.as_ref()?.uid));
+        let waypoint = ir.waypoint(pod);
+        let server_name = pod_name(&pod.network.as_ref()?.uid);
         let envoys = waypoint
             .iter()
             .flat_map(|waypoint| waypoint.envoys(server_name.clone(), &ir.trust().cluster));
+
         Some(Self {
             name,
             id: waypoint.map(|waypoint| waypoint.id.clone()),
@@ -77,11 +78,12 @@ impl PodWaypoint {
 }
 
 impl Inbound {
-    /// Replaces the waypoint of the pod by the client that it names in its ALPN protocols. Another one of Istio's waypoints stays the
-    /// client, and what it names can only deny the connection.
+    /// Replaces the waypoint of the pod by the client that it names in its ALPN protocols. Another
+    /// one of Istio's waypoints stays the client, and what it names can only deny the connection.
     ///
     /// # Errors
-    /// If another peer names a client. It can be the previous waypoint, whose identity must not decide.
+    /// If another peer names a client. It can be the previous waypoint, whose identity must not
+    /// decide.
     pub fn resolve_client(
         &mut self,
         waypoint: Option<&PodWaypoint>,
@@ -93,13 +95,16 @@ impl Inbound {
         else {
             return Ok(());
         };
+
         let (source, client) =
             parse_client(named).ok_or("the waypoint has named an invalid client")?;
+
         if !self.is_from(waypoint) {
             let peer = self
                 .client
                 .as_ref()
                 .filter(|peer| peer.trust_domain() == client.trust_domain());
+
             let peer = peer.ok_or("a waypoint can name only the clients of its trust domain")?;
             if waypoint.is_some_and(|waypoint| waypoint.equals.contains(peer)) {
                 self.client = Some(client);
@@ -111,9 +116,13 @@ impl Inbound {
             } else {
                 return Err("only the waypoint of the pod can name a client");
             }
+
             return Ok(());
         }
-        (self.source, self.client) = (source.to_canonical(), Some(client));
+
+        self.source = source.to_canonical();
+        self.client = Some(client);
+
         // The waypoint can have used another IP family than the client.
         let mut addresses = waypoint.iter().flat_map(|waypoint| &waypoint.addresses);
         let own = addresses.find(|own| own.is_ipv4() == self.source.is_ipv4());

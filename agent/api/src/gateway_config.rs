@@ -109,6 +109,7 @@ fn trust_bundle(from: wire::TrustBundle) -> Result<(TrustDomain, Bundle), Conver
             from.refresh_hint_seconds,
         )
     };
+
     Ok((trust_domain, bundle))
 }
 

@@ -1,5 +1,6 @@
-//! The gRPC protocols of an agent: `.proto` files, the code generated from them, and the conversion of a gateway's configuration.
-//! This crate opens no connections and makes no authorization decisions.
+//! The gRPC protocols of an agent: `.proto` files, the code generated from them, and the conversion
+//! of a gateway's configuration. This crate opens no connections and makes no authorization
+//! decisions.
 //!
 //! Reading order: [`gateway`] → [`gateway_config`] → [`node`] → [`replica`].
 
@@ -8,10 +9,11 @@ mod traffic;
 
 pub use generated::{gateway, node, replica};
 
-/// Metadata key with which a node proxy names the newest version of [`node::NodeUpdate`] that it can read. The default is 1.
+/// Metadata key with which a node proxy names the newest version of [`node::NodeUpdate`] that it
+/// can read. The default is 1.
 pub const NODE_PROTOCOL: &str = "isthmus-node-protocol";
-/// Maximum size of a message between an agent and its gateways, in bytes. Larger than for servers, because a
-/// gateway's configuration with all endpoints is a single message.
+/// Maximum size of a message between an agent and its gateways, in bytes. Larger than for servers,
+/// because a gateway's configuration with all endpoints is a single message.
 pub const MAX_LOCAL_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
 #[allow(

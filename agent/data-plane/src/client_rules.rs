@@ -20,12 +20,7 @@ pub enum ClientIdentity {
     /// Those of these namespaces.
     Namespace(Glob),
     /// Those with this service account.
-    Account {
-        /// Its namespace.
-        namespace: String,
-        /// Its name.
-        name: String,
-    },
+    Account { namespace: String, name: String },
 }
 
 /// A condition on the identity of a client.
@@ -52,22 +47,27 @@ pub struct ClientRules {
 impl ClientIdentity {
     /// Whether it includes a client. `own` is the trust domain of the called cluster.
     ///
-    /// A wildcard in the trust domain of a client only includes the local one if `grants`, and all of them otherwise. Without that, a
-    /// CA of another cluster could decide who gets access.
+    /// A wildcard in the trust domain of a client only includes the local one if `grants`, and all
+    /// of them otherwise. Without that, a CA of another cluster could decide who gets access.
     ///
-    /// An east-west gateway connects for clients without a sidecar. Those of the local cluster have no identity. Those of another one
-    /// can be any of its workloads, so its gateway is included unless that `grants` access.
+    /// An east-west gateway connects for clients without a sidecar. Those of the local cluster have
+    /// no identity. Those of another one can be any of its workloads, so its gateway is included
+    /// unless that `grants` access.
     pub fn includes(&self, client: &SpiffeId, own: &TrustDomain, grants: bool) -> bool {
         if client.is_gateway() && client.trust_domain() == own {
             return false;
         }
+
         if client.is_gateway() && !grants {
             return self
                 .trust_domain(own)
                 .is_none_or(|domain| domain == client.trust_domain().as_str());
         }
-        let (domain, path) = (client.trust_domain(), client.path());
+
+        let domain = client.trust_domain();
+        let path = client.path();
         let is_reached = || !grants || domain == own;
+
         match self {
             Self::Principal(glob) => {
                 let (glob, names_domain) = glob.with_domain(own);
@@ -88,10 +88,11 @@ impl ClientIdentity {
         }
     }
 
-    /// The same clients for another cluster, if a document of the trust domain `origin` names them. `None`: there is none, or they
-    /// cannot be named there, so that they get no access.
+    /// The same clients for another cluster, if a document of the trust domain `origin` names them.
+    /// `None`: there is none, or they cannot be named there, so that they get no access.
     pub fn seen_from(&self, origin: &TrustDomain, grants: bool) -> Option<Self> {
         let prefix = |text: String| Some(Self::Principal(Glob::Prefix(text)));
+
         match self {
             Self::Principal(glob) => match glob.with_domain(origin) {
                 (glob, true) => Some(Self::Principal(glob)),
@@ -118,8 +119,13 @@ impl ClientIdentity {
         let Self::Principal(glob) = self else {
             return None;
         };
+
         let (glob, names_domain) = glob.with_domain(own);
-        names_domain.then(|| glob.domain().unwrap_or_default().to_owned())
+        if names_domain {
+            Some(glob.domain().unwrap_or_default().to_owned())
+        } else {
+            None
+        }
     }
 }
 
@@ -131,6 +137,7 @@ impl Glob {
             text.strip_prefix(OWN)
                 .map_or_else(|| text.to_owned(), |rest| format!("{own}/{rest}"))
         };
+
         match self {
             Self::Exact(text) => (Self::Exact(write_out(text)), true),
             Self::Prefix(text) if text.contains('/') => (Self::Prefix(write_out(text)), true),
@@ -162,6 +169,7 @@ impl ClientRules {
                 },
             )
         };
+
         !self.deny.iter().any(|rule| matches(rule, false))
             && self
                 .allow
@@ -203,12 +211,14 @@ mod tests {
             "spiffe://west.lab/ns/shop/sa/web",
             "spiffe://west.lab/isthmus/gateway",
         ];
+
         let allowed =
             |rules: ClientRules| clients.map(|id| rules.allow(&id.parse().unwrap(), &own));
         let allow = |rule: ClientRule| ClientRules {
             allow: vec![vec![rule]],
             ..ClientRules::default()
         };
+
         let deny = |rule: ClientRule| ClientRules {
             deny: vec![rule],
             ..ClientRules::default()
@@ -218,6 +228,7 @@ mod tests {
             namespace: "shop".to_owned(),
             name: "web".to_owned(),
         };
+
         for (rules, expected) in [
             (ClientRules::default(), [true, true, true]),
             (

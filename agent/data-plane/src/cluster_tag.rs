@@ -1,6 +1,8 @@
-//! How a client names the destination cluster in the SNI, so that a gateway of another cluster can forward the connection.
+//! How a client names the destination cluster in the SNI, so that a gateway of another cluster can
+//! forward the connection.
 //!
-//! The tag precedes the subset: `outbound_.80_.c_<hash>.<subset>_.<host>`. Sidecars match only the beginning and the end of the name.
+//! The tag precedes the subset: `outbound_.80_.c_<hash>.<subset>_.<host>`. Sidecars match only the
+//! beginning and the end of the name.
 
 use federation_model::ClusterId;
 use federation_model::endpoint_list::stable_hash;
@@ -12,7 +14,8 @@ use crate::SNI_PREFIX;
 const PREFIX: &str = "c_";
 const HEX_DIGITS: usize = 12;
 
-/// The hash of a cluster's name, which would not always fit into the SNI. It grants nothing: the client verifies the server's certificate.
+/// The hash of a cluster's name, which would not always fit into the SNI. It grants nothing: the
+/// client verifies the server's certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterTag(u64);
 
@@ -41,8 +44,13 @@ impl ClusterTag {
             let (hash, rest) = text.strip_prefix(PREFIX)?.split_once('.')?;
             let is_hash =
                 hash.len() == HEX_DIGITS && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
-            is_hash.then_some((u64::from_str_radix(hash, 16).ok().map(Self), rest))
+            if is_hash {
+                Some((u64::from_str_radix(hash, 16).ok().map(Self), rest))
+            } else {
+                None
+            }
         };
+
         tagged().unwrap_or((None, text))
     }
 
@@ -64,20 +72,21 @@ mod tests {
 
     #[test]
     fn tag_is_found_in_names_of_services_and_probes() {
-        let (tag, port) = (
-            Some(ClusterTag::of(&parse("west"))),
-            parse::<ServicePortId>("demo/echo:80"),
-        );
+        let tag = Some(ClusterTag::of(&parse("west")));
+        let port = parse::<ServicePortId>("demo/echo:80");
+
         for subset in ["", "v2"] {
             let tagged = ClusterTag::prepend(tag, subset);
             assert_eq!(ClusterTag::strip(&tagged), (tag, subset));
             assert_eq!(ClusterTag::in_server_name(&port.subset_sni(&tagged)), tag);
             assert_eq!(ClusterTag::in_server_name(&port.subset_sni(subset)), None);
         }
+
         assert_eq!(
             ClusterTag::in_server_name(&ClusterTag::prepend(tag, "probe.isthmus.internal")),
             tag
         );
+
         for other in ["c_123.v2", "c_+23456789abc.v2", "c_0123456789ab"] {
             assert_eq!(ClusterTag::strip(other), (None, other));
         }

@@ -13,14 +13,16 @@ use crate::GatewayConfig;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CompletedDrain {
-    /// When this becomes true, a gateway closes the connections that are open at that time. Later ones stay.
+    /// When this becomes true, a gateway closes the connections that are open at that time. Later
+    /// ones stay.
     pub closes: bool,
     /// For a zone, the addresses of its endpoints, ready or not. Empty for other scopes.
     pub endpoints: BTreeSet<IpAddr>,
 }
 
 impl GatewayConfig {
-    /// The completed drains that cover a connection to a local export. `endpoint` is `None` while the connection has none.
+    /// The completed drains that cover a connection to a local export. `endpoint` is `None` while
+    /// the connection has none.
     pub fn drains_covering<'a>(
         &'a self,
         service: &ServiceId,
@@ -30,12 +32,14 @@ impl GatewayConfig {
         let of_export = scopes
             .into_iter()
             .filter_map(|scope| self.drains.get_key_value(&scope));
+
         // Zones sort last, so hundreds of drained services cost nothing here.
         let zones = self
             .drains
             .iter()
             .rev()
             .take_while(|(scope, _)| matches!(scope, DrainScope::Zone(_)));
+
         let of_endpoint = zones
             .filter(move |(_, drain)| endpoint.is_some_and(|ip| drain.endpoints.contains(&ip)));
         of_export.chain(of_endpoint).map(|(scope, _)| scope)
@@ -55,6 +59,7 @@ mod tests {
             closes: false,
             endpoints: [parse(address)].into(),
         };
+
         let mut config = gateway_config("east");
         config.drains.extend(
             ["*", "demo/echo", "zone/a"].map(|scope| (parse(scope), CompletedDrain::default())),
@@ -63,6 +68,7 @@ mod tests {
             (parse("zone=a"), zone("10.0.0.1")),
             (parse("zone=b"), zone("10.0.0.2")),
         ]);
+
         for (service, endpoint, expected) in [
             (
                 "demo/echo",

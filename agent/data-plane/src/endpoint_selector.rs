@@ -1,7 +1,8 @@
 //! How a client names an endpoint to an east-west gateway.
 //!
-//! The client's list can be outdated, for example without federation servers. So it also states which other endpoints it accepts, as
-//! hashes that fit into the place of the subset in the SNI: `e_<id><identity><label>...`, in hexadecimal.
+//! The client's list can be outdated, for example without federation servers. So it also states
+//! which other endpoints it accepts, as hashes that fit into the place of the subset in the SNI:
+//! `e_<id><identity><label>...`, in hexadecimal.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +19,8 @@ const PREFIX: &str = "e_";
 /// The prefix of a selector that accepts no other endpoint.
 const EXACT_PREFIX: &str = "x_";
 
-/// The hash of an identity or of a label. It grants nothing: the client still verifies the certificate of the endpoint.
+/// The hash of an identity or of a label. It grants nothing: the client still verifies the
+/// certificate of the endpoint.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag(pub u32);
 
@@ -93,8 +95,14 @@ impl EndpointSelector {
         let ([identity, labels @ ..], []) = rest.as_chunks() else {
             return None;
         };
+
         let tag = |bytes: &[u8; 4]| Tag(u32::from_be_bytes(*bytes));
-        let labels = exact.is_none().then(|| labels.iter().map(tag).collect());
+        let labels = if exact.is_none() {
+            Some(labels.iter().map(tag).collect())
+        } else {
+            None
+        };
+
         Some(Self {
             id: EndpointId(u64::from_be_bytes(*id)),
             identity: tag(identity),
@@ -123,6 +131,7 @@ impl fmt::Display for EndpointSelector {
             },
             self.id
         )?;
+
         [&self.identity]
             .into_iter()
             .chain(self.labels.iter().flatten())
@@ -146,7 +155,9 @@ mod tests {
             let selector =
                 EndpointSelector::new(EndpointId(7), Some(&identity)).within(labels.iter());
             assert_eq!(selector.labels.is_some(), count <= MAX_LABELS);
+
             let text = selector.to_string();
+
             // The SNI adds an underscore.
             assert!(text.len() < 63, "{text}");
             assert_eq!(EndpointSelector::parse(&text), Some(selector));

@@ -1,4 +1,5 @@
-//! The configuration of the east-west gateways of one cluster. It is complete: a gateway keeps serving without the agent.
+//! The configuration of the east-west gateways of one cluster. It is complete: a gateway keeps
+//! serving without the agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -41,7 +42,8 @@ pub struct GatewayConfig {
     /// The drains of the local cluster that have reached 0 %.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub drains: BTreeMap<DrainScope, CompletedDrain>,
-    /// Ready endpoints that the drain of a zone has removed from the UDP ports, also before it reaches 0 %. Their flows continue.
+    /// Ready endpoints that the drain of a zone has removed from the UDP ports, also before it
+    /// reaches 0 %. Their flows continue.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub withheld_endpoints: BTreeSet<IpAddr>,
 }
@@ -55,7 +57,8 @@ pub struct ExportedPort {
     pub end_to_end: bool,
     /// Ready endpoints in this cluster. Shared between configurations.
     pub endpoints: Arc<BTreeSet<SocketAddr>>,
-    /// What clients select these endpoints by, and the mTLS mode of each. Empty if the agent has an earlier release.
+    /// What clients select these endpoints by, and the mTLS mode of each. Empty if the agent has an
+    /// earlier release.
     #[serde(default)]
     pub traits: Arc<TraitsByAddress>,
     /// See [`EgressListener::sticky`].
@@ -83,6 +86,7 @@ impl ExportedPort {
             scope: Some(&self.scope),
             ..Admission::default()
         })?;
+
         if self.clients.allow(client, &trust.trust_domain) {
             Ok(())
         } else {
@@ -97,7 +101,8 @@ impl ExportedPort {
             .map_or(self.end_to_end, |traits| traits.end_to_end)
     }
 
-    /// The endpoints of a subset; `None` if there is no such subset. An empty name stands for all endpoints.
+    /// The endpoints of a subset; `None` if there is no such subset. An empty name stands for all
+    /// endpoints.
     pub fn endpoints_of(&self, subset: &str) -> Option<&BTreeSet<SocketAddr>> {
         if subset.is_empty() {
             Some(&self.endpoints)

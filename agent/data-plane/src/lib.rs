@@ -1,7 +1,8 @@
 //! What an agent and its proxies share. Pure. The federation servers do not use it.
 //!
-//! Reading order: [`ServicePortId`] → [`Trust`] → [`GatewayConfig`] with [`client_rules`] and [`endpoint_selector`] → [`Target`] →
-//! [`GatewayPaths`] with [`ClusterTag`] → [`CompletedDrain`] → [`sidecars`] → [`workload_info`] → [`machine`].
+//! Reading order: [`ServicePortId`] → [`Trust`] → [`GatewayConfig`] with [`client_rules`] and
+//! [`endpoint_selector`] → [`Target`] → [`GatewayPaths`] with [`ClusterTag`] → [`CompletedDrain`] →
+//! [`sidecars`] → [`workload_info`] → [`machine`].
 
 pub mod client_rules;
 mod cluster_tag;

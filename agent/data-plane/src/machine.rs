@@ -1,4 +1,5 @@
-//! Virtual machines in the mesh: what the CLI, the agent, the east-west gateway and the machine agree on. See `docs/internals/ambient.md`.
+//! Virtual machines in the mesh: what the CLI, the agent, the east-west gateway and the machine
+//! agree on. See `docs/internals/ambient.md`.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
@@ -51,12 +52,12 @@ pub struct Registration {
     pub ports: BTreeSet<u16>,
 }
 
-/// Allows a token to use a service account. It is in a Secret, so that the permission to write WorkloadEntries gives no identity.
+/// Allows a token to use a service account. It is in a Secret, so that the permission to write
+/// WorkloadEntries gives no identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// See [`TOKEN_HASH`].
     pub token_hash: String,
-    /// The service account.
     pub service_account: String,
     /// The end of the time to join, in seconds since 1970.
     pub expires: u64,
@@ -78,7 +79,8 @@ pub struct Token {
     pub probe: Option<Probe>,
 }
 
-/// The readiness probe of a WorkloadGroup. Zero selects the default, and all present checks must pass.
+/// The readiness probe of a WorkloadGroup. Zero selects the default, and all present checks must
+/// pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 #[expect(missing_docs, reason = "the fields are those of a probe in Kubernetes")]
@@ -110,9 +112,7 @@ pub struct ProbeTarget {
 /// A header of a probe's request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeHeader {
-    /// Its name.
     pub name: String,
-    /// Its value.
     pub value: String,
 }
 

@@ -1,4 +1,5 @@
-//! The part of a cluster's east-west gateways in reverse sessions, relays and HTTP proxies. See `docs/internals/relays.md`.
+//! The part of a cluster's east-west gateways in reverse sessions, relays and HTTP proxies. See
+//! `docs/internals/relays.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -13,7 +14,8 @@ use crate::ClusterTag;
 pub struct GatewayPaths {
     /// The internal listeners of all ready gateways of this cluster.
     pub internal_addresses: BTreeSet<SocketAddr>,
-    /// The clusters to which each gateway opens reverse sessions, with the addresses of their gateways.
+    /// The clusters to which each gateway opens reverse sessions, with the addresses of their
+    /// gateways.
     pub reverse_to: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
     /// The clusters whose gateways may open reverse sessions.
     pub reverse_from: BTreeMap<ClusterTag, ReverseCluster>,
@@ -51,7 +53,8 @@ impl GatewayPaths {
         self.relay_addresses.get(cluster)?.get(&address)
     }
 
-    /// The tag that a connection to `cluster` needs at `address`; `None` if the address is that of its own gateways.
+    /// The tag that a connection to `cluster` needs at `address`; `None` if the address is that of
+    /// its own gateways.
     pub fn tag_at(&self, cluster: &ClusterId, address: SocketAddr) -> Option<ClusterTag> {
         let is_forwarded =
             self.internal_addresses.contains(&address) || self.relay_at(cluster, address).is_some();

@@ -1,5 +1,5 @@
-//! The timeouts of Envoys and node proxies for other clusters. They follow the round trip in a few steps, because Envoy replaces a cluster
-//! whose settings change.
+//! The timeouts of Envoys and node proxies for other clusters. They follow the round trip in a few
+//! steps, because Envoy replaces a cluster whose settings change.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use federation_model::round_trip::RoundTrip;
 
 use crate::DEFAULT_CONNECT_TIMEOUT;
 
-/// Time after which an HTTP connection through a gateway gets no more requests. A proxy does not learn that a gateway behind a load
-/// balancer stops, so this must be shorter than the gateway's drain time, which is 30 s by default.
+/// Time after which an HTTP connection through a gateway gets no more requests. A proxy does not
+/// learn that a gateway behind a load balancer stops, so this must be shorter than the gateway's
+/// drain time, which is 30 s by default.
 pub const GATEWAY_CONNECTION_DURATION: Duration = Duration::from_secs(20);
 
 /// The round trip from which a cluster is distant. Zones of one region are closer.
@@ -18,7 +19,8 @@ const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 /// What Linux adds to the round trip at least before it repeats a segment.
 const MIN_RETRANSMISSION_MARGIN: Duration = Duration::from_millis(200);
 
-/// Time for a TCP and a TLS handshake. With a distant cluster, they can lose a SYN and a segment. `None` is an unmeasured round trip.
+/// Time for a TCP and a TLS handshake. With a distant cluster, they can lose a SYN and a segment.
+/// `None` is an unmeasured round trip.
 pub fn connect_timeout(round_trip: Option<RoundTrip>) -> Duration {
     let round_trip = Duration::from_micros(round_trip.map_or(0, RoundTrip::micros).into());
     if round_trip < DISTANT {

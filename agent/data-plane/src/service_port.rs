@@ -15,12 +15,11 @@ pub fn sni(port: u16, subset: &str, host: impl fmt::Display) -> String {
     format!("{SNI_PREFIX}{port}_.{subset}_.{host}")
 }
 
-/// A port of a service. Written as `namespace/name:port`, also when serialized, so that it can be a map key in every
-/// format.
+/// A port of a service. Written as `namespace/name:port`, also when serialized, so that it can be a
+/// map key in every format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ServicePortId {
-    /// The service.
     pub service: ServiceId,
     /// The port number of the Service.
     pub port: NonZeroU16,
@@ -45,7 +44,8 @@ impl ServicePortId {
         (start.to_owned(), end.to_owned())
     }
 
-    /// The name of its Envoy cluster, in Istio's format without a subset: `outbound|<port>||<host>`.
+    /// The name of its Envoy cluster, in Istio's format without a subset:
+    /// `outbound|<port>||<host>`.
     pub fn envoy_cluster(&self) -> String {
         format!("outbound|{}||{}", self.port, self.service.host())
     }
@@ -106,11 +106,13 @@ mod tests {
             serde_json::from_str::<ServicePortId>("\"demo/echo:80\"").unwrap(),
             id
         );
+
         assert_eq!(id.sni(), "outbound_.80_._.echo.demo.svc.clusterset.local");
         assert_eq!(
             id.envoy_cluster(),
             "outbound|80||echo.demo.svc.clusterset.local"
         );
+
         for wrong in [
             "demo/echo",
             "demo/echo:",

@@ -38,6 +38,7 @@ impl PortSet {
             .filter(differs)
             .copied()
             .collect();
+
         Self {
             by_default,
             exceptions,
@@ -66,12 +67,14 @@ mod tests {
             by_default,
             exceptions: exceptions.iter().copied().collect(),
         };
+
         let sets = [
             set(true, &[]),
             set(true, &[1, 2]),
             set(false, &[]),
             set(false, &[2, 3]),
         ];
+
         for (one, other) in sets
             .iter()
             .flat_map(|one| sets.iter().map(move |other| (one, other)))

@@ -20,21 +20,23 @@ use crate::ClusterTag;
 pub struct EgressListener {
     /// The VIP of the service as seen in this cluster: one address per IP family in use.
     pub vip: Vec<IpAddr>,
-    /// The port on the gateway's own addresses, if Kubernetes translates VIPs to them. `None` if the VIPs are
-    /// addresses of the gateway's machine; it then listens there, on the port of the service.
+    /// The port on the gateway's own addresses, if Kubernetes translates VIPs to them. `None` if
+    /// the VIPs are addresses of the gateway's machine; it then listens there, on the port of the
+    /// service.
     #[serde(default)]
     pub listen_port: Option<NonZeroU16>,
     /// The application protocol.
     pub app: AppProtocol,
-    /// How long an Envoy waits for a connection to a target ([`crate::proxy_timing`]). Gateways have a limit of their own.
+    /// How long an Envoy waits for a connection to a target ([`crate::proxy_timing`]). Gateways
+    /// have a limit of their own.
     #[serde(default = "default_connect_timeout")]
     pub connect_timeout: Duration,
-    /// Whether connections of one client IP go to the same target while it is available (core/v1 `sessionAffinity:
-    /// ClientIP`).
+    /// Whether connections of one client IP go to the same target while it is available (core/v1
+    /// `sessionAffinity: ClientIP`).
     #[serde(default)]
     pub sticky: bool,
-    /// Targets by priority. A group is used only if no target of an earlier group is reachable. Shared between
-    /// configurations; the `Vec` makes comparison of equal pointers cheap.
+    /// Targets by priority. A group is used only if no target of an earlier group is reachable.
+    /// Shared between configurations; the `Vec` makes comparison of equal pointers cheap.
     pub groups: Arc<Vec<TargetGroup>>,
 }
 
@@ -59,7 +61,8 @@ impl EgressListener {
     }
 }
 
-/// The connect timeout for near targets. TCP repeats a lost SYN after 1 s, and the kernel's timer can be 64 ms late.
+/// The connect timeout for near targets. TCP repeats a lost SYN after 1 s, and the kernel's timer
+/// can be 64 ms late.
 pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_millis(1_080);
 
 fn default_connect_timeout() -> Duration {
@@ -125,6 +128,7 @@ impl Via {
         let Some(trust_domain) = ids.first().map(|id| id.trust_domain().clone()) else {
             return Self::Plain;
         };
+
         Self::Mtls {
             sni: crate::sni(port, "", host),
             trust_domain,
@@ -187,6 +191,7 @@ mod tests {
             .parse()
             .unwrap()]));
         let any = ExpectedPeer::AnyOfNamespace("demo".parse().unwrap());
+
         // SPIFFE id, accepted by the list, accepted by the namespace.
         let cases = [
             ("spiffe://east.lab/ns/demo/sa/echo", true, true),
@@ -195,6 +200,7 @@ mod tests {
             ("spiffe://east.lab/isthmus/gateway", false, false),
             ("spiffe://west.lab/ns/demo/sa/echo", false, false),
         ];
+
         for (id, exact, namespace) in cases {
             let id = id.parse().unwrap();
             assert_eq!(

@@ -6,7 +6,8 @@ use federation_model::testing::parse;
 
 use crate::{GatewayConfig, GatewayPaths, Trust};
 
-/// The configuration of a gateway in the trust domain `<cluster>.lab`, without services and trust domains.
+/// The configuration of a gateway in the trust domain `<cluster>.lab`, without services and trust
+/// domains.
 pub fn gateway_config(cluster: &str) -> GatewayConfig {
     GatewayConfig {
         trust: Trust::new(parse(cluster), parse(&format!("{cluster}.lab"))),

@@ -1,4 +1,5 @@
-//! The trust domains of the clusterset, and the checks of a client that precede all AuthorizationPolicies.
+//! The trust domains of the clusterset, and the checks of a client that precede all
+//! AuthorizationPolicies.
 
 use std::collections::BTreeMap;
 
@@ -78,6 +79,7 @@ impl Trust {
         if is_plaintext && requires_mtls {
             return Err(Denial::MtlsRequired);
         }
+
         let Some(client) = client else { return Ok(()) };
         let domain = client.trust_domain();
         let is_revoked = self.revocations(domain).any(|revoked| match revoked {
@@ -89,13 +91,16 @@ impl Trust {
         if is_revoked {
             return Err(Denial::Revoked);
         }
+
         if *domain == self.trust_domain {
             return Ok(());
         }
+
         let cluster = self
             .cluster_domains
             .get(domain)
             .ok_or_else(|| Denial::UnknownDomain(domain.clone()))?;
+
         match scope {
             Some(scope) if scope.includes(&self.cluster, cluster) => Ok(()),
             _ => Err(Denial::NotExported(cluster.clone())),
@@ -109,6 +114,12 @@ impl Trust {
             .iter()
             .filter(|(_, cluster)| scope.includes(&self.cluster, cluster));
         included.map(|(domain, _)| domain)
+    }
+
+    /// Whether an operator has revoked this identity.
+    pub fn is_revoked(&self, id: &SpiffeId) -> bool {
+        let bundle = self.bundles.get(id.trust_domain());
+        bundle.is_some_and(|bundle| bundle.revoked.contains(&Revoked::Identity(id.clone())))
     }
 
     /// The revoked identities and certificates of a trust domain.
@@ -137,9 +148,11 @@ mod tests {
                 ..bundle("west.lab", 1, &[1])
             },
         );
+
         trust
             .cluster_domains
             .insert(parse("west.lab"), parse("west"));
+
         for (domain, serial, expected) in [
             ("west.lab", "1f", Err(Denial::Revoked)),
             ("west.lab", "2f", Ok(())),

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct WorkloadInfo {
     /// The name of its Deployment or other controller.
     pub name: String,
-    /// Its namespace.
     pub namespace: String,
     /// The label `app`.
     pub app: String,
@@ -32,6 +31,7 @@ impl WorkloadInfo {
                 .map_or(default, String::as_str)
                 .to_owned()
         };
+
         Self {
             name: name.to_owned(),
             namespace: namespace.to_owned(),
@@ -56,8 +56,9 @@ impl WorkloadInfo {
         }
     }
 
-    /// All values and the cluster, each followed by `:`. Proxies learn this text from the certificate of their peer, so the format is the
-    /// same in all releases. It has only letters, digits and `._-:`.
+    /// All values and the cluster, each followed by `:`. Proxies learn this text from the
+    /// certificate of their peer, so the format is the same in all releases. It has only letters,
+    /// digits and `._-:`.
     pub fn description(&self, cluster: &ClusterId) -> String {
         let Self {
             name,
@@ -67,6 +68,7 @@ impl WorkloadInfo {
             canonical_service,
             canonical_revision,
         } = self;
+
         let values = [
             name,
             namespace,
@@ -75,7 +77,9 @@ impl WorkloadInfo {
             canonical_service,
             canonical_revision,
         ];
+
         let mut text = String::new();
+
         for value in values
             .map(String::as_str)
             .into_iter()
@@ -89,10 +93,12 @@ impl WorkloadInfo {
                     .chain([':']),
             );
         }
+
         text
     }
 
-    /// The workload and the cluster of a peer. Its verified `id` overrides its `description`, and an invalid description is ignored.
+    /// The workload and the cluster of a peer. Its verified `id` overrides its `description`, and
+    /// an invalid description is ignored.
     pub fn identify(
         description: Option<&str>,
         id: Option<&SpiffeId>,
@@ -102,6 +108,7 @@ impl WorkloadInfo {
         if let Some(namespace) = id.and_then(SpiffeId::namespace) {
             namespace.clone_into(&mut workload.namespace);
         }
+
         (
             workload,
             id.and_then(|id| clusters.get(id.trust_domain()).cloned())
@@ -111,14 +118,19 @@ impl WorkloadInfo {
 
     fn parse(description: &str) -> Option<(Self, Option<ClusterId>)> {
         let valid = |value: &str| {
-            (value.len() <= MAX_WORKLOAD_NAME && value.chars().all(is_name_character))
-                .then(|| value.to_owned())
+            if value.len() <= MAX_WORKLOAD_NAME && value.chars().all(is_name_character) {
+                Some(value.to_owned())
+            } else {
+                None
+            }
         };
+
         let values: Vec<String> = description
             .strip_suffix(':')?
             .splitn(7, ':')
             .map(valid)
             .collect::<Option<_>>()?;
+
         let [
             name,
             namespace,
@@ -128,6 +140,7 @@ impl WorkloadInfo {
             canonical_revision,
             cluster,
         ] = values.try_into().ok()?;
+
         Some((
             Self {
                 name,
@@ -150,10 +163,8 @@ mod tests {
     fn identity_overrides_the_description() {
         use federation_model::testing::parse;
 
-        let (id, clusters) = (
-            parse("spiffe://west.lab/ns/demo/sa/a"),
-            [(parse("west.lab"), parse("west"))].into(),
-        );
+        let id = parse("spiffe://west.lab/ns/demo/sa/a");
+        let clusters = [(parse("west.lab"), parse("west"))].into();
         for (description, name) in [
             ("web:bank:::web:v1:east:", "web"),
             ("w\"b:demo:::::west:", ""),
@@ -189,6 +200,7 @@ mod tests {
                 "web-v2:shop:nsab::nsab:latest:east:",
             ),
         ];
+
         for (labels, expected) in cases {
             let labels = labels
                 .iter()

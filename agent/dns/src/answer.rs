@@ -10,7 +10,8 @@ use hickory_proto::rr::{Name, Record, RecordType};
 use super::name::{self, ZoneName};
 use super::record;
 
-/// Maximum number of records in the additional section. They are optional, and must not make the response too large for UDP.
+/// Maximum number of records in the additional section. They are optional, and must not make the
+/// response too large for UDP.
 const MAX_ADDITIONALS: usize = 16;
 
 /// The answer to a question about a name of the zone.
@@ -44,13 +45,14 @@ impl Answer {
     }
 }
 
-/// Looks up the records of a name; `None` if it belongs to another zone. The answer repeats the upper and lower case of
-/// `name`, because some resolvers check it against spoofing.
+/// Looks up the records of a name; `None` if it belongs to another zone. The answer repeats the
+/// upper and lower case of `name`, because some resolvers check it against spoofing.
 pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Option<Answer> {
     let parsed = name::parse(name)?;
     let Some(table) = table else {
         return Some(Answer::NotLoaded);
     };
+
     Some(match parsed {
         ZoneName::Apex if kind == RecordType::SOA => {
             Answer::records(vec![record::soa(record::TTL_SECONDS)], Vec::new())
@@ -84,6 +86,7 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
                         .as_ref()
                         .is_some_and(|name| name.as_str() == port)
             };
+
             match service.ports.iter().find(named) {
                 Some(port) if kind == RecordType::SRV => {
                     srv_records(name, &id, service, &BTreeSet::from([port.port]))
@@ -92,8 +95,9 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
                 None => Answer::NxDomain,
             }
         }),
-        // The specification reserves this name: it never has records. With endpoints below it, the answer must still
-        // not be NXDOMAIN, because that denies the names below as well (RFC 8020).
+        // The specification reserves this name: it never has records. With endpoints below it, the
+        // answer must still not be NXDOMAIN, because that denies the names below as well (RFC
+        // 8020).
         ZoneName::Cluster(id, cluster) => with_service(table, &id, |service| {
             no_data_if(endpoints(service).any(|endpoint| endpoint.cluster.as_str() == cluster))
         }),
@@ -110,6 +114,7 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
             if found.peek().is_none() {
                 return Answer::NxDomain;
             }
+
             address_records(name, found.map(|endpoint| endpoint.address), kind)
         }),
         ZoneName::Unknown => Answer::NxDomain,
@@ -151,8 +156,8 @@ fn service_addresses(service: &DnsService) -> BTreeSet<IpAddr> {
     }
 }
 
-/// Records of a service's own name. An SRV query returns all ports: not part of the specification, but its conformance
-/// suite expects it, and CoreDNS does the same.
+/// Records of a service's own name. An SRV query returns all ports: not part of the specification,
+/// but its conformance suite expects it, and CoreDNS does the same.
 fn service_records(name: &Name, id: &ServiceId, service: &DnsService, kind: RecordType) -> Answer {
     match kind {
         RecordType::SRV => srv_records(
@@ -165,8 +170,8 @@ fn service_records(name: &Name, id: &ServiceId, service: &DnsService, kind: Reco
     }
 }
 
-/// SRV records for these port numbers. `ports` is a set because an SRV record has no protocol: TCP and UDP on the same
-/// port are one record.
+/// SRV records for these port numbers. `ports` is a set because an SRV record has no protocol: TCP
+/// and UDP on the same port are one record.
 fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &BTreeSet<u16>) -> Answer {
     let host = record::name(&format!("{}.", id.host()));
     let targets: BTreeSet<(Name, Vec<IpAddr>)> = match &service.kind {
@@ -183,6 +188,7 @@ fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &BTreeS
             .filter(|(target, _)| !target.is_root())
             .collect(),
     };
+
     let names: BTreeSet<&Name> = targets.iter().map(|(target, _)| target).collect();
     let srv = |target: &Name| {
         ports
@@ -190,6 +196,7 @@ fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &BTreeS
             .map(|port| record::srv(name, *port, target.clone()))
             .collect::<Vec<_>>()
     };
+
     let answers = names.into_iter().flat_map(srv).collect();
     let additionals = targets
         .iter()
@@ -204,6 +211,7 @@ fn address_records(name: &Name, all: impl IntoIterator<Item = IpAddr>, kind: Rec
         RecordType::ANY => true,
         _ => false,
     };
+
     let unique: BTreeSet<IpAddr> = all.into_iter().filter(matches).collect();
     Answer::records(
         unique

@@ -1,7 +1,8 @@
-//! The public name server for one delegated zone. It answers for global hosts, and never forwards a query.
+//! The public name server for one delegated zone. It answers for global hosts, and never forwards a
+//! query.
 //!
-//! Reading order: `options` → `hosts` (selects a cluster) → `zone` (question to records) → `rate_limit` → `responder` (packet to
-//! packet) → this file (sockets) → `metrics`.
+//! Reading order: `options` → `hosts` (selects a cluster) → `zone` (question to records) →
+//! `rate_limit` → `responder` (packet to packet) → this file (sockets) → `metrics`.
 
 mod hosts;
 mod metrics;
@@ -31,9 +32,9 @@ pub use self::options::{
     AuthoritativeError, AuthoritativeOptions, DEFAULT_RESPONSES_PER_SECOND, DEFAULT_TTL_SECONDS,
     is_in_zone,
 };
-use self::rate_limit::{RateLimiter, Verdict};
-use self::responder::Responder;
-use self::zone::Zone;
+use self::rate_limit::RateLimiter;
+pub use self::rate_limit::Verdict;
+pub use self::responder::Responder;
 use crate::sockets::{self, DnsSocket};
 use crate::wire::Transport;
 
@@ -61,7 +62,10 @@ impl AuthoritativeServer {
         registry: &mut Registry,
     ) -> Result<Self, AuthoritativeError> {
         options.validate()?;
-        let (mut udp, mut tcp, mut addresses) = (Vec::new(), Vec::new(), Vec::new());
+        let mut udp = Vec::new();
+        let mut tcp = Vec::new();
+        let mut addresses = Vec::new();
+
         for &address in &options.listen {
             let failed = |source| AuthoritativeError::Bind { address, source };
             // With one socket, a flood of datagrams takes at most one core from the agent.
@@ -70,12 +74,9 @@ impl AuthoritativeServer {
             udp.extend(socket);
             tcp.push(listener);
         }
+
         let metrics = AuthoritativeMetrics::register(registry);
-        let responder = Arc::new(Responder {
-            zone: Zone::new(options),
-            table,
-            metrics,
-        });
+        let responder = Arc::new(Responder::new(options, table, metrics));
         Ok(Self {
             udp,
             tcp,
@@ -104,10 +105,13 @@ impl AuthoritativeServer {
         let (running, _stop) = io::pipe().map_err(AuthoritativeError::Socket)?;
         let running = Arc::new(running);
         let mut tasks = JoinSet::new();
+
         for socket in self.udp {
-            let (running, responder) = (Arc::clone(&running), Arc::clone(&self.responder));
-            let (mut limiter, start) =
-                (RateLimiter::new(self.responses_per_second), Instant::now());
+            let running = Arc::clone(&running);
+            let responder = Arc::clone(&self.responder);
+            let mut limiter = RateLimiter::new(self.responses_per_second);
+            let start = Instant::now();
+
             tasks.spawn_blocking(move || {
                 sockets::receive(&socket, &running, |client, query| {
                     let verdict = limiter.check(client.address, start.elapsed().as_secs());
@@ -117,6 +121,7 @@ impl AuthoritativeServer {
                 })
             });
         }
+
         for listener in self.tcp {
             let responder = Arc::clone(&self.responder);
             tasks.spawn(async move {
@@ -125,6 +130,7 @@ impl AuthoritativeServer {
                 Ok(())
             });
         }
+
         tokio::select! {
             () = stop => Ok(()),
             Some(ended) = tasks.join_next() => {
@@ -134,11 +140,13 @@ impl AuthoritativeServer {
     }
 }
 
-/// Answers the queries of one connection. It has no rate limit, because the handshake proves the client's address.
+/// Answers the queries of one connection. It has no rate limit, because the handshake proves the
+/// client's address.
 async fn serve_connection(stream: TcpStream, responder: Arc<Responder>) {
     let mut stream = LengthDelimitedCodec::builder()
         .length_field_length(2)
         .new_framed(stream);
+
     loop {
         let exchange = async {
             let query = stream.next().await?.ok()?;

@@ -1,4 +1,5 @@
-//! Forwards queries about other zones to the configured upstream servers. While they fail, expired answers are used (RFC 8767).
+//! Forwards queries about other zones to the configured upstream servers. While they fail, expired
+//! answers are used (RFC 8767).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,7 +30,8 @@ const STALE_TTL_SECONDS: u32 = 30;
 /// How long an expired answer is used before the next attempt to resolve its name.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Forwards queries to the upstream servers, preferring the fastest. All of them must serve the same names.
+/// Forwards queries to the upstream servers, preferring the fastest. All of them must serve the
+/// same names.
 #[derive(Clone)]
 pub struct Forwarder {
     resolver: TokioResolver,
@@ -65,6 +67,7 @@ impl Forwarder {
             // `true`: accept a negative answer without asking the next server.
             NameServerConfig::new(server.ip(), true, connections.into())
         });
+
         let config = ResolverConfig::from_parts(None, Vec::new(), servers.collect());
         let mut options = ResolverOpts::default();
         options.timeout = timeout / u32::try_from(ATTEMPTS).unwrap_or(1);
@@ -72,22 +75,26 @@ impl Forwarder {
         options.cache_size = CACHE_ENTRIES;
         options.use_hosts_file = ResolveHosts::Never;
         options.preserve_intermediates = true; // Include CNAME records in the answer.
+
         // Prefers the server with the lowest recent latency.
         options.server_ordering_strategy = ServerOrderingStrategy::QueryStatistics;
         options.num_concurrent_reqs = 1;
         options.try_tcp_on_error = true;
+
         let resolver = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
         let last = Cache::builder()
             .max_capacity(CACHE_ENTRIES)
             .time_to_live(MAX_STALE)
             .build();
+
         Ok(Self {
             resolver: resolver.with_options(options).build()?,
             last,
         })
     }
 
-    /// Resolves a query. If no upstream server responds, the result is the last answer, or SERVFAIL if there is none.
+    /// Resolves a query. If no upstream server responds, the result is the last answer, or SERVFAIL
+    /// if there is none.
     pub async fn resolve(&self, query: &Query) -> (ResponseCode, Sections) {
         let key = (query.name().to_lowercase(), query.query_type());
         let last = self.last.get(&key);
@@ -96,6 +103,7 @@ impl Forwarder {
         {
             return stale(last, query);
         }
+
         let (code, sections) = self.ask(query).await;
         match (code, last) {
             (ResponseCode::ServFail, Some(last)) => {
@@ -123,17 +131,20 @@ impl Forwarder {
             (ResponseCode::NoError | ResponseCode::NXDomain, Some(_)) => self.last.invalidate(&key),
             _ => {}
         }
+
         (code, sections)
     }
 
     async fn ask(&self, query: &Query) -> (ResponseCode, Sections) {
         let mut name = query.name().clone();
         name.set_fqdn(true); // Do not use a search list.
+
         match self.resolver.lookup(name, query.query_type()).await {
             Ok(response) => {
                 let answers = restore_case(response.answers(), query.name());
                 let authorities = response.authorities().to_vec();
                 let additionals = response.additionals().to_vec();
+
                 (
                     ResponseCode::NoError,
                     Sections {
@@ -168,6 +179,7 @@ fn stale(last: &LastAnswer, query: &Query) -> (ResponseCode, Sections) {
     answers
         .iter_mut()
         .for_each(|record| record.ttl = STALE_TTL_SECONDS);
+
     (
         ResponseCode::NoError,
         Sections {
@@ -177,8 +189,8 @@ fn stale(last: &LastAnswer, query: &Query) -> (ResponseCode, Sections) {
     )
 }
 
-/// Replaces the name in the records by the queried one. A cached answer has the upper and lower case of an earlier
-/// query.
+/// Replaces the name in the records by the queried one. A cached answer has the upper and lower
+/// case of an earlier query.
 fn restore_case(answers: &[Record], queried: &Name) -> Vec<Record> {
     let mut answers = answers.to_vec();
     for record in answers.iter_mut().filter(|record| record.name == *queried) {

@@ -94,7 +94,6 @@ impl DnsMetrics {
         metrics
     }
 
-    /// Counts a response.
     pub fn count_response(&self, zone: Zone, code: ResponseCode) {
         self.responses_counter(zone, code).inc();
     }

@@ -8,8 +8,8 @@ use hickory_proto::rr::Name;
 /// The labels of the zone, from the right.
 const ZONE: [&[u8]; 2] = [b"local", b"clusterset"];
 
-/// A name in the zone, by its place in the KEP-1645 schema. "No records" marks an empty non-terminal: the name exists
-/// if names below it do.
+/// A name in the zone, by its place in the KEP-1645 schema. "No records" marks an empty
+/// non-terminal: the name exists if names below it do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ZoneName {
     /// `clusterset.local`.
@@ -26,7 +26,6 @@ pub enum ZoneName {
     PortProtocol(ServiceId, Protocol),
     /// `_<port>._<proto>.<svc>...`.
     Port {
-        /// The service.
         service: ServiceId,
         /// The name of the port.
         name: String,
@@ -37,9 +36,7 @@ pub enum ZoneName {
     Cluster(ServiceId, String),
     /// `<hostname>.<cluster>.<svc>...`.
     Endpoint {
-        /// The service.
         service: ServiceId,
-        /// The cluster.
         cluster: String,
         /// The DNS label of the endpoint.
         hostname: String,
@@ -63,6 +60,7 @@ pub fn parse(name: &Name) -> Option<ZoneName> {
     if !in_zone(name) {
         return None;
     }
+
     // From the right, in lower case. Labels that are not UTF-8 match no name of the zone.
     let labels: Option<Vec<String>> = name
         .iter()
@@ -70,6 +68,7 @@ pub fn parse(name: &Name) -> Option<ZoneName> {
         .skip(ZONE.len())
         .map(|label| std::str::from_utf8(label).ok().map(str::to_ascii_lowercase))
         .collect();
+
     let parsed = labels.and_then(|labels| {
         let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
         parse_labels(&labels)
@@ -132,10 +131,12 @@ pub fn has_namespace(table: &DnsTable, namespace: &Namespace) -> bool {
     let Ok(first) = "0".parse::<ServiceName>() else {
         return false;
     };
+
     let from = ServiceId {
         namespace: namespace.clone(),
         name: first,
     };
+
     table
         .services
         .range(from..)

@@ -1,6 +1,7 @@
 //! Responses that are encoded once after each change of the table, and then reused.
 //!
-//! Queries over UDP with the same bytes after their id get the same response, except for the order of the addresses.
+//! Queries over UDP with the same bytes after their id get the same response, except for the order
+//! of the addresses.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -44,11 +45,13 @@ impl PreparedResponses {
             self.responses = HashMap::new();
             self.table = self.responder.table.load();
         }
+
         let (id, query) = packet.split_at(packet.len().min(2));
         if let Some(prepared) = self.responses.get(query) {
             prepared.count.inc();
             return Action::Reply(prepared.respond(id));
         }
+
         let action = self.responder.handle(packet, Transport::Udp);
         if let Action::Answer(response, code) = &action
             && is_common(packet)
@@ -57,10 +60,12 @@ impl PreparedResponses {
             if self.responses.len() >= MAX_RESPONSES {
                 self.responses.clear();
             }
+
             let count = self
                 .responder
                 .metrics
                 .responses_counter(Zone::clusterset, *code);
+
             self.responses.insert(
                 query.into(),
                 Prepared {
@@ -70,11 +75,13 @@ impl PreparedResponses {
                 },
             );
         }
+
         action
     }
 }
 
-/// Whether others could send the same query: it ends with its question, or with an OPT record without options such as cookies.
+/// Whether others could send the same query: it ends with its question, or with an OPT record
+/// without options such as cookies.
 fn is_common(packet: &[u8]) -> bool {
     packet.get(10..HEADER) == Some(&[0, 0]) || packet.ends_with(&[0, 0])
 }
@@ -114,8 +121,10 @@ impl Addresses {
         while let length @ 1.. = usize::from(*response.get(start)?) {
             start += 1 + length;
         }
+
         // The end of the name, the type and the class of the question.
         start += 5;
+
         if count < 2 {
             return Some(Self {
                 start,
@@ -123,6 +132,7 @@ impl Addresses {
                 count,
             });
         }
+
         let records = response.get(start..)?;
         let first = records.get(..RECORD_HEADER)?;
         let size = match first {
@@ -130,9 +140,13 @@ impl Addresses {
             [0xc0, 12, 0, 28, ..] => RECORD_HEADER + 16,
             _ => return None,
         };
+
         let all = records.chunks_exact(size).take(count);
-        (all.len() == count && all.clone().all(|record| record.starts_with(first)))
-            .then_some(Self { start, size, count })
+        if all.len() == count && all.clone().all(|record| record.starts_with(first)) {
+            Some(Self { start, size, count })
+        } else {
+            None
+        }
     }
 
     /// Clients that use only the first address share the load.

@@ -19,9 +19,11 @@ pub async fn is_zone_forwarded(servers: &[IpAddr]) -> bool {
     let Ok(resolver) = Forwarder::new(&servers, TIMEOUT) else {
         return false;
     };
+
     let (_, sections) = resolver
         .resolve(&Query::query(own.name.clone(), RecordType::SOA))
         .await;
+
     sections
         .answers
         .iter()

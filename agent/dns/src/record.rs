@@ -5,12 +5,14 @@ use std::net::IpAddr;
 use hickory_proto::rr::rdata::{A, AAAA, SOA, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record};
 
-/// TTL of most records, in seconds. It is short because clients must notice changes of readiness soon.
+/// TTL of most records, in seconds. It is short because clients must notice changes of readiness
+/// soon.
 pub const TTL_SECONDS: u32 = 5;
 /// TTL of the schema version, in seconds (from the example in the DNS specification).
 pub const VERSION_TTL_SECONDS: u32 = 28_800;
-/// How long clients may cache an NXDOMAIN, in seconds. Zero, because a service can be exported at any moment, and
-/// because CoreDNS with `serve_stale` prefers a cached NXDOMAIN to a cached answer while this server is down.
+/// How long clients may cache an NXDOMAIN, in seconds. Zero, because a service can be exported at
+/// any moment, and because CoreDNS with `serve_stale` prefers a cached NXDOMAIN to a cached answer
+/// while this server is down.
 pub const NXDOMAIN_TTL_SECONDS: u32 = 0;
 /// The supported version of the DNS schema (KEP-1645, DNS specification).
 pub const SCHEMA_VERSION: &str = "1.0.0";
@@ -20,8 +22,8 @@ pub fn apex() -> Name {
     name("clusterset.local.")
 }
 
-/// The SOA record of the zone. In a negative answer, both `minimum` and the record's TTL limit how many seconds clients
-/// cache the answer (RFC 2308, section 5).
+/// The SOA record of the zone. In a negative answer, both `minimum` and the record's TTL limit how
+/// many seconds clients cache the answer (RFC 2308, section 5).
 pub fn soa(minimum: u32) -> Record {
     let soa = SOA::new(
         name("ns.dns.clusterset.local."),
@@ -32,6 +34,7 @@ pub fn soa(minimum: u32) -> Record {
         86_400,
         minimum,
     );
+
     Record::from_rdata(apex(), minimum, RData::SOA(soa))
 }
 
@@ -59,8 +62,9 @@ pub fn version(owner: &Name) -> Record {
     Record::from_rdata(owner.clone(), VERSION_TTL_SECONDS, data)
 }
 
-/// Converts text that consists of valid labels. Returns the root if the name is too long: only the name of an endpoint
-/// can be, since a service's host has at most 4 × 63 bytes of labels and 22 of suffix.
+/// Converts text that consists of valid labels. Returns the root if the name is too long: only the
+/// name of an endpoint can be, since a service's host has at most 4 × 63 bytes of labels and 22 of
+/// suffix.
 pub fn name(text: &str) -> Name {
     Name::from_ascii(text).map_or_else(|_| Name::root(), |name| name.to_lowercase())
 }

@@ -18,7 +18,8 @@ use super::table::SharedTable;
 use super::wire::{Question, Responder, Sections};
 use super::{tcp, threads};
 
-/// Maximum number of queries that wait for upstream servers. Each client address has a fair share. Further ones are answered with SERVFAIL.
+/// Maximum number of queries that wait for upstream servers. Each client address has a fair share.
+/// Further ones are answered with SERVFAIL.
 pub(super) const MAX_FORWARDS: usize = 1_024;
 
 /// Options of the DNS server.
@@ -49,7 +50,6 @@ pub enum DnsError {
     /// The address cannot be bound.
     #[error("DNS server cannot listen on {address}")]
     Bind {
-        /// The address.
         address: SocketAddr,
         /// The reason.
         #[source]
@@ -97,6 +97,7 @@ impl DnsServer {
                 Some(forwarder.map_err(|error| DnsError::Upstream(Box::new(error)))?)
             }
         };
+
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         let bound = sockets::bind(options.listen, cores).await;
         let (udp, tcp) = bound.map_err(|source| DnsError::Bind {
@@ -105,16 +106,19 @@ impl DnsServer {
         })?;
         let address = tcp.local_addr().map_err(DnsError::Socket)?;
         let metrics = DnsMetrics::register(registry);
+
         let responder = Responder {
             table,
             metrics,
             forwards: forwarder.is_some(),
         };
+
         let shared = Shared {
             responder,
             forwarder,
             forwards: ConnectionLimit::new(MAX_FORWARDS),
         };
+
         Ok(Self {
             udp,
             tcp,
@@ -152,6 +156,7 @@ impl Shared {
         let (Some(forwarder), Some(slot)) = (&self.forwarder, self.forwards.admit(client)) else {
             return self.overloaded(question);
         };
+
         let _waiting = slot.activity().begin();
         let resolved = tokio::select! {
             resolved = forwarder.resolve(question.query()) => Some(resolved),
@@ -160,6 +165,7 @@ impl Shared {
         let Some((code, sections)) = resolved else {
             return self.overloaded(question);
         };
+
         self.responder.metrics.count_response(Zone::forwarded, code);
         question.response(code, sections, Zone::forwarded)
     }

@@ -16,7 +16,8 @@ use tokio::time::sleep;
 
 /// Largest query, in bytes. Larger datagrams are cut, and then do not decode.
 pub(crate) const MAX_QUERY_BYTES: usize = 4_096;
-/// Maximum number of open connections of a listener. A further one replaces an idle connection of the owner with the most.
+/// Maximum number of open connections of a listener. A further one replaces an idle connection of
+/// the owner with the most.
 pub(crate) const MAX_CONNECTIONS: usize = 256;
 /// Attempts to find a port that is free for both UDP and TCP, if the system chooses it.
 const PORT_ATTEMPTS: usize = 16;
@@ -24,7 +25,8 @@ const PORT_ATTEMPTS: usize = 16;
 /// A UDP socket of a listener.
 pub(crate) type DnsSocket = DatagramSocket<UdpSocket>;
 
-/// Binds a socket. If it `is_shared` with others of this process, the kernel distributes the clients.
+/// Binds a socket. If it `is_shared` with others of this process, the kernel distributes the
+/// clients.
 fn bind_udp(address: SocketAddr, is_shared: bool) -> io::Result<DnsSocket> {
     let socket = Socket::new(
         Domain::for_address(address),
@@ -36,7 +38,8 @@ fn bind_udp(address: SocketAddr, is_shared: bool) -> io::Result<DnsSocket> {
     DatagramSocket::new(socket.into())
 }
 
-/// Binds `count` UDP sockets and a TCP listener. Another process could share the address with the sockets, but not with the listener.
+/// Binds `count` UDP sockets and a TCP listener. Another process could share the address with the
+/// sockets, but not with the listener.
 pub(crate) async fn bind(
     listen: SocketAddr,
     count: usize,
@@ -45,6 +48,7 @@ pub(crate) async fn bind(
     loop {
         let first = bind_udp(listen, count > 1)?;
         let address = first.socket.local_addr()?;
+
         match TcpListener::bind(address).await {
             Ok(tcp) => {
                 let others = (1..count).map(|_| bind_udp(address, true));
@@ -61,7 +65,8 @@ pub(crate) async fn bind(
     }
 }
 
-/// Passes each datagram to `handle`. Blocks until the socket fails, or the other end of `running` is closed.
+/// Passes each datagram to `handle`. Blocks until the socket fails, or the other end of `running`
+/// is closed.
 pub(crate) fn receive(
     socket: &DnsSocket,
     running: &PipeReader,
@@ -82,10 +87,12 @@ pub(crate) fn receive(
             }
             Err(error) => return Err(error),
         };
+
         for (client, query) in queries {
             handle(client, query.get(..MAX_QUERY_BYTES).unwrap_or(query));
         }
     }
+
     Ok(())
 }
 
@@ -107,21 +114,25 @@ pub(crate) fn send(socket: &DnsSocket, client: Client, response: &[u8]) {
     }
 }
 
-/// Serves each connection in a task. Clients with the same `owner` have one fair share of the connections.
+/// Serves each connection in a task. Clients with the same `owner` have one fair share of the
+/// connections.
 pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
     listener: &TcpListener,
     owner: fn(IpAddr) -> IpAddr,
     serve: impl Fn(TcpStream, IpAddr, Activity) -> F,
 ) {
     let slots = ConnectionLimit::new(MAX_CONNECTIONS);
+
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
+
         match listener.accept().await {
             Ok((stream, client)) => {
                 let Some(slot) = slots.admit(owner(client.ip())) else {
                     continue;
                 };
+
                 let serving = serve(stream, client.ip(), slot.activity().clone());
                 connections.spawn(async move {
                     tokio::select! {
@@ -131,7 +142,8 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
                     }
                 });
             }
-            // The client disconnected, or the process has no free file descriptors. The pause prevents a busy loop.
+            // The client disconnected, or the process has no free file descriptors. The pause
+            // prevents a busy loop.
             Err(error) => {
                 tracing::warn!(%error, "DNS connection not accepted");
                 sleep(Duration::from_millis(50)).await;

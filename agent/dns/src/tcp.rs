@@ -16,7 +16,8 @@ use super::server::Shared;
 use super::sockets;
 use super::wire::{Action, Transport};
 
-/// Maximum number of queries of one connection that wait for upstream servers. Further ones are not read yet.
+/// Maximum number of queries of one connection that wait for upstream servers. Further ones are not
+/// read yet.
 const MAX_PIPELINED: usize = 32;
 /// Time limit for a query, including the wait for it, and for a response.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,7 +36,9 @@ async fn serve_connection(stream: TcpStream, client: IpAddr, shared: &Shared, ac
         .length_field_length(2)
         .new_codec();
     let mut stream = Framed::new(stream, codec);
-    let (mut forwarded, mut is_open) = (FuturesUnordered::new(), true);
+    let mut forwarded = FuturesUnordered::new();
+    let mut is_open = true;
+
     while is_open || !forwarded.is_empty() {
         let reply = tokio::select! {
             Some(reply) = forwarded.next() => reply,
@@ -56,6 +59,7 @@ async fn serve_connection(stream: TcpStream, client: IpAddr, shared: &Shared, ac
             }
             () = sleep(IDLE_TIMEOUT) => return,
         };
+
         if !matches!(
             timeout(IDLE_TIMEOUT, stream.send(Bytes::from(reply))).await,
             Ok(Ok(()))

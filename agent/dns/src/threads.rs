@@ -1,4 +1,5 @@
-//! The threads that answer queries over UDP, one for each core. Each waits for its own socket, so answering needs no other thread.
+//! The threads that answer queries over UDP, one for each core. Each waits for its own socket, so
+//! answering needs no other thread.
 
 use std::io::{self, PipeReader};
 use std::sync::Arc;
@@ -21,12 +22,16 @@ pub(super) async fn run(sockets: Vec<DnsSocket>, shared: &Arc<Shared>) -> io::Re
     let (running, _stop) = io::pipe()?;
     let running = Arc::new(running);
     let (forward, mut forwarded) = mpsc::channel::<Forwarded>(MAX_FORWARDS);
-    let (mut threads, mut waiting) = (JoinSet::new(), JoinSet::new());
+    let mut threads = JoinSet::new();
+    let mut waiting = JoinSet::new();
+
     for socket in sockets {
-        let (running, shared, forward) =
-            (Arc::clone(&running), Arc::clone(shared), forward.clone());
+        let running = Arc::clone(&running);
+        let shared = Arc::clone(shared);
+        let forward = forward.clone();
         threads.spawn_blocking(move || serve(&Arc::new(socket), &running, &shared, &forward));
     }
+
     loop {
         tokio::select! {
             Some((socket, client, question)) = forwarded.recv() => {

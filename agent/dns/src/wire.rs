@@ -1,4 +1,7 @@
-//! Turns a query packet into a response packet. Questions about other zones are left to the forwarder.
+//! Turns a query packet into a response packet. Questions about other zones are left to the
+//! forwarder.
+
+mod opt;
 
 use hickory_proto::op::{
     Edns, Header, Message, MessageType, Metadata, OpCode, Query, ResponseCode,
@@ -11,8 +14,8 @@ use super::metrics::{DnsMetrics, Malformed, Zone};
 use super::record;
 use super::table::SharedTable;
 
-/// Largest response over UDP, in bytes, even if the client accepts more. Larger packets are fragmented (DNS flag day
-/// 2020, RFC 9715).
+/// Largest response over UDP, in bytes, even if the client accepts more. Larger packets are
+/// fragmented (DNS flag day 2020, RFC 9715).
 pub const MAX_UDP_BYTES: u16 = 1_232;
 /// Response size that every client accepts over UDP (RFC 1035, section 4.2.1).
 const MIN_UDP_BYTES: u16 = 512;
@@ -93,7 +96,8 @@ pub struct Responder {
 }
 
 impl Responder {
-    /// Handles one packet. Any input is safe: no panic, and no allocation out of proportion to the packet.
+    /// Handles one packet. Any input is safe: no panic, and no allocation out of proportion to the
+    /// packet.
     pub fn handle(&self, packet: &[u8], transport: Transport) -> Action {
         match Question::decode(packet, transport) {
             Ok(question) => self.answer(question),
@@ -116,9 +120,11 @@ impl Responder {
             Action::Reply(question.response(code, sections, zone))
         };
         let refuse = |question, code| reply(question, code, Sections::default(), Zone::forwarded);
+
         if let Some(code) = question.unsupported() {
             return refuse(question, code);
         }
+
         let table = self.table.load();
         let Some(answer) = answer::look_up(table.as_deref(), question.query.name(), kind) else {
             if self.forwards {
@@ -126,10 +132,12 @@ impl Responder {
             }
             return refuse(question, ResponseCode::Refused);
         };
+
         let negative = |ttl| Sections {
             authorities: vec![record::soa(ttl)],
             ..Sections::default()
         };
+
         let (code, sections) = match answer {
             Answer::Records {
                 mut answers,
@@ -159,6 +167,7 @@ impl Responder {
                 );
             }
         };
+
         self.metrics.count_response(Zone::clusterset, code);
         Action::Answer(question.response(code, sections, Zone::clusterset), code)
     }
@@ -170,8 +179,8 @@ impl Question {
             reason: Some(reason),
             response: None,
         };
-        let header =
-            Header::read(&mut BinDecoder::new(packet)).map_err(|_| ignore(Malformed::short))?;
+        let mut decoder = BinDecoder::new(packet);
+        let header = Header::read(&mut decoder).map_err(|_| ignore(Malformed::short))?;
         let Header {
             metadata: request,
             counts,
@@ -179,15 +188,27 @@ impl Question {
         if request.message_type == MessageType::Response {
             return Err(ignore(Malformed::response));
         }
-        let reject = |reason, code| InvalidPacket {
-            reason,
-            response: Some(error_response(&request, code)),
+
+        let query = if counts.queries == 1 {
+            Query::read(&mut decoder).ok()
+        } else {
+            None
+        };
+        let opt::Scan {
+            edns,
+            is_well_formed,
+        } = opt::scan(packet);
+        let reject = |reason, code| {
+            let response = error_response(&request, code, query.as_ref(), edns.as_ref());
+            InvalidPacket {
+                reason,
+                response: Some(response),
+            }
         };
         if request.op_code != OpCode::Query {
             return Err(reject(None, ResponseCode::NotImp));
         }
         let malformed = |reason| reject(Some(reason), ResponseCode::FormErr);
-        // Checked before decoding, because the decoder allocates by these counts.
         if counts.queries != 1
             || counts.answers != 0
             || counts.authorities != 0
@@ -195,18 +216,15 @@ impl Question {
         {
             return Err(malformed(Malformed::counts));
         }
-        let message = Message::from_vec(packet).map_err(|_| malformed(Malformed::undecodable))?;
-        let query = message
-            .queries
-            .into_iter()
-            .next()
-            .ok_or_else(|| malformed(Malformed::counts))?;
-        Ok(Self {
-            request,
-            query,
-            edns: message.edns,
-            transport,
-        })
+        match query {
+            Some(query) if is_well_formed => Ok(Self {
+                request,
+                query,
+                edns,
+                transport,
+            }),
+            _ => Err(malformed(Malformed::undecodable)),
+        }
     }
 
     /// The response code for a later EDNS version, another class than IN, or a zone transfer.
@@ -214,8 +232,13 @@ impl Question {
         if self.edns.as_ref().is_some_and(|edns| edns.version() > 0) {
             return Some(ResponseCode::BADVERS);
         }
+
         let is_transfer = matches!(self.query.query_type(), RecordType::AXFR | RecordType::IXFR);
-        (self.query.query_class() != DNSClass::IN || is_transfer).then_some(ResponseCode::Refused)
+        if self.query.query_class() != DNSClass::IN || is_transfer {
+            Some(ResponseCode::Refused)
+        } else {
+            None
+        }
     }
 
     /// The name, type and class.
@@ -239,47 +262,60 @@ impl Question {
         metadata.authoritative = flags.authoritative;
         metadata.recursion_available = flags.recursion_available;
         metadata.truncation = flags.truncated;
+
         let client_limit = self.edns.as_ref().map_or(MIN_UDP_BYTES, Edns::max_payload);
         let limit = match self.transport {
             Transport::Tcp => u16::MAX,
             Transport::Udp => client_limit.clamp(MIN_UDP_BYTES, MAX_UDP_BYTES),
         };
+
         let mut message = Message::new(metadata.id, MessageType::Response, metadata.op_code);
         message.metadata = metadata;
         message.queries = vec![self.query];
         message.answers = sections.answers;
         message.authorities = sections.authorities;
         message.additionals = sections.additionals;
-        message.edns = self.edns.map(|asked| {
-            let mut edns = Edns::new();
-            edns.set_max_payload(MAX_UDP_BYTES).set_version(0);
-            edns.set_dnssec_ok(flags.echoes_dnssec_ok && asked.flags().dnssec_ok);
-            edns
-        });
-        encode_within(message, limit)
-            .unwrap_or_else(|| error_response(&self.request, ResponseCode::ServFail))
+
+        message.edns = self
+            .edns
+            .as_ref()
+            .map(|asked| response_edns(flags.echoes_dnssec_ok && asked.flags().dnssec_ok));
+
+        encode_within(message, limit).unwrap_or_else(|| {
+            error_response(
+                &self.request,
+                ResponseCode::ServFail,
+                None,
+                self.edns.as_ref(),
+            )
+        })
     }
 }
 
-/// Encodes into at most `limit` bytes. If the message is too large, it omits the additional section. If that is not
-/// enough, it keeps as many answers as fit and sets the TC bit. Most clients then ask by TCP; old musl clients do not,
-/// and use the partial answer.
+/// Encodes into at most `limit` bytes. If the message is too large, it omits the additional
+/// section. If that is not enough, it keeps as many answers as fit and sets the TC bit. Most
+/// clients then ask by TCP; old musl clients do not, and use the partial answer.
 fn encode_within(mut message: Message, limit: u16) -> Option<Vec<u8>> {
     let (bytes, truncated) = encode(&message, limit)?;
     if !truncated {
         return Some(bytes);
     }
+
     message.additionals.clear();
     let (bytes, truncated) = encode(&message, limit)?;
     if !truncated {
         return Some(bytes);
     }
+
     message.authorities.clear();
     message.metadata.truncation = true;
     let answers = std::mem::take(&mut message.answers);
+
     // The most answers that are known to fit, and the fewest that do not.
-    let (mut fit, mut excess) = (0, answers.len());
+    let mut fit = 0;
+    let mut excess = answers.len();
     let mut encoded = message.to_vec().ok()?;
+
     while excess - fit > 1 {
         let count = fit.midpoint(excess);
         message.answers = answers.iter().take(count).cloned().collect();
@@ -288,6 +324,7 @@ fn encode_within(mut message: Message, limit: u16) -> Option<Vec<u8>> {
             _ => excess = count,
         }
     }
+
     Some(encoded)
 }
 
@@ -303,15 +340,32 @@ fn encode(message: &Message, limit: u16) -> Option<(Vec<u8>, bool)> {
     Some((bytes, truncated))
 }
 
-/// A response without a question or records.
-fn error_response(request: &Metadata, code: ResponseCode) -> Vec<u8> {
+fn response_edns(dnssec_ok: bool) -> Edns {
+    let mut edns = Edns::new();
+    edns.set_max_payload(MAX_UDP_BYTES)
+        .set_version(0)
+        .set_dnssec_ok(dnssec_ok);
+    edns
+}
+
+/// A response without answers. If it lacked the OPT record, the client would turn EDNS off (RFC
+/// 6891, section 7).
+fn error_response(
+    request: &Metadata,
+    code: ResponseCode,
+    query: Option<&Query>,
+    edns: Option<&Edns>,
+) -> Vec<u8> {
     let mut message = Message::new(request.id, MessageType::Response, request.op_code);
     message.metadata = Metadata::response_from_request(request);
     message.metadata.response_code = code;
+    message.queries.extend(query.cloned());
+    message.edns = edns.map(|asked| response_edns(asked.flags().dnssec_ok));
     message.to_vec().unwrap_or_default()
 }
 
-/// Rotates the records by the id of the query, so that clients which use only the first record share the load.
+/// Rotates the records by the id of the query, so that clients which use only the first record
+/// share the load.
 fn rotate(answers: &mut [Record], id: u16) {
     if answers.len() > 1 {
         let by = usize::from(id) % answers.len();

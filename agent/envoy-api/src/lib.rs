@@ -1,8 +1,9 @@
 //! The messages of Envoy's API that the agent uses, with Envoy's own names and field numbers.
 //!
-//! The generated code of the full API has 90,000 lines. `proto/` declares only the messages in use. To add a field or
-//! message, copy its name and number from Envoy's definition and regenerate `src/gen` (see `tests/generated.rs`). The
-//! agent's tests run an Envoy that rejects unknown fields.
+//! The generated code of the full API has 90,000 lines. `proto/` declares only the messages in use.
+//! To add a field or message, copy its name and number from Envoy's definition and regenerate
+//! `src/gen` (see `tests/generated.rs`). The agent's tests run an Envoy that rejects unknown
+//! fields.
 
 #[allow(
     missing_docs,

@@ -21,6 +21,7 @@ fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {
             .into_owned();
         Ok((name, fs::read(path)?))
     });
+
     entries.collect()
 }
 
@@ -34,11 +35,13 @@ fn generate(out: &Path) -> anyhow::Result<()> {
         out.join("descriptors.bin"),
         compiler.encode_file_descriptor_set(),
     )?;
+
     let mut prost = tonic_prost_build::Config::new();
     prost
         .enable_type_names()
         .type_name_domain(["."], "type.googleapis.com")
         .include_file("packages.rs");
+
     tonic_prost_build::configure()
         .out_dir(out)
         // Maps must be sorted, because the agent compares encoded messages by hash.
@@ -53,6 +56,7 @@ fn checked_in_code_matches_the_protos() -> anyhow::Result<()> {
     generate(fresh.path())?;
     let fresh = files_in(fresh.path())?;
     let checked_in = crate_dir().join("src/gen");
+
     if std::env::var_os("ISTHMUS_REGENERATE").is_some() {
         fs::remove_dir_all(&checked_in)?;
         fs::create_dir_all(&checked_in)?;
@@ -60,16 +64,19 @@ fn checked_in_code_matches_the_protos() -> anyhow::Result<()> {
             fs::write(checked_in.join(name), content)?;
         }
     }
+
     let current = files_in(&checked_in)?;
     assert!(
         current.keys().eq(fresh.keys()),
         "src/gen has missing or additional files: regenerate it"
     );
+
     for (name, content) in &fresh {
         assert!(
             current.get(name) == Some(content),
             "src/gen/{name} does not match its proto: regenerate it"
         );
     }
+
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! Derives the exports of this cluster from its objects: for each ServiceExport a [`LocalExport`] or the reason why it
-//! is invalid. An invalid Service or EndpointSlice affects only its own export.
+//! Derives the exports of this cluster from its objects: for each ServiceExport a [`LocalExport`]
+//! or the reason why it is invalid. An invalid Service or EndpointSlice affects only its own
+//! export.
 
 mod annotations;
 mod behavior;
@@ -29,14 +30,13 @@ pub use builder::LocalViewBuilder;
 pub use pod_exports::is_name_of_pod;
 pub use zone_drains::DrainedZones;
 
-/// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit holds for
-/// annotations.
+/// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit
+/// holds for annotations.
 pub const MAX_METADATA_BYTES: usize = 64 * 1024;
 
 /// Settings of this cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterFacts {
-    /// Its id.
     pub cluster: ClusterId,
     /// The trust domain of its workloads.
     pub trust_domain: TrustDomain,
@@ -63,8 +63,8 @@ struct DerivedExport {
     warning: Option<String>,
 }
 
-/// Derives one export. `last_options` are its last valid settings. They stay in use while the present ones have a
-/// error.
+/// Derives one export. `last_options` are its last valid settings. They stay in use while the
+/// present ones have an error.
 fn derive_export(
     id: &ServiceId,
     objects: &ExportObjects,
@@ -82,6 +82,7 @@ fn derive_export(
         let problem = format!("there is no Namespace {}", id.namespace);
         return Err(invalid_field("metadata.namespace", problem));
     }
+
     let service = service.as_ref().ok_or(InvalidExport::NoService)?;
     let default_spec = ServiceSpec::default();
     let spec = service.spec.as_ref().unwrap_or(&default_spec);
@@ -92,6 +93,7 @@ fn derive_export(
         let problem = "gateways do not forward SCTP, and the Service has no other port";
         return Err(invalid_field("spec.ports", problem));
     }
+
     let (options, error) = match (
         annotations::parse(service_export, service, facts),
         last_options,
@@ -100,11 +102,13 @@ fn derive_export(
         (Err(error), Some(last)) => (last.clone(), Some(error)),
         (Err(error), None) => return Err(error),
     };
+
     check_metadata("spec.exportedLabels", &service_export.exported_labels)?;
     check_metadata(
         "spec.exportedAnnotations",
         &service_export.exported_annotations,
     )?;
+
     let usable = usable(spec, kind);
     let parse = |protocol| {
         endpoints::parse(
@@ -116,13 +120,16 @@ fn derive_export(
             protocol,
         )
     };
+
     let endpoints = parse(Protocol::Tcp)?;
     let has_udp = ports.iter().any(|port| port.protocol == Protocol::Udp);
+
     let udp = if has_udp {
         parse(Protocol::Udp)?
     } else {
         ServiceEndpoints::default()
     };
+
     let mut export = Export {
         cluster: facts.cluster.clone(),
         service: id.clone(),
@@ -148,13 +155,16 @@ fn derive_export(
         endpoint_list: None,
         capacity: None,
     };
+
     let capacity = annotations::capacity(service_export, service, &export);
     export.capacity = capacity.clone().unwrap_or_default();
+
     let warning = warnings::warning(
         &export,
         &facts.trust_domain,
         [endpoints.unused, capacity.err()],
     );
+
     let mut export = LocalExport {
         backends: endpoints.backends,
         udp_backends: udp.backends,
@@ -164,11 +174,13 @@ fn derive_export(
         proxy_protocol: options.proxy_protocol,
         ..LocalExport::new(export)
     };
+
     let pods = if facts.pod_vips {
         pod_exports::split(&mut export, drained)
     } else {
         Vec::new()
     };
+
     Ok(DerivedExport {
         export,
         pods,
@@ -199,18 +211,23 @@ pub fn service_backends(
         &DrainedZones::default(),
         protocol,
     )?;
+
     Ok(endpoints.backends)
 }
 
 fn usable(spec: &ServiceSpec, kind: ExportKind) -> Usable {
+    if spec.publish_not_ready_addresses == Some(true) {
+        return Usable::All;
+    }
+
     match kind {
-        _ if spec.publish_not_ready_addresses == Some(true) => Usable::All,
         ExportKind::ClusterSetIp => Usable::ReadyOrServing,
         ExportKind::Headless => Usable::Ready,
     }
 }
 
-/// ClusterIP, NodePort and LoadBalancer Services differ only in how clients outside the cluster reach them.
+/// ClusterIP, NodePort and LoadBalancer Services differ only in how clients outside the cluster
+/// reach them.
 fn export_kind(spec: &ServiceSpec) -> Result<ExportKind, InvalidExport> {
     match spec.type_.as_deref() {
         None | Some("" | "ClusterIP" | "NodePort" | "LoadBalancer") => {}
@@ -220,10 +237,15 @@ fn export_kind(spec: &ServiceSpec) -> Result<ExportKind, InvalidExport> {
             return Err(invalid_field("spec.type", problem));
         }
     }
-    let none = |address: Option<&String>| address.is_some_and(|a| a == "None");
-    let headless = none(spec.cluster_ip.as_ref())
-        || none(spec.cluster_ips.as_deref().unwrap_or_default().first());
-    Ok(if headless {
+
+    let first_address = spec.cluster_ips.iter().flatten().next();
+    let is_headless = spec
+        .cluster_ip
+        .iter()
+        .chain(first_address)
+        .any(|address| address == "None");
+
+    Ok(if is_headless {
         ExportKind::Headless
     } else {
         ExportKind::ClusterSetIp
@@ -237,6 +259,7 @@ fn check_metadata(path: &str, map: &BTreeMap<String, String>) -> Result<(), Inva
             format!("{} entries, at most {MAX_METADATA} are allowed", map.len()),
         ));
     }
+
     let bytes: usize = map
         .iter()
         .map(|(key, value)| key.len().saturating_add(value.len()))
@@ -247,6 +270,7 @@ fn check_metadata(path: &str, map: &BTreeMap<String, String>) -> Result<(), Inva
             format!("{bytes} bytes in all, at most {MAX_METADATA_BYTES} are allowed"),
         ));
     }
+
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! From the Services and ServiceExports of a cluster to its exports. Pure.
 //!
-//! Reading order: [`local`] (the result) → [`derive`] (which ServiceExports are valid) → [`listing`] (endpoints and their mTLS modes).
+//! Reading order: [`local`] (the result) → [`derive`] (which ServiceExports are valid) →
+//! [`listing`] (endpoints and their mTLS modes).
 
 pub mod derive;
 pub mod listing;

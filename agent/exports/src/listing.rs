@@ -1,7 +1,8 @@
 //! Lists the endpoints of exports, and gives each the mTLS mode of its pod.
 //!
-//! Clients accept the identities of the east-west gateways and of all sidecars, also of pods that are not ready yet. So they know an
-//! identity before they reach it, and a rollout that adds or removes sidecars needs no delay.
+//! Clients accept the identities of the east-west gateways and of all sidecars, also of pods that
+//! are not ready yet. So they know an identity before they reach it, and a rollout that adds or
+//! removes sidecars needs no delay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -51,11 +52,13 @@ impl EndpointLister {
             .exports
             .iter()
             .filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
+
         let inputs = with_vip.map(|(id, own)| {
             let traits = Traits {
                 gateways_keep_connections: self.gateways_keep_connections,
                 is_open_to_waypoints: self.open_to_waypoints.contains(id),
             };
+
             (
                 id.clone(),
                 (
@@ -65,9 +68,11 @@ impl EndpointLister {
                 ),
             )
         });
+
         let listed = self.listed.update(inputs, |_, (own, pods, traits)| {
             with_list(own, pods, domain, *traits)
         });
+
         view.exports.extend(
             listed
                 .into_iter()
@@ -90,6 +95,7 @@ pub fn keep_published<'a>(
         let own = Arc::make_mut(own);
         let export = Arc::make_mut(&mut own.export);
         export.endpoint_list.clone_from(&last.endpoint_list);
+
         if own.is_mtls_automatic {
             export.mtls = last.mtls.clone();
             let listed =
@@ -98,6 +104,7 @@ pub fn keep_published<'a>(
                 Some((backend.address, listed(backend)?.class.identity.clone()?))
             };
             own.sidecars = own.backends.iter().filter_map(identity).collect();
+
             own.gateways_forward = last.mtls.is_end_to_end()
                 && own
                     .backends
@@ -116,12 +123,14 @@ fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, traits: Trait
             pod.as_ref()?.mtls_identity(backend.address.port())?.clone(),
         ))
     });
+
     let sidecars: BTreeMap<SocketAddr, SpiffeId> = sidecars.collect();
     let identities: BTreeSet<SpiffeId> = sidecars
         .values()
         .cloned()
         .chain(SpiffeId::gateway(domain))
         .collect();
+
     if own.is_mtls_automatic && (2..=MAX_NAMES).contains(&identities.len()) {
         // Pods that are not ready count if there are no others.
         let is_serving = own.backends.iter().any(|backend| backend.ready);
@@ -133,6 +142,7 @@ fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, traits: Trait
         own.sidecars = sidecars;
         Arc::make_mut(&mut own.export).mtls = MtlsMode::EndToEnd { identities };
     }
+
     Arc::make_mut(&mut own.export).endpoint_list = list(&own, pods, traits);
     own
 }
@@ -142,6 +152,7 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
     if !own.export.visible_to_other_clusters() {
         return None;
     }
+
     let mut by_id: BTreeMap<EndpointId, Vec<(&LocalEndpoint, Option<&Workload>)>> = BTreeMap::new();
     for (backend, pod) in own.backends.iter().zip(pods) {
         by_id
@@ -149,9 +160,11 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
             .or_default()
             .push((backend, pod.as_deref()));
     }
+
     if by_id.len() > MAX_LISTED_ENDPOINTS {
         return None;
     }
+
     let endpoints = by_id.into_iter().filter_map(|(id, ports)| {
         let (best, pod) = ports.iter().min_by_key(|(backend, _)| backend.state)?;
         let mut class = EndpointClass {
@@ -162,26 +175,31 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
             labels: listed_labels(own, *pod),
             ports: ports.iter().map(|(backend, _)| backend.port).collect(),
         };
+
         class.set_keeps_connections(
             traits.gateways_keep_connections
                 && ports
                     .iter()
                     .all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
         );
+
         let is_forwarded = ports
             .iter()
             .all(|(backend, _)| own.sidecars.contains_key(&backend.address));
+
         if let Some(value) = routable_label(*pod, is_forwarded, traits)
             && class.labels.len() < MAX_ENDPOINT_LABELS
         {
             class.labels.insert(ROUTABLE_LABEL.to_owned(), value);
         }
+
         let LocalEndpoint {
             state,
             zone,
             hostname,
             ..
         } = (*best).clone();
+
         Some((
             id,
             ListedEndpoint {
@@ -192,11 +210,13 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
             },
         ))
     });
+
     Some(endpoints.collect::<EndpointList>())
         .filter(|list| list.estimated_bytes() <= MAX_LIST_BYTES)
 }
 
-/// Whether a sidecar or a gateway terminates mTLS for a backend. A node proxy or an unknown proxy forwards each close of the application.
+/// Whether a sidecar or a gateway terminates mTLS for a backend. A node proxy or an unknown proxy
+/// forwards each close of the application.
 fn has_http_proxy(own: &LocalExport, backend: &LocalEndpoint, pod: Option<&Workload>) -> bool {
     if own.sidecars.contains_key(&backend.address) {
         pod.is_some_and(|pod| !pod.mode.is_ambient())
@@ -205,10 +225,12 @@ fn has_http_proxy(own: &LocalExport, backend: &LocalEndpoint, pod: Option<&Workl
     }
 }
 
-/// The value of [`ROUTABLE_LABEL`]. `is_forwarded`: the gateways forward mTLS to all ports of the pod.
+/// The value of [`ROUTABLE_LABEL`]. `is_forwarded`: the gateways forward mTLS to all ports of the
+/// pod.
 fn routable_label(pod: Option<&Workload>, is_forwarded: bool, traits: Traits) -> Option<String> {
     match pod {
-        // A node proxy checks each client. For a substitute with another identity, the gateway would terminate mTLS instead.
+        // A node proxy checks each client. For a substitute with another identity, the gateway
+        // would terminate mTLS instead.
         Some(pod) if pod.mode == DataPlaneMode::Ambient && is_forwarded => {
             Some(format!("{:08x}", Tag::of_identity(Some(&pod.id)).0))
         }
@@ -231,6 +253,7 @@ fn listed_labels(own: &LocalExport, pod: Option<&Workload>) -> BTreeMap<String, 
                     .as_ref()
                     .is_none_or(|listed| listed.contains(*key))
         });
+
     labels
         .take(MAX_ENDPOINT_LABELS)
         .map(|(key, value)| (key.clone(), value.clone()))

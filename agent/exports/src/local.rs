@@ -11,21 +11,22 @@ use federation_model::{
     Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone,
 };
 
-/// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared between successive
-/// views, so that a copy is cheap.
+/// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared
+/// between successive views, so that a copy is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LocalView {
     /// Valid exports.
     pub exports: BTreeMap<ServiceId, Arc<LocalExport>>,
-    /// Invalid ServiceExports, with the reason. If only the annotations are invalid, the service is also in `exports`,
-    /// with its last valid settings.
+    /// Invalid ServiceExports, with the reason. If only the annotations are invalid, the service is
+    /// also in `exports`, with its last valid settings.
     pub invalid: BTreeMap<ServiceId, InvalidExport>,
     /// What does not work as the objects of valid exports say.
     pub warnings: BTreeMap<ServiceId, String>,
 }
 
 impl LocalView {
-    /// What an operator should know about a valid export, including clusters in its scope that are not in `view`.
+    /// What an operator should know about a valid export, including clusters in its scope that are
+    /// not in `view`.
     pub fn warning(&self, service: &ServiceId, view: &FederationView) -> Option<String> {
         let unknown = match &self.exports.get(service)?.export.scope {
             // An agent without a view knows no cluster.
@@ -36,12 +37,14 @@ impl LocalView {
                 .collect(),
             _ => Vec::new(),
         };
-        let unknown = (!unknown.is_empty()).then(|| {
-            format!(
+        let unknown = if unknown.is_empty() {
+            None
+        } else {
+            Some(format!(
                 "clusters in its scope have not joined: {}",
                 unknown.join(", ")
-            )
-        });
+            ))
+        };
         let warnings: Vec<String> = self
             .warnings
             .get(service)
@@ -49,7 +52,11 @@ impl LocalView {
             .into_iter()
             .chain(unknown)
             .collect();
-        (!warnings.is_empty()).then(|| warnings.join("; "))
+        if warnings.is_empty() {
+            return None;
+        }
+
+        Some(warnings.join("; "))
     }
 }
 
@@ -64,7 +71,8 @@ pub struct LocalExport {
     pub udp_backends: Vec<LocalEndpoint>,
     /// The addresses among them that are not ready only because their zone is drained.
     pub withheld_udp_backends: BTreeSet<IpAddr>,
-    /// The Service with the pods. It differs from the exported one for a single pod of a headless Service.
+    /// The Service with the pods. It differs from the exported one for a single pod of a headless
+    /// Service.
     pub source: ServiceId,
     /// Whether the mTLS mode of each endpoint follows its pod, because no annotation sets it.
     pub is_mtls_automatic: bool,
@@ -76,7 +84,8 @@ pub struct LocalExport {
     pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
     /// Ready endpoints by subset, which clients of other clusters can select.
     pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
-    /// Which clients of other clusters may connect to each port through the gateways. Without an entry, all of them.
+    /// Which clients of other clusters may connect to each port through the gateways. Without an
+    /// entry, all of them.
     pub clients: BTreeMap<NonZeroU16, ClientRules>,
     /// Whether the gateways name the client to the endpoints with a PROXY protocol header.
     pub proxy_protocol: bool,

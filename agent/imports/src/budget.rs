@@ -1,4 +1,5 @@
-//! Limits what the exports of each other cluster cost this one. The servers limit their size, but their lists multiply each other here.
+//! Limits what the exports of each other cluster cost this one. The servers limit their size, but
+//! their lists multiply each other here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,16 +8,19 @@ use federation_model::{ClusterId, Export, FederationView, MtlsMode, Namespace, S
 
 use crate::paths::MAX_RELAY_ADDRESSES;
 
-/// The budget of each cluster, in bytes of the agent's memory. Its share of a gateway's configuration then fits into one message.
+/// The budget of each cluster, in bytes of the agent's memory. Its share of a gateway's
+/// configuration then fits into one message.
 const BUDGET: usize = 384 * 1024 * 1024;
 /// An imported port with its backend and its Envoy cluster.
 const PORT: usize = 4_000;
 /// A target without its identities.
 const TARGET: usize = 150;
-/// The number of copies of a target for a gateway: in the IR, and in the configurations of gateways and node proxies.
+/// The number of copies of a target for a gateway: in the IR, and in the configurations of gateways
+/// and node proxies.
 const GATEWAY_COPIES: usize = 8;
 
-/// The exports that do not fit into the budgets of their clusters. The namespaces that cost most lose their newest exports.
+/// The exports that do not fit into the budgets of their clusters. The namespaces that cost most
+/// lose their newest exports.
 pub fn over_budget(view: &FederationView, own: &ClusterId) -> BTreeSet<(ClusterId, ServiceId)> {
     let mut by_cluster: BTreeMap<&ClusterId, Vec<(&Export, usize)>> = BTreeMap::new();
     for export in view
@@ -39,6 +43,7 @@ pub fn over_budget(view: &FederationView, own: &ClusterId) -> BTreeSet<(ClusterI
                 .push((export, cost(export, gateways)));
         }
     }
+
     by_cluster.retain(|_, exports| exports.iter().map(|(_, cost)| cost).sum::<usize>() > BUDGET);
     let left_out = by_cluster.into_values().flat_map(left_out);
     left_out
@@ -46,7 +51,8 @@ pub fn over_budget(view: &FederationView, own: &ClusterId) -> BTreeSet<(ClusterI
         .collect()
 }
 
-/// Each port has a target for each gateway and for each listed endpoint, and each target has all identities.
+/// Each port has a target for each gateway and for each listed endpoint, and each target has all
+/// identities.
 fn cost(export: &Export, gateways: usize) -> usize {
     let identities = match &export.mtls {
         MtlsMode::Gateway => 0,
@@ -55,6 +61,7 @@ fn cost(export: &Export, gateways: usize) -> usize {
             .map(|id| id.trust_domain().as_str().len() + id.path().len())
             .sum(),
     };
+
     let listed = export
         .endpoint_list
         .as_ref()
@@ -65,20 +72,25 @@ fn cost(export: &Export, gateways: usize) -> usize {
 fn left_out(mut exports: Vec<(&Export, usize)>) -> Vec<&Export> {
     exports.sort_by_key(|(export, _)| export.first_seen);
     let mut totals: BTreeMap<&Namespace, usize> = BTreeMap::new();
+
     let mut by_total = Vec::new();
     for (export, cost) in exports {
         let total = totals.entry(&export.service.namespace).or_default();
         *total += cost;
         by_total.push((*total, export, cost));
     }
+
     by_total.sort_by_key(|(total, ..)| *total);
-    let (mut remaining, mut left_out) = (BUDGET, Vec::new());
+    let mut remaining = BUDGET;
+
+    let mut left_out = Vec::new();
     for (_, export, cost) in by_total {
         match remaining.checked_sub(cost) {
             Some(rest) => remaining = rest,
             None => left_out.push(export),
         }
     }
+
     left_out
 }
 
@@ -96,9 +108,11 @@ mod tests {
                 .parse()
                 .unwrap()
         };
+
         let mtls = MtlsMode::EndToEnd {
             identities: (0..identities).map(id).collect(),
         };
+
         Export {
             ports: vec![export.ports[0].clone(); 128],
             mtls,
@@ -116,15 +130,18 @@ mod tests {
             zone: None,
             weight: 1,
         };
+
         for cluster in ["east", "west", "south"].map(testing::cluster) {
             view.upsert(Item::Cluster(Cluster {
                 gateways: vec![gateway.clone(); gateways],
                 ..cluster
             }));
         }
+
         for export in exports {
             view.upsert(Item::Export(export.into()));
         }
+
         let left_out = over_budget(&view, &"east".parse().unwrap());
         left_out
             .iter()
@@ -141,6 +158,7 @@ mod tests {
                 wide("west", "shop/web", 1),
             ]
         };
+
         assert_eq!(services_left_out(exports(), 64), ["west team/wide"]);
         assert!(services_left_out(exports(), 2).is_empty());
     }

@@ -27,14 +27,19 @@ impl CapacityUse {
             .exporters
             .iter()
             .filter(|exporter| exporter.cluster != *cluster);
-        service
+
+        if service
             .exports
             .iter()
             .any(|export| export.capacity.is_some())
-            .then(|| Self {
+        {
+            Some(Self {
                 local: service.export_of(cluster).and_then(Export::total_capacity),
                 remote_share: remote.map(|exporter| exporter.share).sum(),
                 spills_over: ranking.spills_over(),
             })
+        } else {
+            None
+        }
     }
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_ir::RevokedIds;
 use federation_model::capacity::ClientLoads;
 use federation_model::failover::Caller;
 use federation_model::{
-    Cluster, ClusterId, FailoverInputs, FederationView, Lease, Revoked, SharedMap, SpiffeId,
-    TrustDomain, UnixMillis,
+    Cluster, ClusterId, FailoverInputs, FederationView, Lease, SharedMap, TrustDomain, UnixMillis,
 };
 
 use super::{FailoverContext, PlanConfig};
@@ -33,7 +33,7 @@ pub(crate) struct PlanContext {
     unreachable: crate::UnreachableGateways,
     is_disconnected: bool,
     /// Revoked identities of all trust domains.
-    pub(crate) revoked: BTreeSet<SpiffeId>,
+    pub(crate) revoked: RevokedIds,
 }
 
 impl PlanContext {
@@ -42,13 +42,8 @@ impl PlanContext {
         config: &PlanConfig,
         failover: &FailoverContext,
     ) -> Self {
-        let revoked = view.bundles.values().flat_map(|bundle| &bundle.revoked);
-        let revoked = revoked.filter_map(|revoked| match revoked {
-            Revoked::Identity(id) => Some(id.clone()),
-            Revoked::Certificate(_) => None,
-        });
         Self {
-            revoked: revoked.collect(),
+            revoked: RevokedIds::new(view.bundles.values()),
             inputs: Arc::clone(&failover.inputs),
             loads: Arc::clone(&failover.loads),
             unreachable: failover.unreachable.clone(),
@@ -81,14 +76,15 @@ impl PlanContext {
                 .is_none_or(|it| matches!(it.lease, Lease::Expired { .. }))
     }
 
-    /// The clusters whose record, relays, addresses or link differs from `before`. Only services that they export need a new plan.
-    /// `None` if every service does.
+    /// The clusters whose record, relays, addresses or link differs from `before`. Only services
+    /// that they export need a new plan. `None` if every service does.
     pub(crate) fn changed_clusters(&self, before: &Self) -> Option<BTreeSet<ClusterId>> {
         let place = |it: &Self| {
             it.clusters
                 .get(&it.cluster)
                 .map(|own| (own.region.clone(), own.network.clone()))
         };
+
         let same = self.cluster == before.cluster
             && self.trust_domain == before.trust_domain
             && self.vip_view == before.vip_view
@@ -98,9 +94,11 @@ impl PlanContext {
             && self.revoked == before.revoked
             && self.inputs.policies == before.inputs.policies
             && place(self) == place(before);
+
         if !same {
             return None;
         }
+
         if self.clusters == before.clusters
             && self.addresses == before.addresses
             && self.inputs.links == before.inputs.links
@@ -108,6 +106,7 @@ impl PlanContext {
         {
             return Some(BTreeSet::new());
         }
+
         let changed = |id: &&ClusterId| {
             let by_path = || self.addresses.get(*id).into_iter().flatten();
             let mut addresses = by_path().flat_map(|(_, weights)| weights.keys());
@@ -117,6 +116,7 @@ impl PlanContext {
                 || self.addresses.get(*id) != before.addresses.get(*id)
                 || self.inputs.links.get(id) != before.inputs.links.get(id)
         };
+
         let all = [self, before]
             .into_iter()
             .flat_map(|it| it.clusters.keys().chain(it.inputs.links.keys()));

@@ -9,14 +9,13 @@ use federation_model::{Endpoint, Export, ExportKind, UnixMillis};
 use super::context::PlanContext;
 use super::service::VisibleService;
 
-/// `None` if the name does not exist: the service has no address yet, or is headless without a ready endpoint.
+/// `None` if the name does not exist: the service has no address yet, or is headless without a
+/// ready endpoint.
 pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Option<DnsService> {
     let kind = match service.import.kind {
         ExportKind::ClusterSetIp => {
-            let (vips, has_affinity) = (
-                context.vip_view.addresses(service.vip()?),
-                service.import.session_affinity.is_client_ip(),
-            );
+            let vips = context.vip_view.addresses(service.vip()?);
+            let has_affinity = service.import.session_affinity.is_client_ip();
             let addresses = service
                 .access
                 .addresses(context.address_mode, vips, has_affinity);
@@ -24,19 +23,21 @@ pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Op
         }
         ExportKind::Headless => DnsKind::Headless(endpoints(service, context)?),
     };
+
     let ports = service.import.ports.iter().map(|merged| DnsPort {
         name: merged.port.name.clone(),
         protocol: merged.port.protocol,
         port: merged.port.port.get(),
     });
+
     Some(DnsService {
         kind,
         ports: ports.collect(),
     })
 }
 
-/// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses. Exporters whose service
-/// type lost the conflict are left out.
+/// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses.
+/// Exporters whose service type lost the conflict are left out.
 fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTreeSet<DnsEndpoint>> {
     // `may_call` does not depend on the time.
     let caller = context.caller(UnixMillis(0));
@@ -67,10 +68,15 @@ fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTre
                 })
         })
         .collect();
-    (!found.is_empty()).then_some(found)
+    if found.is_empty() {
+        return None;
+    }
+
+    Some(found)
 }
 
-/// The address of the import that an endpoint in another network has for itself, if any. Otherwise its own address.
+/// The address of the import that an endpoint in another network has for itself, if any. Otherwise
+/// its own address.
 fn addresses(
     service: &VisibleService<'_>,
     export: &Export,
@@ -83,6 +89,7 @@ fn addresses(
             .get(cluster)
             .map(|cluster| &cluster.network)
     };
+
     match &endpoint.vip_service {
         Some(name) if network(&export.cluster) != network(&context.cluster) => {
             let Some((vip, access)) = service.pod_vips.get(name) else {
@@ -99,7 +106,8 @@ fn addresses(
     }
 }
 
-/// An address as a DNS label: `10-0-0-1`, `fd00-0-0-0-0-0-0-1`. IPv6 is not shortened: a label may not begin with `-`.
+/// An address as a DNS label: `10-0-0-1`, `fd00-0-0-0-0-0-0-1`. IPv6 is not shortened: a label may
+/// not begin with `-`.
 fn address_label(address: IpAddr) -> String {
     match address {
         IpAddr::V4(v4) => v4.to_string().replace('.', "-"),

@@ -14,6 +14,7 @@ pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope
             DrainScope::Zone(zone) => addresses_in(zone, local),
             DrainScope::Cluster | DrainScope::Service(_) => BTreeSet::new(),
         };
+
         (
             scope.clone(),
             CompletedDrain {
@@ -22,6 +23,7 @@ pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope
             },
         )
     };
+
     let scopes = [&DrainScope::Cluster]
         .into_iter()
         .chain(own.partial_traffic.keys());

@@ -13,8 +13,9 @@ use super::context::PlanContext;
 use super::service::VisibleService;
 use super::targets;
 
-/// The ports of this cluster's own export with `protocol`, if other clusters may connect to it. Ports that lose a conflict in this
-/// cluster's merge are included: an importer that sees fewer exporters may merge differently.
+/// The ports of this cluster's own export with `protocol`, if other clusters may connect to it.
+/// Ports that lose a conflict in this cluster's merge are included: an importer that sees fewer
+/// exporters may merge differently.
 pub(crate) fn routes(
     service: &VisibleService<'_>,
     protocol: Protocol,
@@ -23,6 +24,7 @@ pub(crate) fn routes(
     let Some(own) = service.own else {
         return Vec::new();
     };
+
     let export = &own.export;
     if export.kind != ExportKind::ClusterSetIp
         || !export.visible_to_other_clusters()
@@ -30,22 +32,26 @@ pub(crate) fn routes(
     {
         return Vec::new();
     }
+
     let is_udp = protocol == Protocol::Udp;
     let gateway = SpiffeId::gateway(&context.trust_domain);
     if is_udp && !gateway.is_some_and(|gateway| export.has_datagrams_from(&gateway)) {
         return Vec::new();
     }
+
     let ports = export.ports.iter().filter(|port| port.protocol == protocol);
     ports
         .map(|port| {
             let endpoints: BTreeSet<_> = targets::ready_backends(own, port)
                 .map(|it| it.address)
                 .collect();
+
             let traits = Arc::new(if is_udp {
                 TraitsByAddress::new()
             } else {
                 traits(own, port)
             });
+
             let id = ServicePortId {
                 service: service.id.clone(),
                 port: port.port,
@@ -53,14 +59,17 @@ pub(crate) fn routes(
             let scope = export.scope.clone();
             let end_to_end = own.gateways_forward && !is_udp;
             let sticky = export.session_affinity.is_client_ip();
+
             let subsets = own
                 .subsets
                 .iter()
                 .map(|(name, subset)| (name.clone(), subset & &endpoints))
                 .collect();
+
             let clients = own.clients.get(&port.port).cloned().unwrap_or_default();
             let endpoints = Arc::new(endpoints);
             let proxy_protocol = own.proxy_protocol;
+
             (
                 id,
                 ExportedPort {
@@ -85,6 +94,7 @@ fn traits(own: &LocalExport, port: &ServicePort) -> TraitsByAddress {
             .endpoint_list
             .as_ref()
             .and_then(|list| list.endpoints().get(&backend.id));
+
         let class = listed.map(|listed| listed.class.as_ref());
         EndpointTraits {
             id: backend.id,
@@ -97,6 +107,7 @@ fn traits(own: &LocalExport, port: &ServicePort) -> TraitsByAddress {
                 .collect(),
         }
     };
+
     targets::ready_backends(own, port)
         .map(|backend| (backend.address, traits(backend)))
         .collect()

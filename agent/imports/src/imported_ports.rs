@@ -15,7 +15,8 @@ use super::service::VisibleService;
 use super::targets::Client;
 use super::{remote_endpoints, targets};
 
-/// The values of `trafficDistribution` with which clients prefer their zone. A client has no endpoints of other clusters on its node.
+/// The values of `trafficDistribution` with which clients prefer their zone. A client has no
+/// endpoints of other clusters on its node.
 const PREFER_ZONE: [&str; 3] = ["PreferClose", "PreferSameZone", "PreferSameNode"];
 
 /// An imported port with its ranked exporters.
@@ -39,6 +40,7 @@ pub(crate) fn ports<'a>(
         .ports
         .iter()
         .filter(|it| it.port.protocol == protocol && service.vip().is_some());
+
     let ports = ports.map(|merged| RankedPort {
         id: ServicePortId {
             service: service.id.clone(),
@@ -53,12 +55,13 @@ pub(crate) fn ports<'a>(
         port: &merged.port,
         context,
     });
+
     ports.collect()
 }
 
 impl RankedPort<'_> {
-    /// A port without a usable exporter keeps its listener, without endpoints: connections are refused at once, and the listener
-    /// does not come and go with the readiness of other clusters.
+    /// A port without a usable exporter keeps its listener, without endpoints: connections are
+    /// refused at once, and the listener does not come and go with the readiness of other clusters.
     pub(crate) fn import(&self) -> ImportedPort {
         let Self {
             service,
@@ -66,6 +69,7 @@ impl RankedPort<'_> {
             ranking,
             ..
         } = self;
+
         let is_impaired = |exporter: &&RankedExporter| {
             let traffic = context
                 .clusters
@@ -75,12 +79,14 @@ impl RankedPort<'_> {
                 || exporter.ramp_up != Traffic::ALL
                 || traffic != Some(Traffic::ALL)
         };
+
         // Proxies know both addresses in each mode, so that a change of the mode fails no request.
         let mut addresses = service
             .vip()
             .map(|vip| context.vip_view.addresses(vip))
             .unwrap_or_default();
         addresses.extend(&service.access.cluster_ips);
+
         let port = PortEndpoints {
             vip: addresses,
             app: self.port.application_protocol(),
@@ -88,6 +94,7 @@ impl RankedPort<'_> {
             sticky: service.import.session_affinity.is_client_ip(),
             priorities: self.priorities(Client::WorkloadProxy),
         };
+
         ImportedPort {
             port,
             by_gateway: self.priorities(Client::Gateway),
@@ -119,13 +126,16 @@ impl RankedPort<'_> {
         )
     }
 
-    /// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
-    /// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
-    /// endpoints or a known gateway have no targets. The paths that are not in use follow, each in a group of its own.
+    /// The first group holds all exporters with a share of the traffic. One group follows for each
+    /// tier of the others, to be tried if no target before it can be reached. Exporters that are
+    /// drained, not allowed, or without ready endpoints or a known gateway have no targets. The
+    /// paths that are not in use follow, each in a group of its own.
     fn priorities(&self, client: Client) -> Arc<Vec<Priority>> {
         let (sharing, others): (Vec<_>, Vec<_>) =
             self.ranking.exporters.iter().partition(|it| it.share > 0);
-        let (mut groups, mut standby) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut standby = Vec::new();
+
         for exporters in
             std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier))
         {
@@ -137,6 +147,7 @@ impl RankedPort<'_> {
             }
             groups.push(group);
         }
+
         let priorities = groups
             .into_iter()
             .chain(standby)
@@ -145,11 +156,13 @@ impl RankedPort<'_> {
                 targets::reduce_weights(&mut endpoints);
                 Priority { endpoints }
             });
+
         let priorities = Arc::new(priorities.collect());
         let mut port = PortEndpoints {
             priorities,
             ..PortEndpoints::new(self.port.application_protocol(), Vec::new())
         };
+
         if self.port.protocol == Protocol::Tcp {
             port.demote(|target| {
                 target
@@ -158,6 +171,7 @@ impl RankedPort<'_> {
                     .all(|address| self.context.is_unreachable(&target.cluster, *address))
             });
         }
+
         port.priorities
     }
 
@@ -170,6 +184,7 @@ impl RankedPort<'_> {
             context,
             ..
         } = self;
+
         let RankedExporter {
             cluster,
             share,
@@ -177,12 +192,15 @@ impl RankedPort<'_> {
             paths,
             ..
         } = exporter;
+
         let ready = reason.ready_endpoints()?;
+
         let by_path = if cluster == &context.cluster {
             vec![targets::local(service.own?, port, context)]
         } else {
             let export = service.export_of(cluster)?;
             let gateways = targets::remote(export, port, paths, client, context);
+
             match (client, &export.endpoint_list) {
                 (Client::Gateway, _) => gateways,
                 (Client::WorkloadProxy, Some(list)) => {
@@ -192,6 +210,7 @@ impl RankedPort<'_> {
                 (Client::WorkloadProxy, None) => gateways.into_iter().take(1).collect(),
             }
         };
+
         let weight = if *share > 0 { *share } else { ready };
         Some(
             by_path

@@ -1,7 +1,8 @@
 //! From the federation's view and this cluster's exports to the desired state of the data plane.
 //!
-//! This cluster's own exports are taken from the local view, which is newer than the federation's copy. An export is
-//! used only after the federation has accepted it: before that it has no VIP and no rank among the exporters.
+//! This cluster's own exports are taken from the local view, which is newer than the federation's
+//! copy. An export is used only after the federation has accepted it: before that it has no VIP and
+//! no rank among the exporters.
 
 pub mod budget;
 mod capacity;
@@ -32,7 +33,7 @@ use agent_ir::dns::DnsTable;
 use agent_ir::{ClusterLocality, Clusterset};
 use federation_model::capacity::ClientLoads;
 use federation_model::{
-    Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, ServiceId, TrustDomain,
+    Bundle, ClusterId, FailoverInputs, FederationView, Namespace, ServiceId, TrustDomain,
     UnixMillis,
 };
 
@@ -61,28 +62,29 @@ pub struct DesiredState {
 /// Settings of this cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlanConfig {
-    /// Its id.
     pub cluster: ClusterId,
     /// The trust domain of its workloads and gateways.
     pub trust_domain: TrustDomain,
-    /// The CA certificates of that domain, as this cluster holds them. They replace the federation's copy; only the
-    /// list of revoked identities is taken from the federation.
+    /// The CA certificates of that domain, as this cluster holds them. They replace the
+    /// federation's copy; only the list of revoked identities is taken from the federation.
     pub bundle: Option<Bundle>,
     /// The VIPs in this cluster.
     pub vip_view: VipView,
-    /// The port on the gateways' own addresses for each imported port; a missing entry has no listener yet. `None` if
-    /// the gateways listen on the VIPs.
+    /// The port on the gateways' own addresses for each imported port; a missing entry has no
+    /// listener yet. `None` if the gateways listen on the VIPs.
     pub listen_ports: Option<Arc<BTreeMap<ServicePortId, NonZeroU16>>>,
-    /// The namespaces of this cluster. Names of services in other namespaces do not resolve, because Kubernetes cannot
-    /// have a ServiceImport there. `None` if clients reach all services.
+    /// The namespaces of this cluster. Names of services in other namespaces do not resolve,
+    /// because Kubernetes cannot have a ServiceImport there. `None` if clients reach all services.
     pub namespaces: Option<BTreeSet<Namespace>>,
-    /// How pods without a proxy reach imports. The default is for clusters without derived Services.
+    /// How pods without a proxy reach imports. The default is for clusters without derived
+    /// Services.
     pub pod_access: PodAccess,
     /// Its internal addresses, and whether it uses an HTTP proxy.
     pub paths: LocalPaths,
 }
 
-/// Gateways by their cluster and address. Any cluster can register any address, so an address alone is ambiguous.
+/// Gateways by their cluster and address. Any cluster can register any address, so an address alone
+/// is ambiguous.
 pub type UnreachableGateways = BTreeSet<(ClusterId, SocketAddr)>;
 
 /// What failover depends on, besides the state of the other clusters.
@@ -121,49 +123,43 @@ fn cluster_domains(view: &FederationView, config: &PlanConfig) -> BTreeMap<Trust
 }
 
 fn localities(view: &FederationView) -> BTreeMap<ClusterId, ClusterLocality> {
-    let locality = |Cluster {
-                        id,
-                        network,
-                        region,
-                        zone,
-                        ..
-                    }: &Cluster| {
-        (
-            id.clone(),
-            ClusterLocality {
-                network: network.clone(),
-                region: region.clone(),
-                zone: zone.clone(),
-            },
-        )
-    };
-    view.clusters.values().map(locality).collect()
+    let mut localities = BTreeMap::new();
+    for cluster in view.clusters.values() {
+        let locality = ClusterLocality {
+            network: cluster.network.clone(),
+            region: cluster.region.clone(),
+            zone: cluster.zone.clone(),
+        };
+        localities.insert(cluster.id.clone(), locality);
+    }
+
+    localities
 }
 
-/// The bundles of the clusters' trust domains and of federated domains. Other CAs are not trusted in the data plane.
-/// Peers of a federated domain are authenticated but may connect to nothing, because exports are open to clusters.
+/// The bundles of the clusters' trust domains and of federated domains. Other CAs are not trusted
+/// in the data plane. Peers of a federated domain are authenticated but may connect to nothing,
+/// because exports are open to clusters.
 fn bundles(
     view: &FederationView,
     config: &PlanConfig,
     domains: &BTreeMap<TrustDomain, ClusterId>,
 ) -> BTreeMap<TrustDomain, Bundle> {
-    let known = view
-        .bundles
-        .iter()
-        .filter(|(domain, bundle)| domains.contains_key(*domain) || bundle.federated)
-        .filter(|(domain, bundle)| &bundle.trust_domain == *domain);
-    let mut bundles: BTreeMap<_, _> = known
-        .map(|(domain, bundle)| (domain.clone(), bundle.clone()))
-        .collect();
-    if let Some(own) = config
-        .bundle
-        .as_ref()
-        .filter(|own| own.trust_domain == config.trust_domain)
+    let mut bundles = BTreeMap::new();
+    for (domain, bundle) in view.bundles.iter() {
+        let is_known = domains.contains_key(domain) || bundle.federated;
+        if is_known && bundle.trust_domain == *domain {
+            bundles.insert(domain.clone(), bundle.clone());
+        }
+    }
+
+    if let Some(own) = &config.bundle
+        && own.trust_domain == config.trust_domain
     {
         let revoked = bundles
             .remove(&config.trust_domain)
             .map(|bundle| bundle.revoked)
             .unwrap_or_default();
+
         bundles.insert(
             config.trust_domain.clone(),
             Bundle {
@@ -172,10 +168,14 @@ fn bundles(
             },
         );
     }
+
     // These fields do not affect which certificates are trusted.
     for bundle in bundles.values_mut() {
-        (bundle.incoming, bundle.rotation, bundle.federated) = (None, None, false);
+        bundle.incoming = None;
+        bundle.rotation = None;
+        bundle.federated = false;
     }
+
     bundles
 }
 

@@ -1,4 +1,5 @@
-//! The addresses at which this cluster reaches each other one, and the part of its gateways in reverse sessions.
+//! The addresses at which this cluster reaches each other one, and the part of its gateways in
+//! reverse sessions.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,14 +18,16 @@ pub(crate) const MAX_RELAY_ADDRESSES: usize = 4;
 pub struct LocalPaths {
     /// The internal listeners of its ready gateways.
     pub internal_addresses: BTreeSet<SocketAddr>,
-    /// Whether its gateways connect through an HTTP proxy. Its other proxies then connect through the gateways.
+    /// Whether its gateways connect through an HTTP proxy. Its other proxies then connect through
+    /// the gateways.
     pub uses_http_proxy: bool,
 }
 
 /// Addresses with their weights. That of a drained gateway is 0.
 pub(crate) type Weights = BTreeMap<SocketAddr, u32>;
 
-/// The addresses of each path to one cluster. No address belongs to two paths, and there are at most [`MAX_GATEWAYS`].
+/// The addresses of each path to one cluster. No address belongs to two paths, and there are
+/// at most [`MAX_GATEWAYS`].
 pub(crate) type AddressesByPath = BTreeMap<Path, Weights>;
 
 impl LocalPaths {
@@ -47,6 +50,7 @@ pub(crate) fn addresses(
         Some(own) => by_path(other, own, clusters, local),
         None => [(Path::Direct, weights(other, &other.gateways))].into(),
     };
+
     clusters
         .values()
         .filter(|other| other.id != *id)
@@ -63,6 +67,7 @@ fn by_path(
     let paths = other.paths_from(own, clusters);
     let reserved = paths.iter().filter_map(Path::relay).count() * MAX_RELAY_ADDRESSES;
     let mut seen = BTreeSet::new();
+
     let with_addresses = |path: Path| {
         let mut all = match &path {
             Path::Direct => dialed(other, own),
@@ -72,16 +77,19 @@ fn by_path(
                 .map(|relay| dialed(relay, own))
                 .unwrap_or_default(),
         };
+
         all.retain(|address, _| !seen.contains(address));
         let limit = if path.relay().is_some() {
             MAX_RELAY_ADDRESSES
         } else {
             MAX_GATEWAYS - reserved
         };
+
         let kept = sample(all, limit, [&own.id, &other.id]);
         seen.extend(kept.keys().copied());
         (path, kept)
     };
+
     paths.into_iter().map(with_addresses).collect()
 }
 
@@ -105,6 +113,7 @@ fn sample(all: Weights, limit: usize, [caller, exporter]: [&ClusterId; 2]) -> We
     if all.len() <= limit {
         return all;
     }
+
     let mut all = Vec::from_iter(all);
     all.sort_by_cached_key(|(address, weight)| {
         (
@@ -117,8 +126,8 @@ fn sample(all: Weights, limit: usize, [caller, exporter]: [&ClusterId; 2]) -> We
 
 /// The addresses that the gateways probe, and their part in the paths.
 ///
-/// They probe through a relay only the clusters that export to this one. Otherwise, the load of the relay would grow with the square of
-/// the number of its clusters.
+/// They probe through a relay only the clusters that export to this one. Otherwise, the load of the
+/// relay would grow with the square of the number of its clusters.
 pub(crate) fn for_gateways(
     view: &FederationView,
     id: &ClusterId,
@@ -131,10 +140,12 @@ pub(crate) fn for_gateways(
         .map(|own| reverse_sessions(own, &view.clusters))
         .unwrap_or_default();
     paths.uses_http_proxy = local.uses_http_proxy;
+
     // Each change of these addresses sends the whole configuration again.
     if paths.uses_http_proxy || !paths.reverse_from.is_empty() {
         paths.internal_addresses = local.weights().into_keys().collect();
     }
+
     let exporters = LazyCell::new(|| {
         let exports = view
             .exports
@@ -145,15 +156,18 @@ pub(crate) fn for_gateways(
             .map(|export| &export.cluster)
             .collect::<BTreeSet<_>>()
     });
+
     let mut peers: BTreeMap<ClusterId, BTreeSet<SocketAddr>> = BTreeMap::new();
     for (cluster, by_path) in addresses {
         let probed = peers.entry(cluster.clone()).or_default();
+
         for (path, weights) in by_path
             .iter()
             .filter(|(path, _)| path.relay().is_none() || exporters.contains(cluster))
         {
             probed.extend(weights.keys());
             let Some(relay) = path.relay() else { continue };
+
             for address in weights.keys() {
                 paths
                     .relay_addresses
@@ -163,6 +177,7 @@ pub(crate) fn for_gateways(
             }
         }
     }
+
     (peers, paths)
 }
 
@@ -178,6 +193,7 @@ fn reverse_sessions(own: &Cluster, clusters: &SharedMap<ClusterId, Cluster>) -> 
                 undrained.map(|(address, _)| address).collect(),
             );
         }
+
         if other.opens_reverse_sessions_to(own) {
             paths.reverse_from.extend([ReverseCluster::entry(
                 other.id.clone(),
@@ -185,5 +201,6 @@ fn reverse_sessions(own: &Cluster, clusters: &SharedMap<ClusterId, Cluster>) -> 
             )]);
         }
     }
+
     paths
 }

@@ -17,7 +17,8 @@ use super::service_plan::ServicePlan;
 use super::{FailoverContext, PlanConfig, bundles, cluster_domains, drains, localities, paths};
 use crate::DesiredState;
 
-/// Computes successive plans. Each equals the result of [`plan`](super::plan()) with the same arguments.
+/// Computes successive plans. Each equals the result of [`plan`](super::plan()) with the same
+/// arguments.
 #[derive(Debug, Default)]
 pub struct ImportPlanner {
     context: Option<PlanContext>,
@@ -78,11 +79,13 @@ impl ImportPlanner {
         let context = PlanContext::new(view, config, failover);
         let (gateways, paths) =
             paths::for_gateways(view, &config.cluster, &context.addresses, &config.paths);
+
         let dns_changed = self.update(view, inputs, context, failover.now);
         if dns_changed || self.namespaces != config.namespaces {
             self.namespaces.clone_from(&config.namespaces);
             self.update_dns();
         }
+
         let plans = || self.services.values().map(|service| &service.plan);
         let cluster_domains = cluster_domains(view, config);
         let trust = Trust {
@@ -91,7 +94,9 @@ impl ImportPlanner {
             bundles: bundles(view, config, &cluster_domains),
             cluster_domains,
         };
+
         let own = view.clusters.get(&config.cluster);
+
         let clusterset = Clusterset {
             trust: Arc::clone(
                 self.trust
@@ -118,16 +123,20 @@ impl ImportPlanner {
                 .unwrap_or_default(),
             withheld_endpoints: drains::withheld_endpoints(local),
         };
+
         let next_change_at = plans().filter_map(|plan| plan.next_change_at).min();
         let direct = self
             .services
             .iter()
             .filter_map(|(id, service)| Some((id.clone(), service.plan.direct.clone()?)));
+
         let capacities = self
             .services
             .iter()
             .filter_map(|(id, service)| Some((id.clone(), service.plan.capacity?)));
-        let (direct, capacities) = (direct.collect(), capacities.collect());
+        let direct = direct.collect();
+        let capacities = capacities.collect();
+
         DesiredState {
             dns: Arc::clone(&self.dns),
             clusterset,
@@ -144,6 +153,7 @@ impl ImportPlanner {
                 .as_ref()
                 .is_none_or(|all| all.contains(&id.namespace))
         };
+
         let with_records = self.services.iter().filter(|(id, _)| resolves(id));
         let record = |(id, service): (&ServiceId, &PlannedService)| {
             Some((id.clone(), service.plan.dns.clone()?))
@@ -170,17 +180,20 @@ impl ImportPlanner {
             BTreeSet::new()
         });
         let changes = Changes { now, clusters };
+
         let dns_changed = if self.services.keys().eq(view.exports.keys()) {
             self.update_services(inputs, &context, &changes)
         } else {
             self.replace_services(inputs, &context, &changes);
             true
         };
+
         self.context = Some(context);
         dns_changed
     }
 
-    /// Plans changed services in place; `inputs` has the same services as before. Returns whether a DNS record changed.
+    /// Plans changed services in place; `inputs` has the same services as before. Returns whether a
+    /// DNS record changed.
     fn update_services<'a>(
         &mut self,
         inputs: impl Iterator<Item = (&'a ServiceId, ServiceInputs)>,
@@ -195,10 +208,12 @@ impl ImportPlanner {
                 *service = planned;
             }
         }
+
         dns_changed
     }
 
-    /// Builds the map of services anew, after services were added or removed. Current plans are kept.
+    /// Builds the map of services anew, after services were added or removed. Current plans are
+    /// kept.
     fn replace_services<'a>(
         &mut self,
         inputs: impl Iterator<Item = (&'a ServiceId, ServiceInputs)>,
@@ -214,6 +229,7 @@ impl ImportPlanner {
                 current.unwrap_or_else(|| PlannedService::new(id, inputs, context, changes.now));
             (id.clone(), service)
         };
+
         self.services = inputs.map(planned).collect();
     }
 }

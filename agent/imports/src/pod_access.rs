@@ -1,7 +1,9 @@
-//! How pods without a proxy reach imports on Kubernetes: the address of each import, and whether a gateway is on the path.
+//! How pods without a proxy reach imports on Kubernetes: the address of each import, and whether a
+//! gateway is on the path.
 //!
-//! A NetworkPolicy that admits the east-west gateways would admit every local client that connects through them. So clients connect
-//! directly to the local pods of such a service, and the gateways forward them only to other clusters.
+//! A NetworkPolicy that admits the east-west gateways would admit every local client that connects
+//! through them. So clients connect directly to the local pods of such a service, and the gateways
+//! forward them only to other clusters.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -74,7 +76,8 @@ pub enum LocalPath {
 }
 
 impl PodAccess {
-    /// Only VIPs and gateways. The proxies of an earlier release do not know cluster IPs, and its leader does not revert direct Services.
+    /// Only VIPs and gateways. The proxies of an earlier release do not know cluster IPs, and its
+    /// leader does not revert direct Services.
     #[must_use]
     pub fn for_earlier_release(self) -> Self {
         let withheld = Some(Withheld::ClusterIps);
@@ -91,6 +94,7 @@ impl PodAccess {
                     },
                 )
             });
+
         Self {
             mode: AddressMode::Vip,
             services: services.collect(),
@@ -99,12 +103,14 @@ impl PodAccess {
 }
 
 impl ServiceAccess {
-    /// Session affinity and NetworkPolicies need the client's address, which kube-proxy replaces in connections to a VIP.
+    /// Session affinity and NetworkPolicies need the client's address, which kube-proxy replaces in
+    /// connections to a VIP.
     pub fn needs_client_address(&self, has_affinity: bool) -> bool {
         has_affinity || self.local_path != LocalPath::Gateway
     }
 
-    /// The addresses that clients get. Without a derived Service: the VIPs in a cluster that uses them, and otherwise none.
+    /// The addresses that clients get. Without a derived Service: the VIPs in a cluster that uses
+    /// them, and otherwise none.
     pub fn addresses(
         &self,
         mode: AddressMode,
@@ -113,6 +119,7 @@ impl ServiceAccess {
     ) -> Vec<IpAddr> {
         let has_cluster_ips =
             !self.cluster_ips.is_empty() && self.withheld != Some(Withheld::ClusterIps);
+
         match mode {
             AddressMode::Vip if !(self.needs_client_address(has_affinity) && has_cluster_ips) => {
                 vips
@@ -134,7 +141,6 @@ pub type DirectEndpoints = BTreeMap<ServiceId, Arc<[DirectEndpoint]>>;
 /// A local pod, or an endpoint of a headless import.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirectEndpoint {
-    /// Its address.
     pub address: IpAddr,
     /// Its DNS label under the name of a headless Service.
     pub hostname: Option<String>,
@@ -154,6 +160,7 @@ pub(crate) fn preferred_pods<'a>(
             .iter()
             .take(1)
             .flat_map(|priority| &priority.endpoints);
+
         for endpoint in preferred.filter(|endpoint| endpoint.cluster == *local) {
             let target = NonZeroU16::new(endpoint.address.port());
             pods.entry(endpoint.address.ip())
@@ -161,6 +168,7 @@ pub(crate) fn preferred_pods<'a>(
                 .extend(target.map(|port| ((id.port, protocol), port)));
         }
     }
+
     pods.into_iter()
         .map(|(address, ports)| DirectEndpoint {
             address,
@@ -175,14 +183,21 @@ pub(crate) fn headless_endpoints(records: &DnsService) -> Option<Arc<[DirectEndp
     let DnsKind::Headless(endpoints) = &records.kind else {
         return None;
     };
+
     let endpoints = endpoints.iter().map(|endpoint| {
         let label = format!("{}-{}", endpoint.hostname, endpoint.cluster);
-        let hostname = (label.len() <= MAX_LABEL).then_some(label);
+        let hostname = if label.len() <= MAX_LABEL {
+            Some(label)
+        } else {
+            None
+        };
+
         DirectEndpoint {
             address: endpoint.address,
             hostname,
             ports: BTreeMap::new(),
         }
     });
+
     Some(endpoints.collect())
 }

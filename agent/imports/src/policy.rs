@@ -21,10 +21,12 @@ pub fn effective_policies(policies: &Policies) -> BTreeMap<Scope, FailoverPolicy
                 .or_insert_with(|| object.policy.clone());
         }
     }
+
     by_scope
 }
 
-/// The policies that the agent reports to the servers, which reject a report with more than [`MAX_POLICIES`]. The namespaces take turns.
+/// The policies that the agent reports to the servers, which reject a report with more than
+/// [`MAX_POLICIES`]. The namespaces take turns.
 pub fn reported(effective: &BTreeMap<Scope, FailoverPolicy>) -> BTreeMap<Scope, FailoverPolicy> {
     let by_namespace = effective.iter().map(|(scope, policy)| {
         let namespace = match scope {
@@ -37,12 +39,14 @@ pub fn reported(effective: &BTreeMap<Scope, FailoverPolicy>) -> BTreeMap<Scope, 
     take_turns(by_namespace).take(MAX_POLICIES).collect()
 }
 
-/// Warnings by policy: scopes that an earlier policy already covers, and clusters that have not joined.
+/// Warnings by policy: scopes that an earlier policy already covers, and clusters that have not
+/// joined.
 pub fn policy_warnings(
     policies: &Policies,
     clusters: &SharedMap<ClusterId, Cluster>,
 ) -> BTreeMap<ObjectKey, Vec<String>> {
     let mut owners: BTreeMap<&Scope, &ObjectKey> = BTreeMap::new();
+
     let mut warnings: BTreeMap<ObjectKey, Vec<String>> = BTreeMap::new();
     for (name, object) in policies {
         let mut found = Vec::new();
@@ -52,15 +56,18 @@ pub fn policy_warnings(
                 None => drop(owners.insert(scope, name)),
             }
         }
+
         let named: Vec<&ClusterId> = match &object.policy.order {
             Order::Region | Order::Latency => Vec::new(),
             Order::Clusters(named) => named.iter().collect(),
             Order::Weights(weights) => weights.keys().collect(),
         };
+
         let unknown = named
             .into_iter()
             .filter(|named| !clusters.contains_key(named));
         found.extend(unknown.map(|cluster| format!("no cluster named {cluster} has joined")));
+
         let regions = object.policy.allowed_regions.iter().flatten();
         for region in regions.filter(|region| {
             clusters
@@ -69,10 +76,12 @@ pub fn policy_warnings(
         }) {
             found.push(format!("no cluster is in region {region}"));
         }
+
         if !found.is_empty() {
             warnings.insert(name.clone(), found);
         }
     }
+
     warnings
 }
 
@@ -99,6 +108,7 @@ mod tests {
                 .map(|it| (it.parse().unwrap(), FailoverPolicy::default()))
                 .collect(),
         );
+
         assert_eq!(reported.len(), MAX_POLICIES);
         assert!(
             ["*", "shop/web"]
@@ -117,9 +127,11 @@ mod tests {
                 object(json!({"clusters": ["nowhere"], "allowedRegions": ["eu-9"]})),
             ),
         ]);
+
         let effective = effective_policies(&policies);
         assert_eq!(effective.len(), 1);
         assert!(effective.values().all(|policy| policy.threshold == 70));
+
         let warnings = policy_warnings(&policies, &SharedMap::new());
         assert_eq!(
             warnings[&a],

@@ -22,6 +22,7 @@ pub(crate) fn targets(
     let Some(gateway) = gateways.iter().flatten().next() else {
         return Vec::new();
     };
+
     let is_trusted = |(_, endpoint): &(&EndpointId, &ListedEndpoint)| {
         endpoint
             .class
@@ -29,6 +30,7 @@ pub(crate) fn targets(
             .as_ref()
             .is_none_or(|identity| !context.revoked.contains(identity))
     };
+
     let target = |(id, endpoint): (&EndpointId, &ListedEndpoint)| {
         let ListedEndpoint {
             zone,
@@ -36,8 +38,10 @@ pub(crate) fn targets(
             class,
             ..
         } = endpoint.clone();
+
         let selector = EndpointSelector::new(*id, class.identity.as_ref());
         let (gateways, has_standby) = order(gateways, *id, context);
+
         let remote = RemoteEndpoint {
             port: port.clone(),
             selector,
@@ -48,27 +52,33 @@ pub(crate) fn targets(
             class,
             is_outdated: context.is_outdated(&gateway.cluster),
         };
+
         let target = Endpoint::new(
             remote.placeholder(),
             gateway.cluster.clone(),
             gateway.via.clone(),
         );
+
         Endpoint {
             zone,
+            revoked: gateway.revoked.clone(),
             remote: Some(remote.into()),
             ..target
         }
     };
+
     list.serving(port.port)
         .filter(is_trusted)
         .map(target)
         .collect()
 }
 
-/// The gateways of the first path with a reachable one, and then one of the next path, if there is any.
+/// The gateways of the first path with a reachable one, and then one of the next path, if there is
+/// any.
 ///
-/// Each gateway comes first for a share of the endpoints that follows its weight, unless it is unreachable. A change of one gateway
-/// moves only the endpoints that it gains or loses (weighted rendezvous hashing).
+/// Each gateway comes first for a share of the endpoints that follows its weight, unless it is
+/// unreachable. A change of one gateway moves only the endpoints that it gains or loses (weighted
+/// rendezvous hashing).
 fn order(
     gateways: &[Vec<Endpoint>],
     endpoint: EndpointId,
@@ -83,6 +93,7 @@ fn order(
         let chance = (f64::from(u32::try_from(hash >> 32).unwrap_or(0)) + 1.0) / 4_294_967_296.0;
         -chance.ln() / f64::from(gateway.weight)
     };
+
     let is_unreachable =
         |gateway: &Endpoint| context.is_unreachable(&gateway.cluster, gateway.address);
     let ranked = |gateways: &Vec<Endpoint>| {
@@ -93,10 +104,13 @@ fn order(
         ranked.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         ranked.into_iter().map(|(_, _, address)| address)
     };
+
     let mut paths = Vec::from_iter(gateways);
     paths.sort_by_key(|gateways| gateways.iter().all(is_unreachable));
+
     let mut paths = paths.into_iter().map(ranked);
-    let (in_use, standby) = (paths.next().into_iter().flatten(), paths.flatten().next());
+    let in_use = paths.next().into_iter().flatten();
+    let standby = paths.flatten().next();
     let in_use = in_use.take(MAX_GATEWAYS - usize::from(standby.is_some()));
     (in_use.chain(standby).collect(), standby.is_some())
 }

@@ -12,8 +12,8 @@ use federation_model::{
 
 use crate::pod_access::{PodAccess, ServiceAccess};
 
-/// Everything that the plan of one service is computed from, apart from the context. Comparison is cheap where the
-/// pointers are equal.
+/// Everything that the plan of one service is computed from, apart from the context. Comparison is
+/// cheap where the pointers are equal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServiceInputs {
     exporters: Arc<Exporters>,
@@ -37,14 +37,15 @@ impl ServiceInputs {
         local: &'v LocalView,
         pod_access: &'v PodAccess,
     ) -> impl Iterator<Item = (&'v ServiceId, Self)> {
-        let (mut own, mut vips) = (
-            SortedLookup::new(&local.exports),
-            SortedLookup::new(&view.vips),
-        );
+        let mut own = SortedLookup::new(&local.exports);
+        let mut vips = SortedLookup::new(&view.vips);
         let mut access = SortedLookup::new(&pod_access.services);
+
         view.exports.iter().map(move |(id, exporters)| {
-            let (own, vip) = (own.take(id).cloned(), vips.take(id).copied());
+            let own = own.take(id).cloned();
+            let vip = vips.take(id).copied();
             let endpoints = exporters.values().flat_map(|export| &export.endpoints);
+
             let pod_vips = endpoints.filter_map(|endpoint| {
                 let pod = ServiceId {
                     namespace: id.namespace.clone(),
@@ -54,7 +55,9 @@ impl ServiceInputs {
                 let access = pod_access.services.get(&pod).cloned().unwrap_or_default();
                 Some((pod.name, (vip, access)))
             });
+
             let access = access.take(id).cloned().unwrap_or_default();
+
             (
                 id,
                 Self {
@@ -85,8 +88,8 @@ pub(crate) struct VisibleService<'a> {
 }
 
 impl<'a> VisibleService<'a> {
-    /// `None` if this cluster may use no export of the service. Its own export is used only if the federation has
-    /// accepted it and the cluster still offers it.
+    /// `None` if this cluster may use no export of the service. Its own export is used only if the
+    /// federation has accepted it and the cluster still offers it.
     pub(crate) fn new(
         id: &'a ServiceId,
         inputs: &'a ServiceInputs,
@@ -95,24 +98,34 @@ impl<'a> VisibleService<'a> {
         let mut own = None;
         let visible = |export: &'a Export| {
             if &export.cluster != cluster {
-                return export.visible_to(cluster).then_some(Cow::Borrowed(export));
+                return if export.visible_to(cluster) {
+                    Some(Cow::Borrowed(export))
+                } else {
+                    None
+                };
             }
+
             own = inputs.own.as_deref();
+
             // The federation assigns age and generation. The rest is current in the local view.
             let current = own.map(|own| own.export.as_ref().clone())?;
-            let (first_seen, generation) = (export.first_seen, export.generation);
+            let first_seen = export.first_seen;
+            let generation = export.generation;
+
             Some(Cow::Owned(Export {
                 first_seen,
                 generation,
                 ..current
             }))
         };
+
         let exports: Vec<_> = inputs
             .exporters
             .values()
             .map(AsRef::as_ref)
             .filter_map(visible)
             .collect();
+
         let import = Import::merge(exports.iter().map(AsRef::as_ref))?;
         let ServiceInputs {
             access,
@@ -120,6 +133,7 @@ impl<'a> VisibleService<'a> {
             vip,
             ..
         } = inputs;
+
         Some(Self {
             id,
             import,
@@ -147,7 +161,8 @@ impl<'a> VisibleService<'a> {
         }
     }
 
-    /// Whether the federation has assigned a VIP, even if the service is headless in this cluster's merge.
+    /// Whether the federation has assigned a VIP, even if the service is headless in this cluster's
+    /// merge.
     pub(crate) fn has_assigned_vip(&self) -> bool {
         self.vip.is_some()
     }

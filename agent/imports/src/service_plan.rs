@@ -39,6 +39,7 @@ impl ServicePlan {
         let Some(service) = VisibleService::new(id, inputs, &context.cluster) else {
             return Self::default();
         };
+
         let [tcp, udp] = [Protocol::Tcp, Protocol::Udp]
             .map(|protocol| imported_ports::ports(&service, protocol, context, now));
         let [imports, udp_imports] = [&tcp, &udp].map(|ports| {
@@ -48,7 +49,9 @@ impl ServicePlan {
                     .map(|port| (port.id.clone(), Arc::new(port.import()))),
             )
         });
+
         let dns = dns::records(&service, context).map(Arc::new);
+
         let direct = match service.import.kind {
             ExportKind::Headless if context.address_mode == AddressMode::Vip => None,
             ExportKind::Headless => dns.as_deref().and_then(pod_access::headless_endpoints),
@@ -60,6 +63,7 @@ impl ServicePlan {
                 Some(pod_access::preferred_pods(&context.cluster, ports))
             }
         };
+
         Self {
             dns,
             direct,

@@ -8,12 +8,12 @@ use federation_model::{FederationView, Import};
 use super::PlanConfig;
 use super::service::{ServiceInputs, VisibleService};
 
-/// An imported service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportedService {
     /// The merged exports.
     pub import: Import,
-    /// The VIP in this cluster, one address per IP family. Empty if the service is headless or has no VIP yet.
+    /// The VIP in this cluster, one address per IP family. Empty if the service is headless or has
+    /// no VIP yet.
     pub vip: Vec<IpAddr>,
 }
 
@@ -29,11 +29,13 @@ pub fn imports(
             .vip()
             .map(|vip| config.vip_view.addresses(vip))
             .unwrap_or_default();
+
         Some(ImportedService {
             vip,
             import: service.import,
         })
     };
+
     ServiceInputs::all(view, local, &config.pod_access)
         .filter_map(imported)
         .collect()

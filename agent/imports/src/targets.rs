@@ -33,25 +33,23 @@ pub(crate) fn ready_backends<'a>(
     } else {
         &own.backends
     };
+
     let number = port.port;
     backends
         .iter()
         .filter(move |it| it.ready && it.port == number)
 }
 
-/// Ready endpoints of this cluster, with equal weights. Endpoints that terminate mTLS from other clusters also get it from local
-/// clients, and may reject plaintext connections.
+/// Ready endpoints of this cluster, with equal weights. Endpoints that terminate mTLS from other
+/// clusters also get it from local clients, and may reject plaintext connections.
 pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Endpoint> {
     let is_tcp = port.protocol == Protocol::Tcp;
-    let for_all = (is_tcp && own.gateways_forward).then(|| {
-        mtls(
-            &own.export,
-            port,
-            "",
-            &context.trust_domain,
-            &context.revoked,
-        )
-    });
+    let for_all = if is_tcp && own.gateways_forward {
+        Some(mtls(&own.export, port, "", &context.trust_domain))
+    } else {
+        None
+    };
+
     let target = |backend: &LocalEndpoint| {
         let via = match (&for_all, own.sidecars.get(&backend.address)) {
             (Some(via), _) => via.clone()?,
@@ -66,18 +64,21 @@ pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext
             },
             (None, _) => Via::Plain,
         };
-        Some(Endpoint {
+
+        context.revoked.exclude(Endpoint {
             zone: backend.zone.clone(),
             ..Endpoint::new(backend.address, context.cluster.clone(), via)
         })
     };
+
     let mut targets: Vec<Endpoint> = ready_backends(own, port).filter_map(target).collect();
     targets.sort_by_key(|target| target.address);
     targets
 }
 
-/// The gateways that lead to another cluster, with their weights, for each of the `paths` that has any. None if all identities that
-/// the server may have are revoked: Envoy cannot check that itself.
+/// The gateways that lead to another cluster, with their weights, for each of the `paths` that has
+/// any. None if all identities that the server may have are revoked: Envoy cannot check that
+/// itself.
 pub(crate) fn remote(
     export: &Export,
     port: &ServicePort,
@@ -89,11 +90,13 @@ pub(crate) fn remote(
     let Some((cluster, addresses)) = context.clusters.get(id).zip(context.addresses.get(id)) else {
         return Vec::new();
     };
+
     // An earlier release rejects a server name with a tag.
     let outbound_gateways = match (client, &cluster.connectivity) {
         (Client::WorkloadProxy, Some(_)) if !paths.is_empty() => context.outbound_gateways.as_ref(),
         _ => None,
     };
+
     let by_path = match outbound_gateways {
         Some(gateways) => vec![(&Path::Reverse, gateways)],
         None => paths
@@ -101,28 +104,33 @@ pub(crate) fn remote(
             .filter_map(|path| Some((path, addresses.get(path)?)))
             .collect(),
     };
-    // Envoy has one server name for all addresses of an endpoint, so its direct path gets the tag too.
+
+    // Envoy has one server name for all addresses of an endpoint, so its direct path gets the tag
+    // too.
     let tags_all =
         client == Client::WorkloadProxy && by_path.iter().any(|(path, _)| **path != Path::Direct);
+
     let targets = |(path, weights): (&Path, &Weights)| {
         let subset = ClusterTag::prepend(
             (tags_all || *path != Path::Direct).then(|| ClusterTag::of(id)),
             "",
         );
-        let via = mtls(
-            export,
-            port,
-            &subset,
-            &cluster.trust_domain,
-            &context.revoked,
-        )?;
+
+        let via = mtls(export, port, &subset, &cluster.trust_domain)?;
         let undrained = weights.iter().filter(|(_, weight)| **weight > 0);
         let target = |(&address, &weight)| Endpoint {
             weight,
             ..Endpoint::new(address, id.clone(), via.clone())
         };
-        Some(undrained.map(target).collect::<Vec<_>>())
+
+        Some(
+            undrained
+                .map(target)
+                .filter_map(|target| context.revoked.exclude(target))
+                .collect::<Vec<_>>(),
+        )
     };
+
     by_path
         .into_iter()
         .filter_map(targets)
@@ -138,10 +146,12 @@ pub(crate) fn distribute_weight(weight: u32, mut targets: Vec<Endpoint>) -> Vec<
             sum.saturating_add(target.weight.into())
         })
         .max(1);
+
     for target in &mut targets {
         let scaled = (u64::from(weight) * SCALE).saturating_mul(target.weight.into()) / total;
         target.weight = u32::try_from(scaled).unwrap_or(u32::MAX).max(1);
     }
+
     targets
 }
 
@@ -160,39 +170,30 @@ fn gcd(a: u32, b: u32) -> u32 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
-/// The connection to an exporter. The peer is its gateway, or the workload itself in `EndToEnd` mode. `None` if every
-/// accepted identity is revoked, or if the export does not accept the gateway, which decrypts datagrams.
-fn mtls(
-    export: &Export,
-    port: &ServicePort,
-    subset: &str,
-    domain: &TrustDomain,
-    revoked: &BTreeSet<SpiffeId>,
-) -> Option<Via> {
-    let valid = |ids: BTreeSet<SpiffeId>| {
-        let valid: BTreeSet<SpiffeId> = ids.difference(revoked).cloned().collect();
-        (!valid.is_empty()).then_some(ExpectedPeer::OneOf(valid))
-    };
+/// The connection to an exporter. The peer is its gateway, or the workload itself in `EndToEnd`
+/// mode. `None` for a UDP port if the export does not accept the gateway, which decrypts datagrams.
+fn mtls(export: &Export, port: &ServicePort, subset: &str, domain: &TrustDomain) -> Option<Via> {
     let gateway = SpiffeId::gateway(domain)?;
     let expect = match &export.mtls {
-        _ if port.protocol == Protocol::Udp => valid(
-            export
-                .has_datagrams_from(&gateway)
-                .then_some(gateway)
-                .into_iter()
-                .collect(),
-        )?,
-        MtlsMode::Gateway => valid(BTreeSet::from([gateway]))?,
+        _ if port.protocol == Protocol::Udp => {
+            if !export.has_datagrams_from(&gateway) {
+                return None;
+            }
+            ExpectedPeer::OneOf(BTreeSet::from([gateway]))
+        }
+        MtlsMode::Gateway => ExpectedPeer::OneOf(BTreeSet::from([gateway])),
         MtlsMode::EndToEnd { identities } if identities.is_empty() => {
             ExpectedPeer::AnyOfNamespace(export.service.namespace.clone())
         }
-        MtlsMode::EndToEnd { identities } => valid(identities.clone())?,
+        MtlsMode::EndToEnd { identities } => ExpectedPeer::OneOf(identities.clone()),
     };
+
     let sni = ServicePortId {
         service: export.service.clone(),
         port: port.port,
     }
     .subset_sni(subset);
+
     Some(Via::Mtls {
         sni,
         trust_domain: domain.clone(),

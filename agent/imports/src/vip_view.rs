@@ -1,7 +1,7 @@
 //! The federation's VIPs as seen in one cluster.
 //!
-//! The federation assigns each service one VIP. Clusters that share a kernel, as in the lab, map the VIP range to a
-//! block of their own and keep the host bits.
+//! The federation assigns each service one VIP. Clusters that share a kernel, as in the lab, map
+//! the VIP range to a block of their own and keep the host bits.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -41,17 +41,19 @@ pub enum InvalidVipView {
 }
 
 impl VipView {
-    /// A view with these families and at most one block for each. A block has the prefix length of the federation's
-    /// range.
+    /// A view with these families and at most one block for each. A block has the prefix length of
+    /// the federation's range.
     pub fn new(families: &[IpFamily], blocks: &[IpNet]) -> Result<Self, InvalidVipView> {
         let used = |family| families.contains(&family);
         let mut view = Self {
             v4: used(IpFamily::IPv4).then_some(Family::Unmapped),
             v6: used(IpFamily::IPv6).then_some(Family::Unmapped),
         };
+
         if families.is_empty() {
             return Err(InvalidVipView::NoFamily);
         }
+
         for block in blocks {
             let mapped = match block {
                 IpNet::V4(net) => map_family(&mut view.v4, *net),
@@ -62,6 +64,7 @@ impl VipView {
                 MapError::AlreadyMapped => InvalidVipView::SecondBlock(*block),
             })?;
         }
+
         Ok(view)
     }
 
@@ -82,6 +85,7 @@ impl VipView {
                 Ipv4Addr::from(u32::from(net.network()) | host)
             }
         });
+
         let v6 = self.v6.map(|family| match family {
             Family::Unmapped => vip.v6,
             Family::Mapped(net) => {
@@ -89,6 +93,7 @@ impl VipView {
                 Ipv6Addr::from(u128::from(net.network()) | host)
             }
         });
+
         v4.map(IpAddr::from)
             .into_iter()
             .chain(v6.map(IpAddr::from))
@@ -131,6 +136,7 @@ mod tests {
             v4: "240.240.3.7".parse().unwrap(),
             v6: "fd69:7374:686d::307".parse().unwrap(),
         };
+
         VipView::new(families, &blocks)
             .unwrap()
             .addresses(&vip)
@@ -142,11 +148,13 @@ mod tests {
     #[test]
     fn addresses_keep_host_bits_and_cover_only_used_families() {
         use IpFamily::{IPv4, IPv6};
+
         assert_eq!(
             addresses(&[IPv4, IPv6], &[]),
             ["240.240.3.7", "fd69:7374:686d::307"]
         );
         assert_eq!(addresses(&[IPv4], &["127.241.0.0/16"]), ["127.241.3.7"]);
+
         assert_eq!(
             addresses(&[IPv6, IPv4], &["fd00::/48"]),
             ["240.240.3.7", "fd00::307"]
@@ -159,11 +167,13 @@ mod tests {
         let net = |text: &str| text.parse::<IpNet>().unwrap();
         let view = |families: &[IpFamily], blocks: &[IpNet]| VipView::new(families, blocks);
         assert_eq!(view(&[], &[]), Err(InvalidVipView::NoFamily));
+
         let v6 = net("fd00::/48");
         assert_eq!(
             view(&[IpFamily::IPv4], &[v6]),
             Err(InvalidVipView::UnusedBlock(v6))
         );
+
         let v4 = net("127.241.0.0/16");
         assert_eq!(
             view(&[IpFamily::IPv4], &[v4, v4]),

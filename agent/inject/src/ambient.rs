@@ -1,4 +1,5 @@
-//! Which pods are in ambient mode, and the init container that holds them until their connections are redirected.
+//! Which pods are in ambient mode, and the init container that holds them until their connections
+//! are redirected.
 
 pub mod rules;
 
@@ -23,7 +24,8 @@ const ISTIO_MODE_LABEL: &str = "istio.io/dataplane-mode";
 
 /// The GatewayClasses of waypoints. The second one exists on request.
 pub const WAYPOINT_CLASSES: [&str; 2] = ["isthmus-waypoint", "istio-waypoint"];
-/// The type of the pod condition that is true while the node proxy redirects the connections of the pod.
+/// The type of the pod condition that is true while the node proxy redirects the connections of the
+/// pod.
 pub const CONDITION: &str = "ambient.isthmus.dev/Redirected";
 
 /// The name of the init container.
@@ -37,13 +39,15 @@ pub const DEFAULT_NODE_NAMESPACE: &str = "kube-system";
 
 type Labels = BTreeMap<String, String>;
 
-/// Whether the labels of a pod or a namespace ask for ambient mode. `None` if they have no valid mode.
+/// Whether the labels of a pod or a namespace ask for ambient mode. `None` if they have no valid
+/// mode.
 pub fn is_requested(labels: &Labels, reads_istio_label: bool) -> Option<bool> {
     let mode = |label| match labels.get(label)?.as_str() {
         "ambient" => Some(true),
         "none" => Some(false),
         _ => None,
     };
+
     mode(MODE_LABEL).or_else(|| {
         if reads_istio_label {
             mode(ISTIO_MODE_LABEL)
@@ -64,7 +68,8 @@ pub fn has_proxy<'a>(labels: &Labels, mut containers: impl Iterator<Item = &'a s
         || containers.any(|name| OTHER_SIDECARS.contains(&name))
 }
 
-/// Adds the init container, if the pod can be in ambient mode. The kubelet runs it again after a reboot.
+/// Adds the init container, if the pod can be in ambient mode. The kubelet runs it again after a
+/// reboot.
 ///
 /// # Errors
 /// If an annotation is invalid.
@@ -79,11 +84,13 @@ pub fn add_wait_container(
             .into_iter()
             .flatten()
     };
+
     let names = || {
         list("initContainers")
             .chain(list("containers"))
             .filter_map(|container| container.get("name")?.as_str())
     };
+
     let on_host = field(pod, &["spec", "hostNetwork"]) == Some(&Value::Bool(true));
     if on_host
         || crate::is_for_windows(pod)
@@ -92,7 +99,9 @@ pub fn add_wait_container(
     {
         return Ok(());
     }
+
     PodOptions::parse(&texts(pod, "annotations"))?;
+
     let container = Container {
         name: WAIT_CONTAINER.into(),
         image: Some(image.into()),
@@ -105,6 +114,7 @@ pub fn add_wait_container(
         security_context: Some(security_context(settings.user, None)),
         ..Default::default()
     };
+
     let spec = object(pod, "spec");
     array(spec, "initContainers").insert(0, json!(container));
     add_pull_secrets(spec, settings);

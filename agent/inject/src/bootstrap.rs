@@ -1,7 +1,8 @@
 //! The configuration with which the Envoy of a pod starts.
 //!
-//! Kubernetes replaces `$(NAME)` by the value of an environment variable, so one text fits all pods. Envoy sends the token
-//! of the pod's service account with each request to the agent, and reads it again when Kubernetes renews it.
+//! Kubernetes replaces `$(NAME)` by the value of an environment variable, so one text fits all
+//! pods. Envoy sends the token of the pod's service account with each request to the agent, and
+//! reads it again when Kubernetes renews it.
 
 mod application;
 mod lua;
@@ -30,8 +31,8 @@ pub const DIRECTORY: &str = "/var/run/secrets/isthmus";
 
 /// How often the agent gets the statistics, for the health of traffic to other clusters.
 const STATS_INTERVAL: &str = "5s";
-/// How often Envoy reads the token and the CA certificates. Watches would need four of the 128 inotify instances that all Envoys of a
-/// node share by default.
+/// How often Envoy reads the token and the CA certificates. Watches would need four of the 128
+/// inotify instances that all Envoys of a node share by default.
 const POLL_INTERVAL: &str = "5s";
 /// Maximum number of open connections of an Envoy of a Gateway.
 const MAX_CONNECTIONS: u32 = 20_000;
@@ -39,7 +40,8 @@ const AGENT: &str = "isthmus_agent";
 const ADMIN: &str = "admin";
 const ADMIN_PORT: u16 = 15_000;
 
-/// Files for the ConfigMap with the CA certificates. Envoy reloads a file only if another file refers to it.
+/// Files for the ConfigMap with the CA certificates. Envoy reloads a file only if another file
+/// refers to it.
 ///
 /// `watched_directory` is for the Envoys of earlier releases. An Envoy that polls ignores it.
 pub fn secret_files() -> [(&'static str, String); 2] {
@@ -51,6 +53,7 @@ pub fn secret_files() -> [(&'static str, String); 2] {
         });
         json!({ "resources": [secret] }).to_string()
     };
+
     let path = |name: &str| json!({ "filename": format!("{DIRECTORY}/{name}") });
     let ca = json!({ "trusted_ca": path("ca.pem"), "watched_directory": { "path": DIRECTORY } });
     let token = json!({ "secret": path("token") });
@@ -77,28 +80,34 @@ pub struct Pod {
 
 /// Renders the configuration as JSON.
 pub fn render(settings: &Settings, pod: &Pod) -> String {
-    let (probes, is_gateway) = (&pod.probes, pod.is_gateway);
+    let probes = &pod.probes;
+    let is_gateway = pod.is_gateway;
     let mut metadata = json!({ "pod_ips": "$(POD_IPS)" });
     let mut more = json!({});
+
     if is_gateway {
         as_object(&mut metadata).insert("gateway".to_owned(), true.into());
+
         // Clients on the internet can open more connections than fit into memory.
         let limit = json!({
             "@type": "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
             "max_active_downstream_connections": MAX_CONNECTIONS,
         });
+
         let monitor = json!({ "name": "envoy.resource_monitors.global_downstream_max_connections", "typed_config": limit });
         as_object(&mut more).insert(
             "overload_manager".to_owned(),
             json!({ "resource_monitors": [monitor] }),
         );
     }
+
     // The agent must send the first configuration before Envoy is ready, however long that takes.
     let ads = json!({ "ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s" });
     let grpc = json!({ "envoy_grpc": {
         "cluster_name": AGENT,
         "retry_policy": { "retry_back_off": { "base_interval": "0.2s", "max_interval": "5s" } },
     } });
+
     let metrics = if settings.telemetry {
         metrics::listener(&pod.scrape_targets)
     } else {
@@ -108,17 +117,21 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
             &manager(ADMIN, metrics::ALL_STATS, Vec::new()),
         )
     };
+
     let mut listeners = status::listeners(pod, settings.telemetry);
     listeners.push(with_loopback(metrics, METRICS_PORT));
+
     let admin = if settings.telemetry {
         metrics::with_buffer_limit(admin_cluster())
     } else {
         admin_cluster()
     };
+
     let mut clusters = vec![agent_cluster(settings), admin];
     listeners.extend(probes::listeners(probes));
     clusters.extend(probes::clusters(probes).chain(metrics::clusters(&pod.scrape_targets)));
     clusters.extend(status::cluster(pod));
+
     let mut bootstrap = json!({
         "node": {
             "id": "$(POD_NAME)",
@@ -129,11 +142,13 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         "layered_runtime": { "layers": [{
             "name": "limits",
             "static_layer": {
-                // By default, Envoy rejects regular expressions with more than 100 instructions. The agent limits their size.
+                // By default, Envoy rejects regular expressions with more than 100 instructions.
+                // The agent limits their size.
                 "re2.max_program_size.error_level": 100_000,
                 // Policies decide before a TCP connection reaches the application.
                 "envoy.reloadable_features.tcp_proxy_delay_route_selection": true,
-                // By default, Envoy closes a connection on which half of 500 requests were canceled early, as hedging clients do.
+                // By default, Envoy closes a connection on which half of 500 requests were canceled
+                // early, as hedging clients do.
                 "overload.premature_reset_total_stream_count": if is_gateway { 500 } else { u32::MAX },
                 // Request limits for each client.
                 "envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value": true,
@@ -170,7 +185,9 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
             "clusters": clusters,
         },
     });
+
     as_object(&mut bootstrap).append(as_object(&mut more));
+
     if settings.istio_semantics
         && let Some(flags) = bootstrap.pointer_mut("/layered_runtime/layers/0/static_layer")
     {
@@ -180,9 +197,11 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
             false.into(),
         );
     }
+
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);
     }
+
     bootstrap.to_string()
 }
 
@@ -192,12 +211,14 @@ fn agent_cluster(settings: &Settings) -> Value {
         .rsplit_once(':')
         .unwrap_or((&settings.agent, ""));
     let port = port.parse().unwrap_or(15_012);
+
     let from_file = |name: &str| {
         json!({ "resource_api_version": "V3", "path_config_source": {
             "path": format!("{DIRECTORY}/{name}.json"),
             "poll_interval": POLL_INTERVAL,
         } })
     };
+
     let token = json!({
         "name": "envoy.http.injected_credentials.generic",
         "typed_config": {
@@ -206,6 +227,7 @@ fn agent_cluster(settings: &Settings) -> Value {
             "header": TOKEN_HEADER,
         },
     });
+
     json!({
         "name": AGENT,
         "type": "STRICT_DNS",
@@ -264,6 +286,7 @@ fn manager(cluster: &str, path: &str, mut filters: Vec<Value>) -> Value {
         "router.v3.Router",
         json!({}),
     ));
+
     json!({
         "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
         "stat_prefix": cluster,
@@ -288,7 +311,8 @@ fn http_listener(name: &str, port: u16, manager: &Value) -> Value {
     })
 }
 
-/// `kubectl port-forward` connects to loopback. Pods with only an IPv6 address have 127.0.0.1 too, whereas ::1 can be missing.
+/// `kubectl port-forward` connects to loopback. Pods with only an IPv6 address have 127.0.0.1 too,
+/// whereas ::1 can be missing.
 fn with_loopback(listener: Value, port: u16) -> Value {
     with(
         listener,

@@ -14,8 +14,9 @@ use crate::probes::{FIRST_PORT, MAX_PROBES};
 const OUTBOUND_PORT: u16 = 15_001;
 /// Its listener for incoming connections.
 const INBOUND_PORT: u16 = 15_006;
-/// Connections that name a listener of the sidecar end at this port, or it would forward them to itself forever. No socket can listen
-/// here. An application on another port would get them without mTLS and policies.
+/// Connections that name a listener of the sidecar end at this port, or it would forward them to
+/// itself forever. No socket can listen here. An application on another port would get them without
+/// mTLS and policies.
 const CLOSED_PORT: u16 = 0;
 /// The address of its listener that detects HTTP a second time, with the same port.
 const LATE_DETECTION: &str = "127.0.0.6";
@@ -23,24 +24,28 @@ const LATE_DETECTION: &str = "127.0.0.6";
 pub(crate) const STARTED_PORT: u16 = 15_020;
 /// `SO_PRIORITY` of the sidecar's connections to the application.
 pub(crate) const TO_APPLICATION: u8 = 6;
-/// The ports that a sidecar serves itself to any client, without mTLS. Those of probes are only for the kubelet.
+/// The ports that a sidecar serves itself to any client, without mTLS. Those of probes are only for
+/// the kubelet.
 pub const PLAINTEXT_PORTS: [u16; 3] = [STARTED_PORT, READY_PORT, METRICS_PORT];
 /// Cloud providers serve credentials of the node or pod here. Their clients do not expect a proxy.
 const METADATA_SERVICE: &str = "169.254.169.254/32";
 
-/// The input of `nft` for an Envoy that runs as the user `uid`. It replaces the rules of an earlier run in one transaction.
+/// The input of `nft` for an Envoy that runs as the user `uid`. It replaces the rules of an earlier
+/// run in one transaction.
 ///
-/// A Service can select the pod that connects to it. Envoy then connects to its own pod with mTLS, so that connection is
-/// redirected to the inbound listener. The priority tells it from Envoy's connections to the application.
+/// A Service can select the pod that connects to it. Envoy then connects to its own pod with mTLS,
+/// so that connection is redirected to the inbound listener. The priority tells it from Envoy's
+/// connections to the application.
 ///
-/// Envoy discards a connection with its data if the client's FIN arrives during protocol detection. So a FIN is dropped until Envoy
-/// has sent data, or for a second. The client retransmits it. The second detection waits longer, so there that
-/// time begins again with each segment of data.
+/// Envoy discards a connection with its data if the client's FIN arrives during protocol detection.
+/// So a FIN is dropped until Envoy has sent data, or for a second. The client retransmits it. The
+/// second detection waits longer, so there that time begins again with each segment of data.
 pub fn rules(options: &PodOptions, uid: u32) -> String {
     let probes = format!("{FIRST_PORT}-{}", FIRST_PORT + MAX_PROBES - 1);
     let own_ports = [METRICS_PORT.to_string(), READY_PORT.to_string(), probes];
     let inbound = except("tcp dport", own_ports.iter()) + &inbound_exceptions(options);
     let outbound = outbound_exceptions(options);
+
     format!(
         "add table inet isthmus
 delete table inet isthmus
@@ -87,6 +92,7 @@ pub(crate) fn inbound_exceptions(options: &PodOptions) -> String {
         by_default,
         exceptions,
     } = &options.inbound_ports;
+
     if *by_default {
         except("tcp dport", exceptions.iter())
     } else {
@@ -103,6 +109,7 @@ pub(crate) fn outbound_exceptions(options: &PodOptions) -> String {
         .copied()
         .chain(metadata)
         .collect();
+
     let of = |ranges: &BTreeSet<IpNet>, is_ipv4: bool| -> Vec<IpNet> {
         ranges
             .iter()
@@ -110,12 +117,14 @@ pub(crate) fn outbound_exceptions(options: &PodOptions) -> String {
             .copied()
             .collect()
     };
+
     let included = options.include_outbound_ips.iter().flat_map(|ranges| {
         [
             only("ip daddr", "meta nfproto ipv4", of(ranges, true).iter()),
             only("ip6 daddr", "meta nfproto ipv6", of(ranges, false).iter()),
         ]
     });
+
     let included: String = included.collect();
     let excluded = [
         except("meta skuid", options.exclude_outbound_users.iter()),
@@ -127,8 +136,8 @@ pub(crate) fn outbound_exceptions(options: &PodOptions) -> String {
     excluded + &included
 }
 
-/// A rule that excludes all connections except those with one of the values. Without values, it excludes all that match
-/// `family`.
+/// A rule that excludes all connections except those with one of the values. Without values, it
+/// excludes all that match `family`.
 fn only<T: Display>(field: &str, family: &str, values: impl Iterator<Item = T>) -> String {
     let rule = except(&format!("{field} !="), values);
     if rule.is_empty() {

@@ -14,7 +14,8 @@ pub(crate) const CAPTURE: &str = "isthmus-capture";
 const VOLUME: &str = "isthmus-identity";
 /// Threads of Envoy. The default is one per core of the node.
 const CONCURRENCY: u8 = 2;
-/// On a saturated node, a working Envoy needs seconds to respond. That must not take its pod out of the Services.
+/// On a saturated node, a working Envoy needs seconds to respond. That must not take its pod out of
+/// the Services.
 const PROBE_TIMEOUT_SECONDS: i32 = 10;
 
 /// Redirects the connections of the pod, and exits.
@@ -36,9 +37,11 @@ pub(crate) fn capture(image: &str, options: &PodOptions, user: ProxyUser) -> Con
     }
 }
 
-/// Envoy as a sidecar, or for a Gateway. A sidecar starts before all other containers, and stops after them (`restartPolicy: Always`).
+/// Envoy as a sidecar, or for a Gateway. A sidecar starts before all other containers, and stops
+/// after them (`restartPolicy: Always`).
 pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::Pod) -> Container {
     let is_gateway = pod.is_gateway;
+
     let field = |name: &str, path: &str| {
         let field_ref = Some(v1::ObjectFieldSelector {
             field_path: path.into(),
@@ -48,23 +51,27 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
             field_ref,
             ..Default::default()
         });
+
         v1::EnvVar {
             name: name.into(),
             value: None,
             value_from,
         }
     };
+
     let mut env = vec![
         field("POD_NAME", "metadata.name"),
         field("POD_IP", "status.podIP"),
         field("POD_IPS", "status.podIPs"),
     ];
+
     if settings.telemetry {
         env.extend([
             field("POD_NAMESPACE", "metadata.namespace"),
             field("SERVICE_ACCOUNT", "spec.serviceAccountName"),
         ]);
     }
+
     let probe = |port, period, failures| v1::Probe {
         http_get: Some(http_get("/ready", port)),
         period_seconds: Some(period),
@@ -72,16 +79,19 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
         failure_threshold: Some(failures),
         ..Default::default()
     };
+
     let started_port = if is_gateway {
         bootstrap::READY_PORT
     } else {
         capture::STARTED_PORT
     };
+
     let resources = if is_gateway {
         DefaultResources::default().of_gateway(&settings.resources, options)
     } else {
         settings.resources.of_sidecar(options)
     };
+
     let args: [&[&str]; _] = [
         &["--config-yaml", &bootstrap::render(settings, pod)],
         &[
@@ -92,7 +102,8 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
                 .to_string(),
         ],
         &["--disable-hot-restart"],
-        // Only for connections that must end, such as those of revoked identities. The default is 10 minutes.
+        // Only for connections that must end, such as those of revoked identities. The default is
+        // 10 minutes.
         &["--drain-time-s", "5"],
         &[
             "--log-level",
@@ -101,6 +112,7 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
         // It warns about stable parts of the API that are marked as unfinished.
         &["--component-log-level", "misc:error"],
     ];
+
     Container {
         name: PROXY.into(),
         image: Some(settings.proxy_image.clone()),
@@ -113,7 +125,8 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
             container_port: bootstrap::METRICS_PORT.into(),
             ..Default::default()
         }]),
-        // The other containers start when Envoy has its first configuration, and connections are redirected.
+        // The other containers start when Envoy has its first configuration, and connections are
+        // redirected.
         startup_probe: Some(probe(started_port, 1, 600)),
         // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
         readiness_probe: Some(probe(bootstrap::READY_PORT, 2, 3)),
@@ -157,10 +170,12 @@ pub(crate) fn volume(settings: &Settings) -> Volume {
         audience: Some("isthmus-agent".into()),
         expiration_seconds: Some(3600),
     };
+
     let ca = v1::ConfigMapProjection {
         name: settings.ca_config_map.clone(),
         ..Default::default()
     };
+
     let sources = vec![
         v1::VolumeProjection {
             service_account_token: Some(token),
@@ -171,11 +186,13 @@ pub(crate) fn volume(settings: &Settings) -> Volume {
             ..Default::default()
         },
     ];
+
     // Readable by Envoy, which does not run as the pod's user.
     let projected = v1::ProjectedVolumeSource {
         default_mode: Some(0o444),
         sources: Some(sources),
     };
+
     Volume {
         name: VOLUME.into(),
         projected: Some(projected),

@@ -37,7 +37,8 @@ impl Fields {
     }
 }
 
-/// Parses a small document that a user has put into an annotation or a ConfigMap. `None` if it is invalid or too large.
+/// Parses a small document that a user has put into an annotation or a ConfigMap. `None` if it is
+/// invalid or too large.
 pub(crate) fn parse_yaml(text: &str) -> Option<Value> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -49,6 +50,7 @@ pub(crate) fn parse_yaml(text: &str) -> Option<Value> {
         },
         with_snippet: false,
     };
+
     serde_saphyr::from_str_with_options(text, options).ok()
 }
 
@@ -56,6 +58,7 @@ fn paths(value: &Value, path: &str) -> Vec<String> {
     let path = path
         .get(..path.floor_char_boundary(MAX_PATH_BYTES))
         .unwrap_or_default();
+
     match value {
         Value::Null => Vec::new(),
         Value::Object(fields) => fields
@@ -94,6 +97,7 @@ mod tests {
                 "*a,".repeat(aliases)
             )
         };
+
         assert!(parse_yaml(&document(2)).is_some());
         assert_eq!(parse_yaml(&document(500)), None);
     }

@@ -27,7 +27,8 @@ use crate::{OS_LABEL, Settings, bootstrap, containers, scrape};
 pub const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
 /// The label of objects that the agent creates for Gateways.
 pub const MANAGED_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "isthmus-gateway");
-/// The annotation of a Deployment whose number of pods the agent keeps. Otherwise it sets the number only once.
+/// The annotation of a Deployment whose number of pods the agent keeps. Otherwise it sets the
+/// number only once.
 pub const FIXED_REPLICAS: &str = "isthmus.dev/fixed-replicas";
 /// Longest name of a Service.
 const MAX_NAME: usize = 63;
@@ -37,7 +38,8 @@ const MAX_NAME: usize = 63;
 pub struct GatewayPods {
     /// The namespace of the Gateway and of its Envoys.
     pub namespace: String,
-    /// Its name. For Istio Gateways, which share Envoys, their selector as in `istio=ingressgateway`.
+    /// Its name. For Istio Gateways, which share Envoys, their selector as in
+    /// `istio=ingressgateway`.
     pub name: String,
     /// The name of the Deployment and the Service.
     pub deployment: String,
@@ -53,14 +55,16 @@ pub struct GatewayPods {
     pub ports: Vec<(NonZeroU16, bool)>,
     /// How clients reach it.
     pub exposure: Exposure,
-    /// The first ports of its Service, for a [`DeclaredGateway`] and for a Gateway that gets the Service of Istio.
+    /// The first ports of its Service, for a [`DeclaredGateway`] and for a Gateway that gets the
+    /// Service of Istio.
     pub declared_ports: Option<Vec<DeclaredPort>>,
     /// Changes of the objects.
     pub parameters: Parameters,
 }
 
-/// The name of the ServiceAccount, the Deployment and the Service for a Gateway. A long name, or one with dots, is replaced by a
-/// hash, because it cannot be the name of a Service. For `istio=ingressgateway`, the name is that of Istio: `istio-ingressgateway`.
+/// The name of the ServiceAccount, the Deployment and the Service for a Gateway. A long name, or
+/// one with dots, is replaced by a hash, because it cannot be the name of a Service. For
+/// `istio=ingressgateway`, the name is that of Istio: `istio-ingressgateway`.
 pub fn resource_name(gateway: &str) -> String {
     let name = match gateway.split_once('=') {
         None => format!("{gateway}-isthmus"),
@@ -68,19 +72,21 @@ pub fn resource_name(gateway: &str) -> String {
         Some(("app", value)) => value.to_owned(),
         Some(_) => String::new(),
     };
+
     let begins_with_letter = name.starts_with(|c: char| c.is_ascii_lowercase());
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if name.len() <= MAX_NAME && begins_with_letter && name.chars().all(is_allowed) {
         return name;
     }
+
     // FNV-1a: stable in all releases.
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let hash = gateway.bytes().fold(0xcbf2_9ce4_8422_2325, step);
     format!("gateway-{hash:016x}-isthmus")
 }
 
-/// The value of [`GATEWAY_LABEL`] for a Gateway. Labels are shorter than names. Those for Istio Gateways differ from the names of other
-/// Gateways.
+/// The value of [`GATEWAY_LABEL`] for a Gateway. Labels are shorter than names. Those for Istio
+/// Gateways differ from the names of other Gateways.
 pub fn label_value(gateway: &str) -> String {
     let label = gateway.replace('=', "_");
     let is_valid = label.len() <= MAX_NAME && !label.contains([',', '/']);
@@ -92,7 +98,8 @@ pub fn label_value(gateway: &str) -> String {
 }
 
 impl GatewayPods {
-    /// The ServiceAccount, the Deployment, the Services and the PodDisruptionBudget. There is no Service without ports.
+    /// The ServiceAccount, the Deployment, the Services and the PodDisruptionBudget. There is no
+    /// Service without ports.
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
         let mut metadata = self.metadata(self.deployment.clone());
         if self.parameters.replicas.is_some() {
@@ -101,16 +108,19 @@ impl GatewayPods {
                 .get_or_insert_default()
                 .insert(FIXED_REPLICAS.into(), "true".into());
         }
+
         let account = ServiceAccount {
             metadata: self.metadata(self.account.clone()),
             automount_service_account_token: Some(false),
             ..Default::default()
         };
+
         let deployment = Deployment {
             metadata,
             spec: Some(self.deployment(settings)),
             status: None,
         };
+
         [json!(account), json!(deployment)]
             .into_iter()
             .chain(self.services())
@@ -146,6 +156,7 @@ impl GatewayPods {
             uid: uid.clone(),
             ..Default::default()
         });
+
         ObjectMeta {
             name: Some(name),
             namespace: Some(self.namespace.clone()),
@@ -160,6 +171,7 @@ impl GatewayPods {
             .labels
             .get_or_insert_default()
             .insert("isthmus.dev/inject".into(), "disabled".into());
+
         if settings.telemetry
             && scrape::targets(&self.annotations).is_some_and(|targets| targets.is_empty())
         {
@@ -168,6 +180,7 @@ impl GatewayPods {
                 .get_or_insert_default()
                 .extend(scrape::annotations());
         }
+
         let options = PodOptions::default();
         let envoy = Container {
             resources: Some(
@@ -177,12 +190,15 @@ impl GatewayPods {
             ),
             ..envoy(settings, &options, settings.istio_semantics)
         };
+
         let mut node_selector = self.parameters.node_selector.clone().unwrap_or_default();
         node_selector.insert(OS_LABEL.into(), "linux".into());
+
         let secrets = settings
             .pull_secrets
             .iter()
             .map(|name| LocalObjectReference { name: name.clone() });
+
         let spec = PodSpec {
             image_pull_secrets: Some(secrets.collect::<Vec<_>>())
                 .filter(|secrets| !secrets.is_empty()),
@@ -198,6 +214,7 @@ impl GatewayPods {
             termination_grace_period_seconds: Some(drain::SECONDS.into()),
             ..self.placement()
         };
+
         DeploymentSpec {
             replicas: (self.is_replicated() || self.parameters.replicas.is_some())
                 .then(|| self.replicas().into()),
@@ -220,10 +237,12 @@ fn envoy(settings: &Settings, options: &PodOptions, has_status_port: bool) -> Co
         has_status_port,
         ..bootstrap::Pod::default()
     };
+
     let lifecycle = Some(Lifecycle {
         pre_stop: Some(drain::hook()),
         ..Default::default()
     });
+
     Container {
         lifecycle,
         ..containers::proxy(settings, options, &pod)

@@ -93,6 +93,7 @@ pub(crate) fn add_options(
 ) -> Result<(), InvalidAnnotation> {
     options.concurrency = ProxyConfig::from_annotations(annotations)?.concurrency;
     options.log_level = annotations.get(LOG_LEVEL).cloned();
+
     if let Some(level) = options
         .log_level
         .as_deref()
@@ -100,6 +101,7 @@ pub(crate) fn add_options(
     {
         return Err(invalid(LOG_LEVEL, level, "a log level of Envoy"));
     }
+
     options.volumes = named_objects(annotations, VOLUMES)?;
     options.mounts = named_objects(annotations, MOUNTS)?;
     Ok(())
@@ -113,6 +115,7 @@ fn named_objects(
     let Some(text) = annotations.get(annotation) else {
         return Ok(Vec::new());
     };
+
     let named = |(name, mut fields): (String, Map<String, Value>)| {
         fields.entry("name").or_insert_with(|| name.into());
         fields.into()
@@ -134,16 +137,19 @@ pub fn unsupported(annotations: &Annotations) -> Vec<String> {
         proxy_config::ANNOTATION,
         "sidecar.istio.io/status",
     ];
+
     let known: Vec<_> = NAMES.iter().map(|(name, _)| *name).chain(known).collect();
     let unknown = annotations.iter().filter(|(name, value)| {
         name.contains(".istio.io/")
             && !known.contains(&name.as_str())
             && !DEFAULTS.contains(&(name, value))
     });
+
     let fields = ProxyConfig::from_annotations(annotations)
         .unwrap_or_default()
         .unsupported
         .into_iter();
+
     unknown
         .map(|(name, _)| name.clone())
         .chain(fields.map(|field| format!("{field} in {}", proxy_config::ANNOTATION)))

@@ -1,8 +1,9 @@
 //! Adds a sidecar to a pod: a container that redirects its connections, and an Envoy. Pure.
 //!
-//! Reading order: [`Settings`] → [`ProxyUser`] → [`options`] (the pod's annotations) → [`capture`] (redirection) → [`probes`] → [`scrape`] →
-//! [`bootstrap`] (Envoy's configuration) → [`containers`] → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the
-//! objects for the Envoys of a Gateway, and [`ambient`] what pods without a sidecar need.
+//! Reading order: [`Settings`] → [`ProxyUser`] → [`options`] (the pod's annotations) → [`capture`]
+//! (redirection) → [`probes`] → [`scrape`] → [`bootstrap`] (Envoy's configuration) → [`containers`]
+//! → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the objects for the Envoys of a
+//! Gateway, and [`ambient`] what pods without a sidecar need.
 
 pub mod ambient;
 pub mod bootstrap;
@@ -42,7 +43,6 @@ const OTHER_SIDECARS: [&str; 3] = ["istio-proxy", "linkerd-proxy", "kuma-sidecar
 /// What is the same for all pods of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// The cluster.
     pub cluster: ClusterId,
     /// The trust domain of its workloads.
     pub trust_domain: TrustDomain,
@@ -52,13 +52,15 @@ pub struct Settings {
     pub ca_config_map: String,
     /// The image with Envoy.
     pub proxy_image: String,
-    /// The image with `nft` for the init container that redirects connections. `None`: a component on each node does it.
+    /// The image with `nft` for the init container that redirects connections. `None`: a component
+    /// on each node does it.
     #[serde(default)]
     pub capture_image: Option<String>,
     /// Whether Istio's annotations mean the same as ours.
     #[serde(default)]
     pub istio_annotations: bool,
-    /// Whether proxies start as in Istio: they listen on its status port, and remove `#fragment` from paths instead of rejecting them.
+    /// Whether proxies start as in Istio: they listen on its status port, and remove `#fragment`
+    /// from paths instead of rejecting them.
     #[serde(default)]
     pub istio_semantics: bool,
     /// Secrets for pulling the images, in the namespace of the pod.
@@ -115,12 +117,14 @@ pub enum NotInjected {
 }
 
 impl NotInjected {
-    /// Whether the pod must not start: it could have a sidecar, and no policy would protect it without one.
+    /// Whether the pod must not start: it could have a sidecar, and no policy would protect it
+    /// without one.
     pub fn rejects_pod(&self) -> bool {
         matches!(self, Self::ProxyUser(..) | Self::Annotation(_))
     }
 
-    /// Whether the author of the pod knows: it has our sidecar already, as after `isthmus inject`, or declines it.
+    /// Whether the author of the pod knows: it has our sidecar already, as after `isthmus inject`,
+    /// or declines it.
     pub fn is_expected(&self) -> bool {
         *self == Self::Declined || *self == Self::HasSidecar(containers::PROXY.to_owned())
     }
@@ -132,6 +136,7 @@ impl NotInjected {
 /// If the pod cannot have a sidecar.
 pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     let mut annotations = texts(pod, "annotations");
+
     let mut translated = Annotations::new();
     if settings.istio_annotations {
         let declines = |texts: &Annotations| {
@@ -142,15 +147,18 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         if declines(&annotations) || declines(&texts(pod, "labels")) {
             return Err(NotInjected::Declined);
         }
+
         translated = istio::translate(&annotations);
         annotations.extend(translated.clone());
     }
+
     let mut options = PodOptions::parse(&annotations).map_err(|mut invalid| {
         if translated.contains_key(invalid.annotation) {
             invalid.annotation = istio::name_of(invalid.annotation);
         }
         invalid
     })?;
+
     if settings.istio_annotations {
         istio::add_options(&annotations, &mut options)?;
         if istio::is_gateway(&annotations) && gateway::injected::complete(pod, settings, &options) {
@@ -158,20 +166,25 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
             return Ok(());
         }
     }
+
     check(pod, settings.user)?;
     let has_status_port = has_status_port(pod, settings);
+
     let mut scrape_targets = if settings.telemetry {
         scrape::targets(&annotations)
     } else {
         None
     };
+
     // Annotations that name the status port lead to the proxy already.
     scrape_targets
         .take_if(|all| has_status_port && all.iter().any(|it| it.port == bootstrap::STATUS_PORT));
+
     let scrape = scrape_targets
         .as_ref()
         .map(|_| scrape::annotations())
         .unwrap_or_default();
+
     let for_bootstrap = bootstrap::Pod {
         is_gateway: false,
         has_status_port,
@@ -179,6 +192,7 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         probes: probes::redirect(pod),
         scrape_targets: scrape_targets.unwrap_or_default(),
     };
+
     // The pod stays JSON, because the typed Pod drops fields that k8s-openapi does not know.
     let spec = object(pod, "spec");
     let capture = settings
@@ -187,6 +201,7 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         .map(|image| containers::capture(image, &options, settings.user));
     let mut proxy = json!(containers::proxy(settings, &options, &for_bootstrap));
     array(as_object(&mut proxy), "volumeMounts").extend(options.mounts.clone());
+
     // First, so that other init containers can use the network.
     array(spec, "initContainers").splice(
         0..0,
@@ -195,21 +210,26 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
             .into_iter()
             .chain([proxy]),
     );
+
     add_volumes(spec, settings, &options);
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
+
     // The agent reads only our names.
     let version = settings
         .version
         .clone()
         .map(|version| (VERSION_ANNOTATION.to_owned(), version));
+
     for (annotation, value) in translated.into_iter().chain(scrape).chain(version) {
         object(metadata, "annotations").insert(annotation, value.into());
     }
+
     Ok(())
 }
 
-/// Whether the proxy listens on Istio's status port. It leaves the port to a container that declares it, and to the node.
+/// Whether the proxy listens on Istio's status port. It leaves the port to a container that
+/// declares it, and to the node.
 fn has_status_port(pod: &Value, settings: &Settings) -> bool {
     let list = |name| {
         field(pod, &["spec", name])
@@ -217,6 +237,7 @@ fn has_status_port(pod: &Value, settings: &Settings) -> bool {
             .into_iter()
             .flatten()
     };
+
     let others = list("initContainers")
         .chain(list("containers"))
         .filter(|it| it["name"] != "istio-proxy");
@@ -240,7 +261,8 @@ fn add_volumes(spec: &mut Map<String, Value>, settings: &Settings, options: &Pod
 
 fn add_pull_secrets(spec: &mut Map<String, Value>, settings: &Settings) {
     for name in &settings.pull_secrets {
-        let (secrets, secret) = (array(spec, "imagePullSecrets"), json!({ "name": name }));
+        let secrets = array(spec, "imagePullSecrets");
+        let secret = json!({ "name": name });
         if !secrets.contains(&secret) {
             secrets.push(secret);
         }
@@ -261,18 +283,21 @@ fn check(pod: &Value, ProxyUser { uid, .. }: ProxyUser) -> Result<(), NotInjecte
     if field(pod, &["spec", "hostNetwork"]) == Some(&Value::Bool(true)) {
         return Err(NotInjected::HostNetwork);
     }
+
     let list = |name| {
         field(pod, &["spec", name])
             .and_then(Value::as_array)
             .into_iter()
             .flatten()
     };
+
     let name = |container: &Value| {
         field(container, &["name"])
             .and_then(Value::as_str)
             .unwrap_or_default()
             .to_owned()
     };
+
     let user = |of: &Value| field(of, &["securityContext", "runAsUser"]).and_then(Value::as_u64);
     let user_of_pod = field(pod, &["spec"]).and_then(user);
     let mut names = list("initContainers").chain(list("containers")).map(name);
@@ -281,10 +306,13 @@ fn check(pod: &Value, ProxyUser { uid, .. }: ProxyUser) -> Result<(), NotInjecte
     {
         return Err(NotInjected::HasSidecar(sidecar));
     }
-    // Istio recommends this user for init containers that need the network, so those that end before the application starts may have it.
+
+    // Istio recommends this user for init containers that need the network, so those that end
+    // before the application starts may have it.
     let mut lasting = list("initContainers")
         .filter(|container| container.get("restartPolicy").is_some())
         .chain(list("containers"));
+
     match lasting.find(|container| user(container).or(user_of_pod) == Some(uid.into())) {
         Some(container) => Err(NotInjected::ProxyUser(name(container), uid)),
         None => Ok(()),

@@ -18,8 +18,9 @@ pub struct Injection {
     pub result: Result<(), NotInjected>,
 }
 
-/// Adds sidecars to all pods that the document describes: a Pod, a workload with a template, or a List of them. Other kinds,
-/// and pods that are labeled against sidecars, stay as they are. `users` has the namespaces that prescribe a user.
+/// Adds sidecars to all pods that the document describes: a Pod, a workload with a template, or a
+/// List of them. Other kinds, and pods that are labeled against sidecars, stay as they are. `users`
+/// has the namespaces that prescribe a user.
 pub fn inject_manifest(
     document: &mut Value,
     settings: &Settings,
@@ -31,8 +32,11 @@ pub fn inject_manifest(
             .unwrap_or_default()
             .to_owned()
     };
-    let (kind, name) = (text(&["kind"]), text(&["metadata", "name"]));
+
+    let kind = text(&["kind"]);
+    let name = text(&["metadata", "name"]);
     let user = users.get(&text(&["metadata", "namespace"])).copied();
+
     let template = match kind.as_str() {
         "List" => {
             let items = document
@@ -54,12 +58,14 @@ pub fn inject_manifest(
         | "Job" => document.pointer_mut("/spec/template"),
         _ => None,
     };
+
     let wants = |pod: &&mut Value| {
         field(pod, &["metadata", "labels", INJECT_LABEL]) != Some(&json!("disabled"))
     };
     let result = template
         .filter(wants)
         .map(|pod| inject(pod, &settings.with_user(user)));
+
     result
         .map(|result| Injection {
             object: format!("{kind} {name}"),

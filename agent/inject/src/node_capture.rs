@@ -7,10 +7,12 @@ use crate::{ProxyUser, capture, containers, field, texts};
 
 /// The rules that a pod waits for; `None` if it does not wait.
 ///
-/// Envoy's startup probe passes only through these rules, so the other containers of the pod start after them.
+/// Envoy's startup probe passes only through these rules, so the other containers of the pod start
+/// after them.
 ///
 /// # Errors
-/// If an annotation is invalid. The webhook rejects such a pod, but its author can change the annotation later.
+/// If an annotation is invalid. The webhook rejects such a pod, but its author can change the
+/// annotation later.
 pub fn awaited_rules(pod: &Value) -> Option<Result<String, InvalidAnnotation>> {
     let list = |path: &[&str]| {
         field(pod, path)
@@ -18,12 +20,14 @@ pub fn awaited_rules(pod: &Value) -> Option<Result<String, InvalidAnnotation>> {
             .into_iter()
             .flatten()
     };
+
     let named = |name| {
         move |container: &&Value| field(container, &["name"]).is_some_and(|text| text == name)
     };
     let containers = || list(&["spec", "initContainers"]);
     let expects_node = containers().any(|container| named(containers::PROXY)(&container))
         && !containers().any(|container| named(containers::CAPTURE)(&container));
+
     // The rules would affect the whole node.
     let on_host = field(pod, &["spec", "hostNetwork"]) == Some(&Value::Bool(true));
     let has_ended = field(pod, &["status", "phase"])
@@ -31,6 +35,7 @@ pub fn awaited_rules(pod: &Value) -> Option<Result<String, InvalidAnnotation>> {
     let started = list(&["status", "initContainerStatuses"])
         .find(named(containers::PROXY))
         .is_some_and(|status| field(status, &["started"]) == Some(&Value::Bool(true)));
+
     // Unlike annotations, the user of a container cannot change.
     let uid = containers()
         .find(named(containers::PROXY))
@@ -39,10 +44,16 @@ pub fn awaited_rules(pod: &Value) -> Option<Result<String, InvalidAnnotation>> {
                 .ok()
                 .filter(|uid| *uid != 0)
         });
+
     let uid = uid.unwrap_or_else(|| ProxyUser::default().uid);
-    (expects_node && !on_host && !has_ended && !started).then(|| {
-        PodOptions::parse(&texts(pod, "annotations")).map(|options| capture::rules(&options, uid))
-    })
+    if expects_node && !on_host && !has_ended && !started {
+        Some(
+            PodOptions::parse(&texts(pod, "annotations"))
+                .map(|options| capture::rules(&options, uid)),
+        )
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -61,6 +72,7 @@ mod tests {
             let spec = json!({ "initContainers": containers, "hostNetwork": host_network });
             awaited_rules(&json!({ "spec": spec, "status": status })).is_some()
         };
+
         let started = |started| json!({ "initContainerStatuses": [{ "name": "isthmus-proxy", "started": started }] });
         assert!(waits(&["isthmus-proxy", "migrate"], false, Value::Null));
         assert!(waits(&["isthmus-proxy"], false, started(false)));
@@ -70,6 +82,7 @@ mod tests {
             false,
             json!({ "phase": "Succeeded" })
         ));
+
         assert!(!waits(
             &["isthmus-capture", "isthmus-proxy"],
             false,

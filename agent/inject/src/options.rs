@@ -28,7 +28,8 @@ pub const CPU_LIMIT: &str = "isthmus.dev/proxy-cpu-limit";
 pub const MEMORY: &str = "isthmus.dev/proxy-memory";
 /// The memory limit of the sidecar.
 pub const MEMORY_LIMIT: &str = "isthmus.dev/proxy-memory-limit";
-/// With `false`, the Prometheus annotations of the pod stay unchanged, and the sidecar does not serve the metrics of the application.
+/// With `false`, the Prometheus annotations of the pod stay unchanged, and the sidecar does not
+/// serve the metrics of the application.
 pub const MERGE_METRICS: &str = "isthmus.dev/merge-metrics";
 
 /// The annotations of a pod.
@@ -86,11 +87,13 @@ impl PodOptions {
                         .map(|value| (name, value)),
                 )
             };
+
             [quantity("cpu", cpu), quantity("memory", memory)]
                 .into_iter()
                 .flatten()
                 .collect::<Result<_, _>>()
         };
+
         Ok(Self {
             exclude_outbound_ports: ports(annotations, EXCLUDE_OUTBOUND_PORTS)?.unwrap_or_default(),
             exclude_outbound_ips: ranges(annotations, EXCLUDE_OUTBOUND_IPS)?.unwrap_or_default(),
@@ -168,10 +171,12 @@ fn list<T: Ord>(
     else {
         return Ok(None);
     };
+
     let items = text
         .split(',')
         .map(str::trim)
         .filter(|item| !item.is_empty());
+
     items
         .map(|item| parse(item).ok_or_else(|| invalid(annotation, item, expected)))
         .collect::<Result<_, _>>()
@@ -192,6 +197,7 @@ pub(crate) fn amount(quantity: &str) -> Option<f64> {
         "Gi" => 1024.0 * 1024.0 * 1024.0,
         _ => return None,
     };
+
     number
         .starts_with(|c: char| c.is_ascii_digit())
         .then(|| number.parse::<f64>().ok())?

@@ -1,4 +1,5 @@
-//! The Envoys of pods have the same node as in the previous release. `agent-xds` parses the same fixture.
+//! The Envoys of pods have the same node as in the previous release. `agent-xds` parses the same
+//! fixture.
 
 use serde_json::{Value, json};
 
@@ -24,8 +25,10 @@ fn record() -> String {
             capture_image: None,
             ..settings()
         };
+
         let mut pod = json!({ "spec": { "containers": [{ "name": "app" }] } });
         inject(&mut pod, &settings).unwrap();
+
         let gateway = |port: &str| {
             let pods = GatewayPods {
                 ports: vec![(port.parse().unwrap(), false)],
@@ -37,9 +40,11 @@ fn record() -> String {
                 .find(|object| object["kind"] == "Deployment");
             node(&deployment.unwrap()["spec"]["template"]["spec"]["containers"][0])
         };
+
         let sidecar = node(&pod["spec"]["initContainers"][0]);
         json!({ "sidecar": sidecar, "ingress gateway": gateway("80"), "waypoint": gateway("15008") })
     };
+
     format!(
         "{:#}\n",
         json!({ "without telemetry": nodes(false), "with telemetry": nodes(true) })

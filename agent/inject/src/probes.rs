@@ -1,6 +1,6 @@
-//! Probes and hooks over the network. Kubelets have no certificate, so they would fail where mTLS is required; and a probe
-//! that only connects would reach the sidecar, even if the application is down. Envoy therefore has a listener for each of
-//! them, which forwards nothing else.
+//! Probes and hooks over the network. Kubelets have no certificate, so they would fail where mTLS
+//! is required; and a probe that only connects would reach the sidecar, even if the application is
+//! down. Envoy therefore has a listener for each of them, which forwards nothing else.
 
 use k8s_openapi::api::core::v1::HTTPGetAction;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -41,13 +41,15 @@ pub enum Check {
     },
 }
 
-/// Redirects the probes and hooks of all containers to Envoy. The index in the result determines the port.
+/// Redirects the probes and hooks of all containers to Envoy. The index in the result determines
+/// the port.
 pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
     let mut probes = Vec::new();
     for list in ["initContainers", "containers"] {
         let containers = pod
             .pointer_mut(&format!("/spec/{list}"))
             .and_then(Value::as_array_mut);
+
         for container in containers.into_iter().flatten() {
             let ports = field(container, &["ports"]).cloned().unwrap_or_default();
             let handlers = [
@@ -57,6 +59,7 @@ pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
                 "/lifecycle/postStart",
                 "/lifecycle/preStop",
             ];
+
             for handler in handlers {
                 if let Some(Value::Object(handler)) = container.pointer_mut(handler) {
                     redirect_one(handler, &ports, &mut probes);
@@ -64,6 +67,7 @@ pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
             }
         }
     }
+
     probes
 }
 
@@ -75,6 +79,7 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
     else {
         return;
     };
+
     // With a host, the probe is for another machine.
     if field(&action, &["host"])
         .and_then(Value::as_str)
@@ -82,9 +87,11 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
     {
         return;
     }
+
     let Some(target) = resolve(field(&action, &["port"]), ports) else {
         return;
     };
+
     let text = |name| field(&action, &[name]).and_then(Value::as_str);
     let check = match kind {
         "httpGet" => {
@@ -103,6 +110,7 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
                 .unwrap_or(10),
         },
     };
+
     let probe = Probe { target, check };
     let index = probes
         .iter()
@@ -114,6 +122,7 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
     else {
         return;
     };
+
     let port = FIRST_PORT + port;
     if matches!(probe.check, Check::Tcp { .. }) {
         handler.remove(kind);
@@ -122,6 +131,7 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
         action.insert("port".to_owned(), port.into());
         action.remove("scheme");
     }
+
     if index == probes.len() {
         probes.push(probe);
     }
@@ -138,6 +148,7 @@ pub(crate) fn http_get(path: &str, port: u16) -> HTTPGetAction {
 /// A port number, or that of a named port of the container.
 fn resolve(port: Option<&Value>, ports: &Value) -> Option<u16> {
     let number = |value: &Value| value.as_u64().and_then(|port| u16::try_from(port).ok());
+
     match port? {
         Value::String(name) => {
             let has_name =

@@ -12,14 +12,16 @@ use crate::options::{PodOptions, amount};
 /// The name of a resource with its request and its limit.
 pub(crate) type Requirement<'a> = (&'static str, &'a str, &'a str);
 
-/// The CPU request of a gateway. Its Envoy is alone in its pod, so this is all its share of a busy node.
+/// The CPU request of a gateway. Its Envoy is alone in its pod, so this is all its share of a busy
+/// node.
 const GATEWAY_CPU: &str = "100m";
 
 /// What a cluster configures for its sidecars.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DefaultResources {
-    /// What a sidecar needs. Default: 10m and 48Mi. `cpu` also replaces the default of gateways, 100m.
+    /// What a sidecar needs. Default: 10m and 48Mi. `cpu` also replaces the default of gateways,
+    /// 100m.
     pub requests: Quantities,
     /// What a sidecar gets at most. Default: 2 and 512Mi.
     pub limits: Quantities,
@@ -61,7 +63,8 @@ impl DefaultResources {
         self.resolve("10m", options)
     }
 
-    /// The same for a gateway. Of the settings for `sidecars`, only the CPU request applies, because their limits may be too low.
+    /// The same for a gateway. Of the settings for `sidecars`, only the CPU request applies,
+    /// because their limits may be too low.
     pub(crate) fn of_gateway(&self, sidecars: &Self, options: &PodOptions) -> ResourceRequirements {
         let cpu = text(&sidecars.requests.cpu).unwrap_or(GATEWAY_CPU);
         self.resolve(cpu, options)
@@ -78,11 +81,10 @@ impl DefaultResources {
                 text(&limits.memory),
             ),
         ];
+
         requirements(defaults.map(|default| {
-            let (request, limit) = (
-                options.requests.get(default.0),
-                options.limits.get(default.0),
-            );
+            let request = options.requests.get(default.0);
+            let limit = options.limits.get(default.0);
             replace(
                 default,
                 request.map(String::as_str),
@@ -110,6 +112,7 @@ fn replace<'a>(
     let default_limit = request
         .filter(|request| exceeds(request, default_limit))
         .unwrap_or(default_limit);
+
     (
         name,
         request.unwrap_or(default_request),
@@ -119,11 +122,13 @@ fn replace<'a>(
 
 /// Requests and limits are always set, because the quota of a namespace can require them.
 pub(crate) fn requirements(all: [Requirement<'_>; 2]) -> ResourceRequirements {
-    let (mut requests, mut limits) = (BTreeMap::new(), BTreeMap::new());
+    let mut requests = BTreeMap::new();
+    let mut limits = BTreeMap::new();
     for (name, request, limit) in all {
         requests.insert(name.into(), resource::Quantity(request.into()));
         limits.insert(name.into(), resource::Quantity(limit.into()));
     }
+
     ResourceRequirements {
         requests: Some(requests),
         limits: Some(limits),

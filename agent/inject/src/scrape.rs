@@ -1,5 +1,6 @@
-//! Points the Prometheus annotations of a pod at its proxy, which adds the metrics of the application to its own. Prometheus has no
-//! certificate, so it could not reach the application where mTLS is required.
+//! Points the Prometheus annotations of a pod at its proxy, which adds the metrics of the
+//! application to its own. Prometheus has no certificate, so it could not reach the application
+//! where mTLS is required.
 
 use crate::bootstrap::{METRICS_PORT, READY_PORT};
 use crate::options::{Annotations, MERGE_METRICS};
@@ -34,10 +35,12 @@ pub(crate) fn annotations() -> Annotations {
     values.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
-/// The targets to merge. `None` if the annotations must stay: the pod says so, or the proxy could not replace its targets.
+/// The targets to merge. `None` if the annotations must stay: the pod says so, or the proxy could
+/// not replace its targets.
 pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
     let get = |key: &str| annotations.get(key).map(|value| value.trim());
     let is_off = |key| get(key).is_some_and(|value| value.eq_ignore_ascii_case("false"));
+
     let has_tls = get("prometheus.io/scheme").is_some_and(|scheme| scheme != "http");
     if has_tls
         || [MERGE_METRICS, "prometheus.istio.io/merge-metrics"]
@@ -46,6 +49,7 @@ pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
     {
         return None;
     }
+
     let targets = match (get(SCRAPE_KEY), get(TARGETS_KEY)) {
         (None | Some("true"), Some(list)) => {
             let entries = list
@@ -60,7 +64,12 @@ pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
         (None, None) if get(PORT_KEY).is_none() && get(PATH_KEY).is_none() => Vec::new(),
         _ => return None,
     };
-    (targets.len() <= MAX_TARGETS).then_some(targets)
+
+    if targets.len() <= MAX_TARGETS {
+        Some(targets)
+    } else {
+        None
+    }
 }
 
 fn target(port: &str, path: &str) -> Option<ScrapeTarget> {
@@ -70,13 +79,17 @@ fn target(port: &str, path: &str) -> Option<ScrapeTarget> {
         .parse()
         .ok()
         .filter(|port| ![0, READY_PORT, METRICS_PORT].contains(port))?;
+
     let path = match path.trim() {
         "" => PATH.to_owned(),
         path => format!("/{}", path.strip_prefix('/').unwrap_or(path)),
     };
-    path.bytes()
-        .all(|byte| byte.is_ascii_graphic())
-        .then_some(ScrapeTarget { port, path })
+
+    if path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Some(ScrapeTarget { port, path })
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -88,6 +101,7 @@ mod tests {
         let scraped = |more: &[(&'static str, &'static str)]| {
             [&[(SCRAPE_KEY, "true"), (PORT_KEY, "80")], more].concat()
         };
+
         for (annotations, expected) in [
             (vec![], Some("")),
             (scraped(&[]), Some("80/metrics")),
@@ -116,12 +130,14 @@ mod tests {
                 .iter()
                 .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
                 .collect();
+
             let text = |all: Vec<ScrapeTarget>| {
                 all.iter()
                     .map(|ScrapeTarget { port, path }| format!("{port}{path}"))
                     .collect::<Vec<_>>()
                     .join(" ")
             };
+
             assert_eq!(
                 targets(&map).map(text).as_deref(),
                 expected,

@@ -39,6 +39,7 @@ fn status_port_stays_free_for_an_application_unless_the_semantics_are_those_of_i
             },
         )
         .unwrap();
+
         let bootstrap = pod["spec"]["initContainers"][1]["args"][1]
             .as_str()
             .unwrap();
@@ -88,6 +89,7 @@ fn ambient_pod_waits_for_its_rules_unless_it_has_a_sidecar() {
         pod["spec"]["initContainers"][0]["name"],
         ambient::WAIT_CONTAINER
     );
+
     for before in [pod, with_sidecar, json!({"spec": {"hostNetwork": true}})] {
         let mut after = before.clone();
         ambient::add_wait_container(&mut after, "isthmus", &settings()).unwrap();
@@ -99,14 +101,17 @@ fn ambient_pod_waits_for_its_rules_unless_it_has_a_sidecar() {
 fn pod_gets_a_sidecar_before_its_own_containers() {
     let mut pod = pod();
     inject(&mut pod, &settings()).unwrap();
+
     let names: Vec<&Value> = pod["spec"]["initContainers"]
         .as_array()
         .unwrap()
         .iter()
         .map(|container| &container["name"])
         .collect();
+
     assert_eq!(names, ["isthmus-capture", "isthmus-proxy", "migrate"]);
     assert_eq!(pod["metadata"]["labels"][SIDECAR_LABEL], "envoy");
+
     // The configuration is a text within the text. It is easier to read by itself.
     pod["spec"]["initContainers"][0]["args"] = json!("rules");
     pod["spec"]["initContainers"][1]["args"][1] = json!("bootstrap");
@@ -168,6 +173,7 @@ fn annotations_of_istio_mean_the_same_as_ours() {
 fn bootstrap_configuration() {
     let probes = probes::redirect(&mut pod());
     assert_eq!(probes.len(), 4, "equal probes share a listener");
+
     let bootstrap: Value = serde_json::from_str(&bootstrap::render(
         &settings(),
         &bootstrap::Pod {
@@ -215,6 +221,7 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
             "\"much\" is not a quantity",
         ),
     ];
+
     for (path, value, expected) in cases {
         let mut pod = pod();
         let (parent, key) = path.rsplit_once('/').unwrap();
@@ -224,6 +231,7 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
         assert!(error.contains(expected), "{error}");
         assert_eq!(pod, before);
     }
+
     let mut injected = pod();
     inject(&mut injected, &settings()).unwrap();
     assert_eq!(
@@ -241,6 +249,7 @@ fn sidecar_gets_the_pull_secrets_and_resources_of_the_cluster() {
         version: Some("1.2.3".to_owned()),
         ..settings()
     };
+
     let mut pod = json!({
         "metadata": {"annotations": {"isthmus.dev/proxy-cpu": "200m"}},
         "spec": {"containers": [], "imagePullSecrets": [{"name": "own"}]},
@@ -250,6 +259,7 @@ fn sidecar_gets_the_pull_secrets_and_resources_of_the_cluster() {
         pod["spec"]["imagePullSecrets"],
         json!([{"name": "own"}, {"name": "mesh"}])
     );
+
     let expected = json!({"requests": {"cpu": "200m", "memory": "1Gi"}, "limits": {"cpu": "1", "memory": "1Gi"}});
     assert_eq!(pod["spec"]["initContainers"][1]["resources"], expected);
     assert_eq!(pod["metadata"]["annotations"][VERSION_ANNOTATION], "1.2.3");
@@ -261,6 +271,7 @@ fn sidecar_gets_the_pull_secrets_and_resources_of_the_cluster() {
 #[test]
 fn telemetry_points_prometheus_at_the_sidecar_which_scrapes_the_application() {
     let annotations = json!({ "prometheus.io/scrape": "true", "prometheus.io/port": "9100" });
+
     for (telemetry, port) in [(false, "9100"), (true, "15090")] {
         let mut pod =
             json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [] } });
@@ -272,6 +283,7 @@ fn telemetry_points_prometheus_at_the_sidecar_which_scrapes_the_application() {
             },
         )
         .unwrap();
+
         assert_eq!(pod["metadata"]["annotations"]["prometheus.io/port"], port);
         assert_eq!(
             pod.to_string().contains("application_metrics_9100"),
@@ -287,8 +299,11 @@ fn rules_exempt_only_the_user_of_the_namespace_in_both_capture_modes() {
         gid: 7999,
     }));
     let pod = |uid: u32| json!({ "spec": { "containers": [{ "name": "app", "securityContext": { "runAsUser": uid } }] } });
-    let (mut by_pod, mut by_node, mut ambient) = (pod(5000), pod(1337), pod(5000));
+    let mut by_pod = pod(5000);
+    let mut by_node = pod(1337);
+    let mut ambient = pod(5000);
     inject(&mut by_pod, &settings).unwrap();
+
     inject(
         &mut by_node,
         &Settings {
@@ -297,6 +312,7 @@ fn rules_exempt_only_the_user_of_the_namespace_in_both_capture_modes() {
         },
     )
     .unwrap();
+
     ambient::add_wait_container(&mut ambient, "isthmus", &settings).unwrap();
     for (pod, index) in [(&by_pod, 1), (&by_node, 0), (&ambient, 0)] {
         let context = &pod["spec"]["initContainers"][index]["securityContext"];
@@ -305,12 +321,14 @@ fn rules_exempt_only_the_user_of_the_namespace_in_both_capture_modes() {
             (&json!(5999), &json!(7999))
         );
     }
+
     let rules = node_capture::awaited_rules(&by_node).unwrap().unwrap();
     assert_eq!(by_pod["spec"]["initContainers"][0]["args"][0], rules);
     assert_eq!(
         rules.matches("skuid").count(),
         rules.matches("skuid 5999 ").count()
     );
+
     assert_eq!(
         inject(&mut pod(5999), &settings),
         Err(NotInjected::ProxyUser("app".to_owned(), 5999))

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// OpenShift admits only pods with users in this range of their namespace, and gives the first one to applications.
+/// OpenShift admits only pods with users in this range of their namespace, and gives the first one
+/// to applications.
 const UID_RANGE: &str = "openshift.io/sa.scc.uid-range";
 /// The ranges of groups, separated by commas. Default: the range of users.
 const GROUP_RANGES: &str = "openshift.io/sa.scc.supplemental-groups";
@@ -27,8 +28,8 @@ impl Default for ProxyUser {
 }
 
 impl ProxyUser {
-    /// The last ids of the ranges in the annotations of a namespace, as in Istio. `None` without a range that has room for an
-    /// application and a proxy. So the user is never root.
+    /// The last ids of the ranges in the annotations of a namespace, as in Istio. `None` without a
+    /// range that has room for an application and a proxy. So the user is never root.
     pub fn of_namespace(annotations: &BTreeMap<String, String>) -> Option<Self> {
         let uid = last_id(annotations.get(UID_RANGE)?)?;
         let gid = annotations
@@ -44,13 +45,20 @@ impl ProxyUser {
 /// The end of `FIRST/SIZE` or `FIRST-LAST`, if the range has several ids that Kubernetes accepts.
 fn last_id(range: &str) -> Option<u32> {
     let (first, second) = range.split_once(['/', '-'])?;
-    let (first, second): (u32, u32) = (first.parse().ok()?, second.parse().ok()?);
+    let first: u32 = first.parse().ok()?;
+    let second: u32 = second.parse().ok()?;
+
     let last = if range.contains('/') {
         first.checked_add(second)?.checked_sub(1)?
     } else {
         second
     };
-    (first < last && i32::try_from(last).is_ok()).then_some(last)
+
+    if first < last && i32::try_from(last).is_ok() {
+        Some(last)
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -74,6 +82,7 @@ mod tests {
             user(&[(UID_RANGE, "100-199"), (GROUP_RANGES, "500/10,900/10")]),
             Some((199, 509))
         );
+
         assert_eq!(
             user(&[(UID_RANGE, "100-199"), (GROUP_RANGES, "0/1")]),
             Some((199, 199))

@@ -11,7 +11,8 @@ use crate::{Ir, Topology, Workload};
 /// The host in the SNI of a connection that names no service.
 pub const POD_HOST: &str = "pod";
 
-/// The nodes by the pods of their proxies. A node has two during an upgrade. A virtual machine is a node with one pod, under `namespace/name` of that pod.
+/// The nodes by the pods of their proxies. A node has two during an upgrade. A virtual machine is a
+/// node with one pod, under `namespace/name` of that pod.
 pub type AmbientNodes = BTreeMap<String, Arc<AmbientNode>>;
 
 /// A node with a proxy.
@@ -57,6 +58,7 @@ impl Ir {
                 .as_ref()
                 .is_some_and(|network| network.waits_for_rules)
         };
+
         pods.filter(|pod| pod.mode.is_ambient() && !waits(pod))
             .map(|pod| pod.key())
             .collect()
@@ -70,7 +72,8 @@ impl PodNetwork {
     }
 }
 
-/// The host in the SNI for a pod, if `host` can be an address or a wildcard. Unlike Envoy, rustls rejects these.
+/// The host in the SNI for a pod, if `host` can be an address or a wildcard. Unlike Envoy, rustls
+/// rejects these.
 pub fn server_name(pod: Option<&Arc<Workload>>, host: impl ToString) -> String {
     if pod.is_some_and(|pod| pod.mode.is_ambient()) {
         POD_HOST.to_owned()

@@ -6,7 +6,9 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_policy::{BackendTls, Certificate, Domain, HashKey, Semantics, Source, TrafficPolicy};
+use agent_policy::{
+    BackendTls, Certificate, Domain, HashKey, Source, TrafficPolicy, UpstreamBehavior,
+};
 use federation_model::Namespace;
 
 use crate::locality::LocalityOrder;
@@ -47,7 +49,7 @@ pub struct Backend {
     /// The settings of its DestinationRule.
     pub policy: TrafficPolicy,
     /// Selects the defaults of these settings.
-    pub semantics: Semantics,
+    pub behavior: UpstreamBehavior,
     /// The settings of its BackendTLSPolicy, at an ingress gateway.
     pub tls: Option<BackendTls>,
     /// Where the addresses of the endpoints come from.
@@ -58,11 +60,13 @@ pub struct Backend {
     pub locality: Option<LocalityOrder>,
     /// Whether an endpoint is an east-west gateway that stands for all endpoints of its cluster.
     pub has_gateway_target: bool,
-    /// The ServiceEntry, DestinationRules and TCP route that define it. Its id names the Service or ServiceImport.
+    /// The ServiceEntry, DestinationRules and TCP route that define it. Its id names the Service or
+    /// ServiceImport.
     pub sources: Vec<Source>,
     /// Whether its endpoints can be in other clusters.
     pub spans_clusters: bool,
-    /// The contents of the Secret that its DestinationRule names. With an error, it has no endpoints.
+    /// The contents of the Secret that its DestinationRule names. With an error, it has no
+    /// endpoints.
     pub credentials: Result<Credentials, SecretError>,
     /// The namespace of that Secret, if the client may use it.
     pub secret_namespace: Option<Namespace>,
@@ -116,7 +120,7 @@ impl Backend {
             id,
             port,
             policy,
-            semantics: Semantics::default(),
+            behavior: UpstreamBehavior::default(),
             tls: None,
             discovery: Discovery::Static,
             hints: TopologyHints::new(),
@@ -150,8 +154,8 @@ impl Backend {
         self.policy.hash_key(self.port.sticky)
     }
 
-    /// The part of a client's topology that decides the order of the endpoints. As in kube-proxy, hints for its node take precedence
-    /// over those for its zone.
+    /// The part of a client's topology that decides the order of the endpoints. As in kube-proxy,
+    /// hints for its node take precedence over those for its zone.
     pub fn relevant_place<'a>(&self, client: &'a [Topology]) -> Option<&'a Topology> {
         client.iter().find(|place| match &self.locality {
             Some(_) => matches!(place, Topology::Zone(_)),
@@ -172,6 +176,7 @@ impl Backend {
         } else if let Some(preferred) = place.and_then(|place| self.hints.get(place)) {
             port.demote(|endpoint| !preferred.contains(&endpoint.address.ip()));
         }
+
         port
     }
 }

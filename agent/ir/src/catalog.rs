@@ -1,4 +1,5 @@
-//! Resolves the destination of a route to a backend. Proxies, statuses and diagnostics all use this one function.
+//! Resolves the destination of a route to a backend. Proxies, statuses and diagnostics all use this
+//! one function.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -30,7 +31,8 @@ pub struct CatalogEntry {
     pub sticky: bool,
     /// Whether its endpoints can be in other clusters.
     pub spans_clusters: bool,
-    /// The keys for consistent hashing that the DestinationRule for all clients sets, by port and subset.
+    /// The keys for consistent hashing that the DestinationRule for all clients sets, by port and
+    /// subset.
     pub hash_keys: BTreeMap<(NonZeroU16, Option<String>), HashKey>,
     /// Set if some clients can have other keys.
     pub client_hashing: Option<Arc<ClientHashing>>,
@@ -72,6 +74,7 @@ impl Catalog {
             .0
             .iter()
             .filter(|((domain, _), _)| *domain != Domain::External);
+
         services.flat_map(|((domain, service), entry)| {
             entry
                 .tcp
@@ -85,7 +88,8 @@ impl Catalog {
     /// # Errors
     /// If there is none. Its share of the requests then fails.
     pub fn resolve(&self, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
-        // `example.com` can be an external service, and `web` is a Service also in the routes of an external one.
+        // `example.com` can be an external service, and `web` is a Service also in the routes of an
+        // external one.
         let domains: &[Domain] = match (to.service.domain, origin) {
             (Some(Domain::Cluster), _) if self.get(Domain::Cluster, &to.service.id).is_none() => {
                 &[Domain::External]
@@ -97,13 +101,19 @@ impl Catalog {
             (None, Origin::Service(domain, _)) => &[domain, Domain::External],
             (None, _) => &[Domain::Cluster, Domain::External],
         };
-        // The ServiceEntries of other namespaces come last. They can apply if they belong to the client or the gateway.
+
+        // The ServiceEntries of other namespaces come last. They can apply if they belong to the
+        // client or the gateway.
         let in_scope = domains
             .iter()
             .map(|domain| (*domain, to.route_namespace.as_ref()));
-        let others = domains
-            .contains(&Domain::External)
-            .then_some((Domain::External, None));
+
+        let others = if domains.contains(&Domain::External) {
+            Some((Domain::External, None))
+        } else {
+            None
+        };
+
         let mut closest = Unresolved::Service;
         for (domain, namespace) in in_scope.chain(others) {
             match self.resolve_in(domain, to, origin, namespace) {
@@ -111,6 +121,7 @@ impl Catalog {
                 Err(reason) => closest = closest.max(reason),
             }
         }
+
         Err(closest)
     }
 
@@ -156,8 +167,10 @@ impl Catalog {
         } else {
             Some(to.service.id.clone())
         };
+
         let id = id.ok_or(Unresolved::Service)?;
         let entry = self.get(domain, &id).ok_or(Unresolved::Service)?;
+
         let ports = match namespace {
             _ if origin == Origin::IngressUdp => entry.udp.clone(),
             Some(namespace) if domain == Domain::External => {
@@ -172,12 +185,14 @@ impl Catalog {
             }
             _ => entry.tcp.keys().copied().collect(),
         };
+
         let port = match (to.port, origin) {
             (Some(port), _) => ports.get(&port),
             (None, _) if ports.len() == 1 => ports.first(),
             (None, Origin::Service(_, requested)) => ports.get(&requested),
             (None, _) => None,
         };
+
         let port = port.copied().ok_or(Unresolved::Port(ports))?;
         if to
             .subset
@@ -186,8 +201,11 @@ impl Catalog {
         {
             return Err(Unresolved::Subset);
         }
+
         let mut id = entry.id(domain, &id, port, to.subset.clone());
-        // The routes of a Service also apply to clients that do not get the ServiceEntries of its namespace.
+
+        // The routes of a Service also apply to clients that do not get the ServiceEntries of its
+        // namespace.
         if matches!(
             origin,
             Origin::Service(Domain::Cluster | Domain::Clusterset, _)
@@ -200,6 +218,7 @@ impl Catalog {
                 id.entry_namespace = namespace.cloned();
             }
         }
+
         Ok(id)
     }
 }

@@ -1,4 +1,5 @@
-//! The parts of the IR that depend on the client. A reader must name its client, so it cannot miss a rule that is scoped to some clients.
+//! The parts of the IR that depend on the client. A reader must name its client, so it cannot miss
+//! a rule that is scoped to some clients.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::envoy_filter::EnvoyFilters;
 use agent_policy::telemetry::Telemetries;
 use agent_policy::{
-    Client, ClientClass, DestinationRules, Domain, Semantics, Sidecar, Sidecars, Source,
+    Client, ClientClass, DestinationRules, Domain, RouteBehavior, Sidecar, Sidecars, Source,
 };
 
 use crate::{Backend, BackendId, Backends, ExternalPort, Ir, RouteTable, Workload};
@@ -58,7 +59,8 @@ pub struct ClientView<'a> {
     is_ambient: bool,
 }
 
-/// The backends of a client in two layers, so that an encoder can share the first one between all clients.
+/// The backends of a client in two layers, so that an encoder can share the first one between all
+/// clients.
 #[derive(Debug)]
 pub struct BackendLayers<'a> {
     /// The local and imported backends of clients without rules of their own.
@@ -68,9 +70,9 @@ pub struct BackendLayers<'a> {
 }
 
 impl Ir {
-    /// Selects the defaults of proxies. It never changes while the agent runs.
-    pub fn semantics(&self) -> Semantics {
-        self.scoped.0.sidecars.semantics
+    /// The defaults of routes. They never change while the agent runs.
+    pub fn route_behavior(&self) -> RouteBehavior {
+        self.scoped.0.sidecars.semantics.routes()
     }
 
     /// What a sidecar or a standalone Envoy sees.
@@ -81,8 +83,10 @@ impl Ir {
                 .client_backends
                 .get_key_value(&tables.rules.class(client.namespace?, labels))
         };
+
         // Only the labels of existing pods have a class.
         let own = find(client.labels).or_else(|| find(Client::UNKNOWN.labels));
+
         ClientView {
             client,
             tables,
@@ -103,12 +107,14 @@ impl Ir {
         }
     }
 
-    /// What a waypoint sees. It serves many clients with one configuration, so it follows only the rules for all clients.
+    /// What a waypoint sees. It serves many clients with one configuration, so it follows only the
+    /// rules for all clients.
     pub fn for_waypoints(&self) -> ClientView<'_> {
         self.for_client(Client::UNKNOWN)
     }
 
-    /// The backend of an authorizer or a collector. An operator configures these, so the rules of single clients do not apply.
+    /// The backend of an authorizer or a collector. An operator configures these, so the rules of
+    /// single clients do not apply.
     pub fn provider_backend(&self, id: &BackendId) -> Option<&Arc<Backend>> {
         self.scoped.0.backends.get(id)
     }
@@ -123,6 +129,7 @@ impl<'a> ClientView<'a> {
                 return Some(own);
             }
         }
+
         match id.domain {
             Domain::External => self.declaration(id)?.backend(id),
             _ => self.tables.backends.get(id),
@@ -156,7 +163,8 @@ impl<'a> ClientView<'a> {
         }
     }
 
-    /// The HTTP routes of local and imported services. [`agent_policy::PortRoutes::applicable`] selects the rules of the client.
+    /// The HTTP routes of local and imported services. [`agent_policy::PortRoutes::applicable`]
+    /// selects the rules of the client.
     pub fn routes(self) -> &'a Arc<RouteTable> {
         &self.tables.routes
     }

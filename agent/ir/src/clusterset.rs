@@ -1,5 +1,5 @@
-//! The first part of the IR: trust domains, exports and imports. It needs no pods, routes or Secrets, so east-west gateways get it
-//! without waiting for those.
+//! The first part of the IR: trust domains, exports and imports. It needs no pods, routes or
+//! Secrets, so east-west gateways get it without waiting for those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -15,7 +15,8 @@ use crate::{Backend, BackendId, ClusterLocality, PortEndpoints, Priority};
 /// Imported service ports.
 pub type Imports = BTreeMap<ServicePortId, Arc<ImportedPort>>;
 
-/// The clusterset, as one cluster sees it. The ServiceExport or ServiceImport of a port has the name of its service.
+/// The clusterset, as one cluster sees it. The ServiceExport or ServiceImport of a port has the
+/// name of its service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Clusterset {
     /// The local cluster, and the trust domains of all clusters.
@@ -34,7 +35,8 @@ pub struct Clusterset {
     pub imports: Imports,
     /// The imported UDP ports.
     pub udp_imports: Imports,
-    /// The port of the local east-west gateways for each imported port. Empty if they listen on the VIPs.
+    /// The port of the local east-west gateways for each imported port. Empty if they listen on the
+    /// VIPs.
     pub listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
     /// The drains of the local cluster that have reached 0 %.
     pub drains: BTreeMap<DrainScope, CompletedDrain>,
@@ -47,7 +49,8 @@ pub struct Clusterset {
 pub struct ImportedPort {
     /// Has each endpoint that another cluster lists.
     pub port: PortEndpoints,
-    /// The same priorities with the east-west gateways of other clusters instead of their endpoints.
+    /// The same priorities with the east-west gateways of other clusters instead of their
+    /// endpoints.
     pub by_gateway: Arc<Vec<Priority>>,
     /// Whether a FailoverPolicy sets the priorities.
     pub has_failover_policy: bool,
@@ -57,7 +60,8 @@ pub struct ImportedPort {
     pub prefers_zone: bool,
     /// Exporters that are unreachable, recovering or being drained.
     pub impaired: BTreeSet<ClusterId>,
-    /// Whether local clients reach the local endpoints only directly. Through an east-west gateway, they would bypass NetworkPolicies.
+    /// Whether local clients reach the local endpoints only directly. Through an east-west gateway,
+    /// they would bypass NetworkPolicies.
     pub is_direct: bool,
 }
 
@@ -104,6 +108,7 @@ impl ImportedPort {
             address,
             entry_namespace: None,
         };
+
         let backend = Backend::new(id, self.port.clone(), TrafficPolicy::default());
         Backend {
             has_gateway_target: self.port.has_gateway_target(local),

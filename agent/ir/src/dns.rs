@@ -10,7 +10,8 @@ use federation_model::{ClusterId, PortName, ServiceId};
 /// The DNS names of the clusterset.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DnsTable {
-    /// Records by service; a missing service does not resolve. Entries are shared between successive tables.
+    /// Records by service; a missing service does not resolve. Entries are shared between
+    /// successive tables.
     pub services: BTreeMap<ServiceId, Arc<DnsService>>,
 }
 
@@ -28,19 +29,17 @@ pub struct DnsService {
 pub enum DnsKind {
     /// The VIP or the cluster IP in this cluster, one address per IP family in use.
     Vip(Vec<IpAddr>),
-    /// Ready endpoints, at least one: a headless service without ready endpoints does not resolve (KEP-1645, DNS
-    /// specification).
+    /// Ready endpoints, at least one: a headless service without ready endpoints does not resolve
+    /// (KEP-1645, DNS specification).
     Headless(BTreeSet<DnsEndpoint>),
 }
 
 /// One ready endpoint of a headless service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DnsEndpoint {
-    /// Its cluster.
     pub cluster: ClusterId,
     /// Its DNS label under the cluster: its hostname, or its address with dashes.
     pub hostname: String,
-    /// Its address.
     pub address: IpAddr,
 }
 

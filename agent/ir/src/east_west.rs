@@ -1,4 +1,5 @@
-//! Encodes the IR as the configuration of east-west gateways. Node proxies get service ports in the same form.
+//! Encodes the IR as the configuration of east-west gateways. Node proxies get service ports in the
+//! same form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::{Clusterset, Endpoint, ImportedPort, Imports, PortEndpoints};
 
 type Listeners = MemoTable<ServicePortId, Arc<ImportedPort>, EgressListener>;
 
-/// Encodes successive versions. The targets of unchanged imports keep their pointers, which makes patches cheap.
+/// Encodes successive versions. The targets of unchanged imports keep their pointers, which makes
+/// patches cheap.
 #[derive(Debug, Default)]
 pub struct GatewayEncoder {
     tcp: Listeners,
@@ -47,13 +49,16 @@ fn listeners(
             priorities: Arc::clone(&import.by_gateway),
             ..import.port.clone()
         };
+
         if import.is_direct {
             port.filter_map(|endpoint| {
                 (endpoint.cluster != clusterset.trust.cluster).then_some(endpoint)
             });
         }
+
         EgressListener::from(&port)
     });
+
     let with_ports = listeners.into_iter().map(|(id, listener)| {
         let listen_port = clusterset.listen_ports.get(id).copied();
         (
@@ -64,6 +69,7 @@ fn listeners(
             },
         )
     });
+
     with_ports.collect()
 }
 
@@ -72,8 +78,11 @@ impl From<&PortEndpoints> for EgressListener {
         let groups = port.priorities.iter().map(|priority| TargetGroup {
             targets: priority.endpoints.iter().map(Target::from).collect(),
         });
-        // The message has room for one address of each family. The VIP of an import precedes its cluster IP.
+
+        // The message has room for one address of each family. The VIP of an import precedes its
+        // cluster IP.
         let mut families = BTreeSet::new();
+
         Self {
             vip: port
                 .vip
@@ -96,6 +105,7 @@ impl From<&Endpoint> for Target {
         if let (Some(remote), Via::Mtls { sni, .. }) = (&endpoint.remote, &mut via) {
             *sni = remote.sni();
         }
+
         Self {
             address: endpoint.address,
             weight: endpoint.weight,

@@ -1,19 +1,23 @@
 //! The endpoints of a service port, by priority.
 
 mod remote;
+mod revoked;
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, Via};
-use federation_model::{AppProtocol, ClusterId, Zone};
+use federation_model::{AppProtocol, ClusterId, SpiffeId, Zone};
 
 use crate::Workload;
 
 pub use self::remote::RemoteEndpoint;
+pub use self::revoked::RevokedIds;
 
-/// A local pod, an external server, an endpoint of another cluster, or an east-west gateway that stands for all endpoints of its cluster.
+/// A local pod, an external server, an endpoint of another cluster, or an east-west gateway that
+/// stands for all endpoints of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     /// A placeholder if `remote` is set.
@@ -24,6 +28,8 @@ pub struct Endpoint {
     pub cluster: ClusterId,
     /// Whether clients use mTLS, and the identities that they accept.
     pub via: Via,
+    /// Identities that clients must reject, although `via` accepts them.
+    pub revoked: BTreeSet<SpiffeId>,
     /// The zone that it runs in, if known.
     pub zone: Option<Zone>,
     /// Set for a local pod or virtual machine behind a Service.
@@ -42,7 +48,8 @@ pub struct Priority {
 /// A port of a local, imported or external service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortEndpoints {
-    /// The cluster IPs of the service. An import has its VIPs, and then the cluster IPs of its derived Service.
+    /// The cluster IPs of the service. An import has its VIPs, and then the cluster IPs of its
+    /// derived Service.
     pub vip: Vec<IpAddr>,
     /// The application protocol.
     pub app: AppProtocol,
@@ -62,13 +69,15 @@ impl Endpoint {
             weight: 1,
             cluster,
             via,
+            revoked: BTreeSet::new(),
             zone: None,
             workload: None,
             remote: None,
         }
     }
 
-    /// An address that no other endpoint has. A gateway that forwards has one address for several clusters, so it gets a placeholder.
+    /// An address that no other endpoint has. A gateway that forwards has one address for several
+    /// clusters, so it gets a placeholder.
     pub fn unique_address(&self) -> SocketAddr {
         match &self.via {
             Via::Mtls { sni, .. } if self.remote.is_none() && self.via.cluster_tag().is_some() => {
@@ -95,6 +104,7 @@ impl PortEndpoints {
         } else {
             vec![Priority { endpoints }]
         };
+
         Self {
             vip: Vec::new(),
             app,
@@ -126,6 +136,7 @@ impl PortEndpoints {
                 .filter_map(&change)
                 .collect(),
         });
+
         self.priorities = Arc::new(
             priorities
                 .filter(|priority| !priority.endpoints.is_empty())
@@ -133,7 +144,8 @@ impl PortEndpoints {
         );
     }
 
-    /// Whether an endpoint is an east-west gateway that selects the endpoint itself. `local` is the cluster of the client.
+    /// Whether an endpoint is an east-west gateway that selects the endpoint itself. `local` is the
+    /// cluster of the client.
     pub fn has_gateway_target(&self, local: &ClusterId) -> bool {
         self.endpoints()
             .any(|endpoint| endpoint.cluster != *local && endpoint.remote.is_none())
@@ -144,6 +156,7 @@ impl PortEndpoints {
         if !self.endpoints().any(&is_demoted) {
             return;
         }
+
         let split = |priority: &Priority| priority.endpoints.iter().cloned().partition(&is_demoted);
         let (last, first): (Vec<Vec<_>>, Vec<Vec<_>>) = self.priorities.iter().map(split).unzip();
         let priorities = first

@@ -15,11 +15,11 @@ use crate::{Backend, BackendId, ClientView, Routes};
 /// A port of a host, as one ServiceEntry declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExternalPort {
-    /// The id of the backend with all endpoints. With [`BackendId::entry_namespace`], only routes lead to the port.
+    /// The id of the backend with all endpoints. With [`BackendId::entry_namespace`], only routes
+    /// lead to the port.
     pub id: BackendId,
     /// The host with its ServiceEntry.
     pub host: Arc<ExternalHost>,
-    /// The port.
     pub port: EntryPort,
     /// All endpoints, and each subset.
     pub backends: Vec<Arc<Backend>>,
@@ -27,7 +27,8 @@ pub struct ExternalPort {
     pub routes: Option<Arc<Routes>>,
     /// The routes for TCP and TLS. The first match applies.
     pub streams: Vec<StreamRoute>,
-    /// Whether it has no endpoints, no other target port, and no DestinationRule for all clients. See [`EgressScope::is_transparent`].
+    /// Whether it has no endpoints, no other target port, and no DestinationRule for all clients.
+    /// See [`EgressScope::is_transparent`].
     pub is_transparent: bool,
     /// The namespaces whose clients can have a DestinationRule of their own.
     pub exceptions: Arc<BTreeSet<Namespace>>,
@@ -54,10 +55,15 @@ impl ExternalPort {
         self.backends.iter().find(|backend| backend.id == *id)
     }
 
-    /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if the client does not get it.
+    /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if the
+    /// client does not get it.
     pub fn rank(&self, client: Option<&Namespace>) -> Option<bool> {
         let is_visible = self.id.entry_namespace.is_some() || self.host.is_visible(client);
-        is_visible.then_some(client != Some(&self.host.namespace))
+        if is_visible {
+            Some(client != Some(&self.host.namespace))
+        } else {
+            None
+        }
     }
 }
 
@@ -139,9 +145,11 @@ impl<'a> ClientView<'a> {
         &self.tables.external
     }
 
-    /// The declaration of a port that the client uses. Without a namespace: that for all clients, or else the oldest one.
+    /// The declaration of a port that the client uses. Without a namespace: that for all clients,
+    /// or else the oldest one.
     pub fn external_port(self, port: &ServicePortId) -> Option<&'a Arc<ExternalPort>> {
-        let (domain, port) = (Domain::External, port.clone());
+        let domain = Domain::External;
+        let port = port.clone();
         self.declaration(&BackendId {
             domain,
             port,
@@ -152,7 +160,8 @@ impl<'a> ClientView<'a> {
     }
 
     pub(crate) fn declaration(self, id: &BackendId) -> Option<&'a Arc<ExternalPort>> {
-        let (all, client) = (self.tables.external.as_slice(), self.client.namespace);
+        let all = self.tables.external.as_slice();
+        let client = self.client.namespace;
         match preferred(all, id, client) {
             None if client.is_none() => declarations(all, id).next(),
             port => port,
@@ -161,22 +170,33 @@ impl<'a> ClientView<'a> {
 
     /// The destinations of a sidecar.
     pub fn egress_scope(self) -> EgressScope {
-        let (client, sidecar) = (self.client, self.sidecar().map(|(_, sidecar)| sidecar));
+        let client = self.client;
+        let sidecar = self.sidecar().map(|(_, sidecar)| sidecar);
         let outbound = sidecar
             .and_then(|sidecar| sidecar.outbound)
             .unwrap_or(self.tables.outbound);
-        // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed; in Istio without rules and mTLS.
+
+        // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed; in
+        // Istio without rules and mTLS.
         let restricts = outbound == OutboundTrafficPolicy::RegistryOnly
-            || self.tables.sidecars.semantics.is_istio();
+            || self
+                .tables
+                .sidecars
+                .semantics
+                .routes()
+                .omitted_hosts_bypass_mesh;
+
         let restriction = sidecar.filter(|sidecar| sidecar.hosts.is_some() && restricts);
         let restriction =
             restriction.map(|sidecar| (sidecar.only_hosts(), client.namespace.cloned()));
+
         let is_named = |own: &&Namespace| {
             let mut ports = self
                 .tables
                 .external
                 .iter()
                 .filter(|port| port.rank(Some(own)).is_some());
+
             ports.any(|port| {
                 (port.is_transparent && port.routes.is_none() && port.exceptions.contains(*own))
                     || port
@@ -185,12 +205,14 @@ impl<'a> ClientView<'a> {
                         .any(|route| route.clients.listed().any(|named| named == *own))
             })
         };
+
         let namespace = client.namespace.filter(is_named).cloned();
         let routes = self.tables.external.iter().flat_map(|port| &port.streams);
         let selecting = routes.filter(|route| matches_labels(&route.client_labels, client.labels));
         let labels = selecting
             .flat_map(|route| route.client_labels.clone())
             .collect();
+
         let scope = EgressScope {
             outbound,
             namespace,
@@ -198,6 +220,7 @@ impl<'a> ClientView<'a> {
             external: Vec::new(),
             restriction,
         };
+
         let mut preferred = BTreeMap::new();
         for (index, port) in self.tables.external.iter().enumerate() {
             if let Some(rank) = port.rank(client.namespace)
@@ -207,6 +230,7 @@ impl<'a> ClientView<'a> {
                 *best = (*best).min((rank, index));
             }
         }
+
         EgressScope {
             external: preferred.into_values().map(|(_, index)| index).collect(),
             ..scope

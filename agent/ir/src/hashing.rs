@@ -29,6 +29,7 @@ impl ClientHashing {
             .entry_namespace
             .as_ref()
             .or_else(|| host.map(|host| &host.namespace));
+
         let rule = &self
             .rules
             .select(
@@ -37,6 +38,7 @@ impl ClientHashing {
                 client,
             )?
             .rule;
+
         let subset = id.subset.as_ref().and_then(|name| rule.subsets.get(name));
         rule.policy_of(id.port.port.get(), subset)
             .hash_key(self.sticky)

@@ -21,7 +21,8 @@ pub struct IngressGateway {
     pub backends: BTreeMap<(Destination, RouteProtocol), Result<Arc<Backend>, Unresolved>>,
     /// The weighted endpoints of each UDP listener.
     pub udp: BTreeMap<NonZeroU16, PortEndpoints>,
-    /// Whether one of its listeners or backends needs a Secret or ConfigMap that the agent has not read yet.
+    /// Whether one of its listeners or backends needs a Secret or ConfigMap that the agent has not
+    /// read yet.
     pub is_waiting: bool,
 }
 

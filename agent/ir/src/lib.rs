@@ -1,8 +1,10 @@
-//! The intermediate representation (IR): what all resources of a cluster mean together, with every reference resolved. `agent-imports`
-//! and `agent-translate` write it. The configuration of all proxies, DNS, statuses and diagnostics are derived from it.
+//! The intermediate representation (IR): what all resources of a cluster mean together, with every
+//! reference resolved. `agent-imports` and `agent-translate` write it. The configuration of all
+//! proxies, DNS, statuses and diagnostics are derived from it.
 //!
-//! Reading order: [`Ir`] → [`Clusterset`] and [`dns`] → [`Workload`] → [`Endpoint`] → [`Backend`] → [`Catalog`] (resolves destinations) →
-//! [`Routes`] → [`ClientView`] and [`Proxy`] (what applies to one client or Envoy). With [`memo`], versions share their unchanged parts.
+//! Reading order: [`Ir`] → [`Clusterset`] and [`dns`] → [`Workload`] → [`Endpoint`] → [`Backend`] →
+//! [`Catalog`] (resolves destinations) → [`Routes`] → [`ClientView`] and [`Proxy`] (what applies to
+//! one client or Envoy). With [`memo`], versions share their unchanged parts.
 
 mod ambient;
 mod backend;
@@ -35,7 +37,7 @@ pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
 pub use client::{BackendLayers, ClientBackends, ClientView, Scoped, ScopedTables};
 pub use clusterset::{Clusterset, ImportedPort, Imports};
 pub use east_west::GatewayEncoder;
-pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint};
+pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint, RevokedIds};
 pub use external::{EgressScope, ExternalPort, StreamRoute, declarations, preferred};
 pub use hashing::ClientHashing;
 pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
@@ -43,7 +45,7 @@ pub use locality::{ClusterLocality, LocalityOrder, Topology, TopologyHints};
 pub use policies::{Policies, PolicySets, WorkloadClass};
 pub use proxy::{Proxy, Role};
 pub use routes::{RouteTable, Routes};
-pub use workload::{DataPlaneMode, Workload, Workloads};
+pub use workload::{DataPlaneMode, TargetPorts, Workload, Workloads};
 
 /// The mesh of one cluster. A change of endpoints replaces only the fields that contain endpoints.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,14 +56,15 @@ pub struct Ir {
     pub has_mesh: bool,
     /// All services with their ports and subsets.
     pub catalog: Arc<Catalog>,
-    /// Backends, routes and other resources that depend on the client. See [`Ir::for_client`] and [`Proxy`].
+    /// Backends, routes and other resources that depend on the client. See [`Ir::for_client`] and
+    /// [`Proxy`].
     pub scoped: Scoped,
     /// The endpoints of local Services, before routes and DestinationRules apply.
     pub local_ports: Arc<BTreeMap<ServicePortId, PortEndpoints>>,
     /// All pods and virtual machines.
     pub workloads: Arc<Workloads>,
     /// The exports of single StatefulSet pods, which have no Service, by the address of the pod.
-    pub pod_exports: BTreeMap<IpAddr, Vec<ServicePortId>>,
+    pub pod_exports: BTreeMap<IpAddr, TargetPorts>,
     /// The nodes with a node proxy.
     pub nodes: Arc<AmbientNodes>,
     /// The waypoints of ambient pods.
@@ -86,6 +89,7 @@ impl Ir {
         let backends = backends
             .into_iter()
             .map(|(_, backend)| (backend.id.clone(), Arc::clone(backend)));
+
         Self {
             clusterset,
             has_mesh: false,
@@ -122,7 +126,16 @@ impl Ir {
         let identity = pod
             .and_then(|pod| pod.mtls_identity(address.port()))
             .cloned();
+        let revoked = identity
+            .iter()
+            .filter(|id| self.trust().is_revoked(id))
+            .cloned()
+            .collect();
+
         let via = Via::sidecar(address.port(), server_name(pod, address.ip()), identity);
-        Endpoint::new(address, self.trust().cluster.clone(), via)
+        Endpoint {
+            revoked,
+            ..Endpoint::new(address, self.trust().cluster.clone(), via)
+        }
     }
 }

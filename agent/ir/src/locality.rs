@@ -16,7 +16,6 @@ const PERCENT: usize = 10_000;
 /// A `localityLbSetting` or `trafficDistribution`, with what it is evaluated against.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalityOrder {
-    /// The setting.
     pub setting: LocalityLb,
     /// The cluster of the clients.
     pub cluster: ClusterId,
@@ -26,7 +25,8 @@ pub struct LocalityOrder {
     pub keeps_priorities: bool,
     /// Otherwise, the clusters that come last wherever they are.
     pub impaired: BTreeSet<ClusterId>,
-    /// Whether a capacity sets the weights of the first priority. The setting then orders only the other priorities.
+    /// Whether a capacity sets the weights of the first priority. The setting then orders only the
+    /// other priorities.
     pub spills_over: bool,
 }
 
@@ -47,6 +47,7 @@ impl LocalityOrder {
         if shares.is_none() && !matches!(self.setting, LocalityLb::Failover { .. }) {
             return priorities.to_vec();
         }
+
         let priorities: Vec<Vec<Endpoint>> = if self.keeps_priorities {
             priorities
                 .iter()
@@ -61,14 +62,17 @@ impl LocalityOrder {
                     weight: 1,
                     ..it.clone()
                 });
+
             let (last, first) =
                 endpoints.partition(|endpoint| self.impaired.contains(&endpoint.cluster));
             vec![first, last]
         };
+
         let ordered = priorities.into_iter().flat_map(|endpoints| match shares {
             Some(shares) => vec![self.distribute(&endpoints, shares)],
             None => self.by_rank(endpoints, client),
         });
+
         ordered
             .filter(|endpoints| !endpoints.is_empty())
             .map(|endpoints| Priority { endpoints })
@@ -100,11 +104,13 @@ impl LocalityOrder {
             let weight = percent
                 .saturating_mul(u32::try_from(PERCENT / matching.len().max(1)).unwrap_or(1))
                 .max(1);
+
             matching.into_iter().map(move |endpoint| Endpoint {
                 weight,
                 ..endpoint.clone()
             })
         };
+
         shares.iter().flat_map(of_locality).collect()
     }
 
@@ -133,9 +139,7 @@ impl LocalityOrder {
 /// Where a cluster is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterLocality {
-    /// Its network.
     pub network: NetworkId,
-    /// Its region.
     pub region: Option<Region>,
     /// Its zone, if it has only one.
     pub zone: Option<Zone>,

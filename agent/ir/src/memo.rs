@@ -1,4 +1,5 @@
-//! Caches for pure functions. Comparing inputs is cheap, because an `Arc` of an `Eq` type equals itself by its pointer.
+//! Caches for pure functions. Comparing inputs is cheap, because an `Arc` of an `Eq` type equals
+//! itself by its pointer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +50,8 @@ impl<K, I, O> Default for MemoTable<K, I, O> {
 }
 
 impl<K: Ord, I: PartialEq, O: PartialEq> MemoTable<K, I, O> {
-    /// Replaces all entries, and returns their results. Entries must be sorted by key for results to be reused.
+    /// Replaces all entries, and returns their results. Entries must be sorted by key for results
+    /// to be reused.
     pub fn update(
         &mut self,
         entries: impl IntoIterator<Item = (K, I)>,
@@ -65,6 +67,7 @@ impl<K: Ord, I: PartialEq, O: PartialEq> MemoTable<K, I, O> {
             memo.get(input, |input| compute(&key, input));
             self.0.push((key, memo));
         }
+
         self.0
             .iter()
             .filter_map(|(key, memo)| Some((key, memo.last()?)))

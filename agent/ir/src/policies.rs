@@ -49,12 +49,14 @@ impl Policies {
             all,
             ..Self::default()
         };
+
         let known = last.filter(|last| last.all == empty.all).unwrap_or(&empty);
         let distinct: BTreeSet<_> = sets.values().collect();
         let effective = distinct
             .into_iter()
             .map(|set| (Arc::clone(set), known.lower(set)))
             .collect();
+
         Self {
             all: Arc::clone(&known.all),
             sets,
@@ -62,7 +64,8 @@ impl Policies {
         }
     }
 
-    /// Names the policies of a class. The class of a standalone Envoy is known only when it connects.
+    /// Names the policies of a class. The class of a standalone Envoy is known only when it
+    /// connects.
     pub fn set(&self, class: &WorkloadClass) -> Arc<PolicySet> {
         let (namespace, target) = class.target();
         self.sets

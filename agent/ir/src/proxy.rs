@@ -1,6 +1,6 @@
 //! Finds an Envoy in the IR, and selects the resources that apply to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
@@ -12,7 +12,7 @@ use agent_policy::{Client, ConnectionChecks, GatewayTarget};
 use federation_model::Namespace;
 
 use crate::waypoint::Waypoint;
-use crate::{ClientView, GatewayMembers, IngressGateway, Ir, Workload, WorkloadClass};
+use crate::{ClientView, GatewayMembers, IngressGateway, Ir, TargetPorts, Workload, WorkloadClass};
 
 /// An Envoy in one version of the IR.
 #[derive(Debug, Clone, Copy)]
@@ -49,7 +49,8 @@ impl Ir {
         )
     }
 
-    /// The role of the gateway in the pod `namespace/name`. A Gateway that selects the pod precedes one that owns the service account.
+    /// The role of the gateway in the pod `namespace/name`. A Gateway that selects the pod precedes
+    /// one that owns the service account.
     pub fn gateway_role(&self, pod: &str, namespace: &str, account: &str) -> Role<'_> {
         let mut waypoints = self
             .waypoints
@@ -60,6 +61,7 @@ impl Ir {
         {
             return Role::Waypoint(key, waypoint);
         }
+
         let gateways = || self.ingresses.iter();
         let by_pod = gateways().find(
             |(_, it)| matches!(&it.members, GatewayMembers::Pods(pods) if pods.contains(pod)),
@@ -68,11 +70,29 @@ impl Ir {
         Role::Ingress(by_pod.or_else(|| gateways().find(|(_, gateway)| gateway.members == account)))
     }
 
-    /// The service ports of which a workload is an endpoint, including the export of a single StatefulSet pod.
+    /// The service ports of which a workload is an endpoint, including the export of a single
+    /// StatefulSet pod.
     pub fn services_of<'a>(
         &'a self,
         workload: &'a Workload,
     ) -> impl Iterator<Item = &'a ServicePortId> {
+        self.target_ports(workload).map(|(id, _)| id)
+    }
+
+    /// The ports of a workload that other clusters may reach, by export.
+    pub fn exported_ports(&self, workload: &Workload) -> TargetPorts {
+        let exported = self
+            .target_ports(workload)
+            .filter(|(id, _)| self.clusterset.exports.contains_key(id));
+        exported
+            .map(|(id, ports)| (id.clone(), ports.clone()))
+            .collect()
+    }
+
+    fn target_ports<'a>(
+        &'a self,
+        workload: &'a Workload,
+    ) -> impl Iterator<Item = (&'a ServicePortId, &'a BTreeSet<u16>)> {
         let own_exports = workload
             .addresses
             .iter()
@@ -101,7 +121,8 @@ impl<'a> Proxy<'a> {
                 namespace: self.namespace,
                 labels: &pod.labels,
             }),
-            // A standalone Envoy states its labels itself, so they must not select a DestinationRule with a Secret.
+            // A standalone Envoy states its labels itself, so they must not select a
+            // DestinationRule with a Secret.
             _ => self.ir.for_client(Client {
                 namespace: self.namespace,
                 ..Client::UNKNOWN
@@ -136,10 +157,12 @@ impl<'a> Proxy<'a> {
             Role::Sidecar(None) => PortSet::all(),
             _ => PortSet::default(),
         };
+
         let policies = self
             .class()
             .map(|class| self.ir.policies.get(&class))
             .unwrap_or_default();
+
         ConnectionChecks {
             trust: Arc::clone(self.ir.trust()),
             exports: Arc::default(),
@@ -153,6 +176,7 @@ impl<'a> Proxy<'a> {
         if matches!(self.role, Role::Standalone(_)) {
             return None;
         }
+
         let class = self.class()?;
         let (namespace, target) = class.target();
         Some(
@@ -170,7 +194,8 @@ impl<'a> Proxy<'a> {
         self.ir.scoped.0.envoy_filters.patches(namespace, target)
     }
 
-    /// How telemetry names it. `None` for a standalone Envoy, and while its pod or Gateway is unknown.
+    /// How telemetry names it. `None` for a standalone Envoy, and while its pod or Gateway is
+    /// unknown.
     pub fn info(self) -> Option<Arc<WorkloadInfo>> {
         match self.role {
             Role::Sidecar(pod) => Some(Arc::clone(&pod?.info)),

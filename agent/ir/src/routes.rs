@@ -10,7 +10,8 @@ use federation_model::ServiceId;
 
 use crate::{BackendId, Catalog, ClientHashing, Origin, Unresolved};
 
-/// The ports that have routes or consistent hashing. Other requests go to the backend of their port.
+/// The ports that have routes or consistent hashing. Other requests go to the backend of their
+/// port.
 pub type RouteTable = BTreeMap<BackendId, Arc<Routes>>;
 
 /// The routes of all resources for one port.
@@ -22,7 +23,8 @@ pub struct Routes {
     pub aliases: Vec<AliasRoutes>,
     /// The backend of each destination and mirror in them.
     pub destinations: BTreeMap<Destination, Result<BackendId, Unresolved>>,
-    /// The key for consistent hashing of clients without a DestinationRule of their own. See [`Self::hash_key`].
+    /// The key for consistent hashing of clients without a DestinationRule of their own. See
+    /// [`Self::hash_key`].
     pub hash: Option<HashKey>,
     /// Without one, the keys of the destinations.
     pub destination_hashes: BTreeMap<Destination, HashKey>,
@@ -54,12 +56,14 @@ impl Routes {
             service: service.clone(),
             rules: PortRoutes::merge(resources, port.port.port),
         });
+
         let aliases: Vec<_> = aliases.filter(|alias| !alias.rules.0.is_empty()).collect();
         let origin = Origin::Service(port.domain, port.port.port);
         let all = rules
             .0
             .iter()
             .chain(aliases.iter().flat_map(|alias| &alias.rules.0));
+
         let destinations: BTreeMap<_, _> = all
             .flat_map(|rule| rule.action.destinations())
             .map(|to| (to.clone(), catalog.resolve(to, origin)))
@@ -67,6 +71,7 @@ impl Routes {
         let hashes = destinations.iter().filter_map(|(to, id)| {
             Some((to.clone(), catalog.hash_key(id.as_ref().ok()?)?.clone()))
         });
+
         let client_hashing = destinations
             .values()
             .flatten()
@@ -80,6 +85,7 @@ impl Routes {
                         .clone()?,
                 ))
             });
+
         Self {
             destination_hashes: hashes.collect(),
             client_hashing: client_hashing.collect(),
@@ -104,7 +110,8 @@ impl Routes {
             && self.hash_key(port, client, None).is_none()
     }
 
-    /// The key for consistent hashing of a client: that of `port`, or else the first one of the destinations of `rule`.
+    /// The key for consistent hashing of a client: that of `port`, or else the first one of the
+    /// destinations of `rule`.
     pub fn hash_key(
         &self,
         port: &BackendId,
@@ -117,6 +124,7 @@ impl Routes {
                 .and_then(|hashing| hashing.key(id, client))
                 .or_else(|| common.cloned())
         };
+
         key(port, self.hash.as_ref()).or_else(|| {
             rule?
                 .action
@@ -138,6 +146,7 @@ impl Routes {
         });
         let mut rules = applicable.peekable();
         rules.peek()?;
+
         Some(
             rules
                 .flat_map(|rule| rule.action.destinations())

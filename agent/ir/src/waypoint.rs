@@ -1,4 +1,5 @@
-//! Waypoints, and the protocol between them and node proxies. `docs/internals/ambient.md` has the paths of a request.
+//! Waypoints, and the protocol between them and node proxies. `docs/internals/ambient.md` has the
+//! paths of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -12,11 +13,13 @@ use crate::{Backend, BackendId, DataPlaneMode, Endpoint, Ir, Routes, Workload, W
 
 /// The port of all waypoints.
 pub const PORT: u16 = 15_008;
-/// The beginning of the ALPN protocol in which a waypoint names the client of routed requests: `<address> <SPIFFE id>`.
+/// The beginning of the ALPN protocol in which a waypoint names the client of routed requests:
+/// `<address> <SPIFFE id>`.
 pub const CLIENT_ALPN: &str = "isthmus-client ";
 /// The ALPN protocol with which a waypoint lets a pod that is not its own take it for the client.
 pub const OWN_IDENTITY_ALPN: &str = "isthmus-waypoint";
-/// The label of a listed endpoint at which no client gains access by the identity of a waypoint. Only the exporter's agent sets it.
+/// The label of a listed endpoint at which no client gains access by the identity of a waypoint.
+/// Only the exporter's agent sets it.
 pub const ROUTABLE_LABEL: &str = "isthmus.dev/accepts-waypoints";
 
 /// The waypoints by the namespace and name of their Gateway.
@@ -35,15 +38,18 @@ pub struct Waypoint {
     pub pods: BTreeMap<String, Arc<Workload>>,
     /// The addresses of these pods.
     pub addresses: BTreeSet<IpAddr>,
-    /// Whether it has Istio's class and semantics. Its routes then also lead to other pods and clusters.
+    /// Whether it has Istio's class and semantics. Its routes then also lead to other pods and
+    /// clusters.
     pub follows_istio: bool,
-    /// If it does: the ports of the Services that use it, each with the class of the policies that precede its routes.
+    /// If it does: the ports of the Services that use it, each with the class of the policies that
+    /// precede its routes.
     pub routed: BTreeMap<BackendId, WorkloadClass>,
     /// If it does: its identity in each trust domain that is an alias of the local one.
     pub equals: Vec<SpiffeId>,
 }
 
-/// The types of the records about the client in the PROXY header of a node proxy. A record without a value is absent.
+/// The types of the records about the client in the PROXY header of a node proxy. A record without
+/// a value is absent.
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
 pub enum Record {
@@ -82,7 +88,8 @@ impl Waypoint {
             .map(move |address| Endpoint::new(*address, cluster.clone(), via.clone()))
     }
 
-    /// Whether a local endpoint lets it name the client. Any other pod takes the waypoint for the client.
+    /// Whether a local endpoint lets it name the client. Any other pod takes the waypoint for the
+    /// client.
     pub fn serves(&self, endpoint: &Endpoint) -> bool {
         endpoint.via != Via::Plain && self.addresses.contains(&endpoint.address.ip())
     }
@@ -95,25 +102,36 @@ impl Ir {
             .get(&(pod.namespace.clone(), pod.labels.get(USE_WAYPOINT)?.clone()))
     }
 
-    /// The waypoint that routes the requests of ambient clients to a service port. Unless it follows Istio, it must serve the local
-    /// endpoints of all destinations, and there must be one. Without routes, only HTTP/2 needs it, to balance requests.
+    /// The waypoint that routes the requests of ambient clients to a service port. Unless it
+    /// follows Istio, it must serve the local endpoints of all destinations, and there must be one.
+    /// Without routes, only HTTP/2 needs it, to balance requests.
     pub fn routing_waypoint(&self, id: &BackendId) -> Option<&Arc<Waypoint>> {
         if self.waypoints.is_empty() || id.domain == Domain::External {
             return None;
         }
+
         let namespace = &id.port.service.namespace;
         let local = self.waypoints.range((namespace.clone(), String::new())..);
         let mut local = local
             .take_while(|((own, _), _)| own == namespace)
             .map(|(_, waypoint)| waypoint);
         if let Some(waypoint) = local.find(|waypoint| waypoint.routed.contains_key(id)) {
-            return self.needs_routing(waypoint, id)?.then_some(waypoint);
+            return if self.needs_routing(waypoint, id)? {
+                Some(waypoint)
+            } else {
+                None
+            };
         }
+
         let view = self.for_waypoints();
-        let (backend, routes) = (view.backend(id)?, view.routes().get(id));
-        // The waypoint follows no route for single clients, so such a route must not decide about it.
+        let backend = view.backend(id)?;
+        let routes = view.routes().get(id);
+
+        // The waypoint follows no route for single clients, so such a route must not decide about
+        // it.
         let destinations = routes.and_then(|routes| routes.backends_of(view.client));
         let needs_routes = destinations.is_some() || self.catalog.hash_key(id).is_some();
+
         let app = backend.port.app;
         if app == AppProtocol::Tcp
             || backend.pod().is_some()
@@ -121,6 +139,7 @@ impl Ir {
         {
             return None;
         }
+
         let mut local = Vec::new();
         for to in destinations.into_iter().flatten().chain([id]) {
             if to.domain == Domain::External
@@ -128,40 +147,51 @@ impl Ir {
             {
                 return None;
             }
-            let (port, before) = (&view.backend(to)?.port, local.len());
+
+            let port = &view.backend(to)?.port;
+            let before = local.len();
             local.extend(
                 port.endpoints()
                     .filter(|endpoint| endpoint.cluster == self.trust().cluster),
             );
+
             if local.len() == before && port.endpoints().next().is_some() {
                 return None;
             }
         }
+
         let waypoint = self.waypoint(local.first()?.workload.as_ref()?)?;
-        (!waypoint.follows_istio && local.iter().all(|endpoint| waypoint.serves(endpoint)))
-            .then_some(waypoint)
+        if !waypoint.follows_istio && local.iter().all(|endpoint| waypoint.serves(endpoint)) {
+            Some(waypoint)
+        } else {
+            None
+        }
     }
 
-    /// Whether one of Istio's waypoints has work for a port, and reaches each destination with all its local endpoints. `None` if a
-    /// destination is external.
+    /// Whether one of Istio's waypoints has work for a port, and reaches each destination with all
+    /// its local endpoints. `None` if a destination is external.
     fn needs_routing(&self, waypoint: &Waypoint, id: &BackendId) -> Option<bool> {
-        let (view, routes) = (self.for_waypoints(), self.own_routes(id));
+        let view = self.for_waypoints();
+        let routes = self.own_routes(id);
         let backend = view.backend(id)?;
         let destinations = routes
             .as_ref()
             .and_then(|routes| routes.backends_of(view.client));
+
         let is_only_enforcer = || {
             let policies = waypoint
                 .routed
                 .get(id)
                 .map(|class| self.policies.get(class))
                 .unwrap_or_default();
+
             (policies.http != Authorization::default() || !policies.authentications.is_empty())
                 && backend
                     .port
                     .endpoints()
                     .any(|endpoint| endpoint.via == Via::Plain)
         };
+
         let has_work = destinations.is_some()
             || backend.port.app == AppProtocol::Http2
             || backend.spans_clusters
@@ -170,10 +200,12 @@ impl Ir {
         if !has_work {
             return Some(false);
         }
+
         for to in destinations.into_iter().flatten().chain([id]) {
             if to.domain == Domain::External {
                 return None;
             }
+
             let backend = view.backend(to)?;
             let (usable, others): (Vec<_>, Vec<_>) = backend
                 .port
@@ -186,14 +218,17 @@ impl Ir {
                 return Some(false);
             }
         }
+
         Some(true)
     }
 
-    /// The routes of a port at one of Istio's waypoints. Those of other namespaces must not use its identity.
+    /// The routes of a port at one of Istio's waypoints. Those of other namespaces must not use its
+    /// identity.
     pub fn own_routes(&self, id: &BackendId) -> Option<Arc<Routes>> {
         let mut routes = Arc::clone(self.for_waypoints().routes().get(id)?);
         let namespace = id.port.service.namespace.as_str();
         let is_own = |rule: &PortRoute| rule.resource.key.split('/').next() == Some(namespace);
+
         if !routes.aliases.is_empty() || !routes.rules.0.iter().all(is_own) {
             let routes = Arc::make_mut(&mut routes);
             routes.rules.0.retain(is_own);
@@ -201,6 +236,7 @@ impl Ir {
                 .aliases
                 .retain(|alias| alias.rules.0.iter().all(is_own));
         }
+
         Some(routes)
     }
 
@@ -211,23 +247,27 @@ impl Ir {
             if !self.can_route(waypoint, original, &endpoint) {
                 return None;
             }
+
             if let Some(remote) = endpoint
                 .remote
                 .as_ref()
                 .and_then(|remote| remote.for_waypoint())
             {
-                (endpoint.address, endpoint.remote) = (remote.placeholder(), Some(remote.into()));
+                endpoint.address = remote.placeholder();
+                endpoint.remote = Some(remote.into());
             }
+
             Some(endpoint)
         });
+
         backend.policy.tls = None;
         backend.spans_clusters &= waypoint.follows_istio;
         backend.has_gateway_target &= !waypoint.follows_istio;
         backend
     }
 
-    /// A pod that takes the waypoint for the client must not treat it better than that client. A node proxy checks this for each client
-    /// itself, but only by identities.
+    /// A pod that takes the waypoint for the client must not treat it better than that client. A
+    /// node proxy checks this for each client itself, but only by identities.
     fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
         if endpoint.cluster != self.trust().cluster {
             return waypoint.follows_istio
@@ -236,21 +276,25 @@ impl Ir {
                     .as_ref()
                     .is_some_and(|remote| remote.for_waypoint().is_some());
         }
+
         if waypoint.serves(endpoint) {
             return true;
         }
         let Some(pod) = &endpoint.workload else {
             return false;
         };
+
         if !waypoint.follows_istio
             || pod.mode == DataPlaneMode::Gateway
             || backend.policy.origination().is_some()
         {
             return false;
         }
+
         if pod.mode == DataPlaneMode::Outside {
             return true;
         }
+
         let policies = self.policies.get(&pod.class());
         let is_checked = pod.mode == DataPlaneMode::Ambient || endpoint.via == Via::Plain;
         !policies.http.reads_addresses()

@@ -37,14 +37,15 @@ pub struct Workload {
     pub mtls_required: PortSet,
     /// The PeerAuthentications that decide about these ports, the most specific one first.
     pub mtls_sources: Vec<Source>,
-    /// The protocols that Services declare for its ports. `Undeclared` if they contradict each other.
+    /// The protocols that Services declare for its ports. `Undeclared` if they contradict each
+    /// other.
     pub protocols: BTreeMap<u16, AppProtocol>,
     /// The targets of the service port 80. A server there is not expected to speak first.
     pub web_ports: BTreeSet<u16>,
     /// The ports for which a Service declares gRPC-Web.
     pub grpc_web_ports: BTreeSet<u16>,
     /// The ports of Services of which it is an endpoint, ready or not.
-    pub services: BTreeSet<ServicePortId>,
+    pub services: TargetPorts,
     /// The first Service for each of its ports.
     pub port_services: BTreeMap<u16, ServiceId>,
     /// Where it runs, the node before the zone.
@@ -53,7 +54,11 @@ pub struct Workload {
     pub network: Option<Arc<PodNetwork>>,
 }
 
-/// How a workload takes part in the mesh. If several have one address, it belongs to the later variant.
+/// Service ports, each with the ports of one workload to which it leads.
+pub type TargetPorts = BTreeMap<ServicePortId, BTreeSet<u16>>;
+
+/// How a workload takes part in the mesh. If several have one address, it belongs to the later
+/// variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DataPlaneMode {
     /// It has no proxy.
@@ -103,7 +108,7 @@ impl Workload {
             protocols: BTreeMap::new(),
             web_ports: BTreeSet::new(),
             grpc_web_ports: BTreeSet::new(),
-            services: BTreeSet::new(),
+            services: TargetPorts::new(),
             port_services: BTreeMap::new(),
             topology: Vec::new(),
             network: None,
@@ -129,7 +134,11 @@ impl Workload {
 
     /// The identity that clients expect on a port. `None` if they send plaintext.
     pub fn mtls_identity(&self, port: u16) -> Option<&SpiffeId> {
-        self.mtls_accepted.contains(port).then_some(&self.id)
+        if self.mtls_accepted.contains(port) {
+            Some(&self.id)
+        } else {
+            None
+        }
     }
 }
 
@@ -155,8 +164,10 @@ impl Workloads {
                     all.by_address.insert(*address, Arc::clone(&workload));
                 }
             }
+
             all.by_key.insert(key, workload);
         }
+
         all
     }
 

@@ -1,11 +1,12 @@
 //! Writes the objects that `agent_mcs` desires to the API server.
 //!
-//! This module decides when a write is sent, and what follows from the response. It does not decide the content of
-//! objects. It never writes unmanaged objects, never writes without a difference, and a failing write does not delay
-//! others.
+//! This module decides when a write is sent, and what follows from the response. It does not decide
+//! the content of objects. It never writes unmanaged objects, never writes without a difference,
+//! and a failing write does not delay others.
 //!
-//! The controller reconciles when the watches or its input change: it computes all missing writes and sends up to
-//! [`MAX_IN_FLIGHT`](work_queue::MAX_IN_FLIGHT) at a time, one per object. Only failed writes wait for a timer.
+//! The controller reconciles when the watches or its input change: it computes all missing writes
+//! and sends up to [`MAX_IN_FLIGHT`](work_queue::MAX_IN_FLIGHT) at a time, one per object. Only
+//! failed writes wait for a timer.
 //!
 //! | response | consequence |
 //! |---|---|
@@ -19,12 +20,13 @@
 //! | 422 and other 4xx | not retried until the content changes; `/status` and an Event give the reason |
 //! | success, but the same content for the sixth time in a minute | one write a minute; an Event names the other field manager |
 //!
-//! Reading order: `controller` → `observed_cache` (with `overlay`) → `work_queue` (with `target`, `retry`,
-//! `write_conflicts`) → `request` → `outcome` → `event_queue` and `event_recorder`, `metrics`, `status`. [`gateway_api_status`],
-//! [`validation_errors`] and [`gateway_pods`] are writers of their own.
+//! Reading order: `controller` → `observed_cache` (with `overlay`) → `work_queue` (with `target`,
+//! `retry`, `write_conflicts`) → `request` → `outcome` → `event_queue` and `event_recorder`,
+//! `metrics`, `status`. [`gateway_api_status`], [`validation_errors`] and [`gateway_pods`] are
+//! writers of their own.
 //!
-//! Tests: tables beside each file; `tests/` runs the controller against `fake`, an API server in memory that can
-//! reject, fail and hang. Tests with a real API server are in `multi-cluster-e2e`.
+//! Tests: tables beside each file; `tests/` runs the controller against `fake`, an API server in
+//! memory that can reject, fail and hang. Tests with a real API server are in `multi-cluster-e2e`.
 
 mod controller;
 mod duty_cycle;

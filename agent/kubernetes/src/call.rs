@@ -1,7 +1,8 @@
 //! Sends single requests to the API server.
 //!
-//! kube's typed calls drop `Retry-After`, and log a body that they cannot parse, which may contain a secret. This
-//! module returns status, `Retry-After` and body as they are, with a limit for the size of the body and for the time.
+//! kube's typed calls drop `Retry-After`, and log a body that they cannot parse, which may contain
+//! a secret. This module returns status, `Retry-After` and body as they are, with a limit for the
+//! size of the body and for the time.
 
 use std::time::Duration;
 
@@ -108,6 +109,7 @@ impl Response {
                 .unwrap_or("no reason given")
                 .clone_into(&mut error.message);
         }
+
         truncate(&mut error.message, MAX_MESSAGE);
         error
     }
@@ -140,6 +142,7 @@ pub(crate) async fn call(
         .header(header::ACCEPT, accept)
         .body(body.into())
         .map_err(CallError::Path)?;
+
     tokio::time::timeout(TIMEOUT, send(client, request))
         .await
         .unwrap_or(Err(CallError::Timeout))
@@ -173,6 +176,7 @@ async fn send(client: &Client, request: Request<Body>) -> Result<Response, CallE
         .send(request)
         .await
         .map_err(|error| CallError::Transport(Box::new(error)))?;
+
     let status = response.status();
     let retry_after_header = retry_after_header(response.headers());
     let body = Limited::new(response.into_body(), MAX_RESPONSE)
@@ -182,6 +186,7 @@ async fn send(client: &Client, request: Request<Body>) -> Result<Response, CallE
         Ok(_) => CallError::TooLarge,
         Err(error) => CallError::Cut(error),
     })?;
+
     Ok(Response {
         status,
         retry_after_header,
@@ -215,10 +220,12 @@ mod tests {
             (error.message.as_str(), error.namespace_terminating()),
             ("no", true)
         );
+
         assert_eq!(
             response(404, "404 page not found").error_status().message,
             "Not Found"
         );
+
         let body = r#"{"message":"x","details":{"kind":"namespaces","causes":null}}"#;
         assert!(response(404, body).error_status().is_about_namespace());
     }

@@ -1,4 +1,5 @@
-//! Finds the nodes on which the self-test of the capture DaemonSet fails. The test is an init container, so their pods stay pending.
+//! Finds the nodes on which the self-test of the capture DaemonSet fails. The test is an init
+//! container, so their pods stay pending.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub async fn run(
         .match_any()
         .labels("app.kubernetes.io/name=isthmus-capture")
         .fields("status.phase=Pending");
+
     let search = async {
         loop {
             match pods.list(&pending).await {
@@ -36,13 +38,16 @@ pub async fn run(
                     tracing::debug!(%error, "cannot list the pods of the capture DaemonSet")
                 }
             }
+
             tokio::time::sleep(INTERVAL).await;
         }
     };
+
     tokio::select! {
         () = search => {}
         () = drain.wait() => {}
     }
+
     // The next leader reports them.
     found.send_replace(BTreeMap::new());
 }
@@ -53,6 +58,7 @@ fn failure(pod: Pod) -> Option<(String, String)> {
         .init_container_statuses?
         .into_iter()
         .find(|container| container.name == "self-test")?;
+
     let last = test
         .state
         .and_then(|state| state.terminated)
@@ -60,6 +66,7 @@ fn failure(pod: Pod) -> Option<(String, String)> {
     if last.exit_code == 0 {
         return None;
     }
+
     let log = last.message.or(last.reason).unwrap_or_default();
     let cause = log.trim().trim_start_matches("isthmus-agent: ");
     Some((
@@ -83,6 +90,7 @@ mod tests {
                 json!({"spec": {"nodeName": "a"}, "status": {"initContainerStatuses": [test]}});
             failure(serde_json::from_value(pod).unwrap())
         };
+
         let failed = Some((
             "a".to_owned(),
             "no pod with a sidecar can start: the cause".to_owned(),

@@ -1,4 +1,5 @@
-//! Signals changes of a few objects, which the caller then reads. No change is missed: the start of each watch is a signal, too.
+//! Signals changes of a few objects, which the caller then reads. No change is missed: the start of
+//! each watch is a signal, too.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use kube::Client;
 use kube::client::Body;
 use tokio::time::timeout;
 
-/// The API server ends each watch after this time. A silence of twice as long means that the connection has failed.
+/// The API server ends each watch after this time. A silence of twice as long means that the
+/// connection has failed.
 const WATCH_TIME: Duration = Duration::from_secs(120);
 /// The content of the objects is not needed, and can be secret.
 const METADATA: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
@@ -43,6 +45,7 @@ impl Changes {
             "{selection}&watch=1&timeoutSeconds={}",
             WATCH_TIME.as_secs()
         );
+
         let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let watch = Watch {
             client,
@@ -67,6 +70,7 @@ impl Watch {
         {
             return Some(((), self));
         }
+
         loop {
             self.backoff.wait().await;
             self.events = self.open().await;
@@ -87,7 +91,12 @@ impl Watch {
             .await
             .ok()?
             .ok()?;
-        response.status().is_success().then(|| response.into_body())
+
+        if response.status().is_success() {
+            Some(response.into_body())
+        } else {
+            None
+        }
     }
 }
 

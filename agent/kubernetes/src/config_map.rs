@@ -35,8 +35,8 @@ struct ConfigMap {
     data: BTreeMap<String, String>,
 }
 
-/// Sets the keys in `files`, with one write. Creates a missing ConfigMap, and keeps the keys of other field managers. Returns whether
-/// a write was needed.
+/// Sets the keys in `files`, with one write. Creates a missing ConfigMap, and keeps the keys of
+/// other field managers. Returns whether a write was needed.
 ///
 /// # Errors
 /// [`ConfigMapError`]. After a failed connection the files may have been written or not.
@@ -50,6 +50,7 @@ pub async fn publish(
     if size > MAX_TEXT {
         return Err(ConfigMapError::TooLarge { size });
     }
+
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
     let current = call::get(client, &path).await.map_err(RequestError::from)?;
     if current.status != StatusCode::NOT_FOUND {
@@ -64,6 +65,7 @@ pub async fn publish(
             return Ok(false);
         }
     }
+
     let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
     let body = json!({
         "apiVersion": "v1",
@@ -71,6 +73,7 @@ pub async fn publish(
         "metadata": {"name": name, "namespace": namespace},
         "data": files,
     });
+
     call::patch(client, &path, call::APPLY, &body)
         .await
         .map_err(RequestError::from)?

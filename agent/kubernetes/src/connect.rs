@@ -1,9 +1,10 @@
 //! Creates the client for the API server, from a kubeconfig or from the pod's service account.
 //!
-//! Creating a client sends no request, so that an agent can start from its snapshot while the API server is down.
-//! [`probe`] checks whether it responds.
+//! Creating a client sends no request, so that an agent can start from its snapshot while the API
+//! server is down. [`probe`] checks whether it responds.
 
 mod error;
+mod transport;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,9 +16,11 @@ pub use error::ApiServerError;
 
 /// The directory with the pod's token and the API server's CA certificate.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// Timeout for a connection. The API server is in the same cluster, so a retry is better than a longer wait.
+/// Timeout for a connection. The API server is in the same cluster, so a retry is better than a
+/// longer wait.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Stands for no proxy in a kubeconfig. Without a `proxy-url`, kube reads `HTTPS_PROXY`, which is meant for other clusters.
+/// Stands for no proxy in a kubeconfig. Without a `proxy-url`, kube reads `HTTPS_PROXY`, which is
+/// meant for other clusters.
 const NO_PROXY_URL: &str = "http://direct.invalid/";
 
 /// Where to find the API server. By default, the local cluster.
@@ -44,14 +47,15 @@ pub enum ConnectError {
         #[source]
         source: KubeconfigError,
     },
-    /// The file is not a kubeconfig. The parser's error is left out, because it quotes the file with its tokens.
+    /// The file is not a kubeconfig. The parser's error is left out, because it quotes the file
+    /// with its tokens.
     #[error("{} is not a kubeconfig; `kubectl --kubeconfig {} config view` shows the error", path.display(), path.display())]
     NotAKubeconfig {
         /// The file.
         path: PathBuf,
     },
-    /// The credentials of the kubeconfig's user are not available. The output of a credential plugin is left out,
-    /// because it may contain the credentials.
+    /// The credentials of the kubeconfig's user are not available. The output of a credential
+    /// plugin is left out, because it may contain the credentials.
     #[error(
         "cannot get the credentials of the kubeconfig: its token file or credential plugin fails; \
          try `kubectl auth whoami` with the same kubeconfig"
@@ -61,10 +65,7 @@ pub enum ConnectError {
     #[error(
         "context {context:?} is set without a kubeconfig; set source.kubernetes.kubeconfig as well"
     )]
-    ContextAlone {
-        /// The context.
-        context: String,
-    },
+    ContextAlone { context: String },
     /// There is neither a kubeconfig nor a service account.
     #[error(
         "not in a Kubernetes pod: {SERVICE_ACCOUNT} or KUBERNETES_SERVICE_HOST is missing; \
@@ -76,13 +77,13 @@ pub enum ConnectError {
     Tls(#[source] kube::Error),
 }
 
-/// Creates a client without rate limit and retries. Token files and the pod's CA certificate are read again every
-/// minute. If the process has no default rustls provider, kube installs aws-lc-rs.
+/// Creates a client without rate limit and retries. Token files and the pod's CA certificate are
+/// read again every minute. If the process has no default rustls provider, it installs aws-lc-rs.
 ///
 /// # Errors
 /// If the kubeconfig or the pod's service account cannot be used.
 pub async fn connect(options: &ClientOptions) -> Result<Client, ConnectError> {
-    let mut config = match (&options.kubeconfig, &options.context) {
+    let config = match (&options.kubeconfig, &options.context) {
         (Some(path), context) => from_file(path, context.clone()).await?,
         (None, Some(context)) => {
             return Err(ConnectError::ContextAlone {
@@ -91,10 +92,8 @@ pub async fn connect(options: &ClientOptions) -> Result<Client, ConnectError> {
         }
         (None, None) => Config::incluster().map_err(ConnectError::NotInCluster)?,
     };
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
-    // kube's own policy silently retries 429, 503 and 504 for minutes.
-    config.default_retry = false;
-    Client::try_from(config).map_err(|error| match error {
+
+    transport::client(config).map_err(|error| match error {
         kube::Error::Auth(_) => ConnectError::Credentials,
         other => ConnectError::Tls(other),
     })
@@ -110,6 +109,7 @@ async fn from_file(path: &Path, context: Option<String>) -> Result<Config, Conne
             source,
         },
     };
+
     let mut kubeconfig = Kubeconfig::read_from(path).map_err(error)?;
     for cluster in kubeconfig
         .clusters
@@ -120,6 +120,7 @@ async fn from_file(path: &Path, context: Option<String>) -> Result<Config, Conne
             cluster.proxy_url = Some(NO_PROXY_URL.to_owned());
         }
     }
+
     let options = KubeConfigOptions {
         context,
         ..KubeConfigOptions::default()

@@ -14,7 +14,6 @@ pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 pub(crate) struct ErrorStatus {
     /// The HTTP status.
     pub(crate) code: u16,
-    /// The message.
     pub(crate) message: String,
     /// The reason, such as `Conflict`, `AlreadyExists` or `Forbidden`.
     pub(crate) reason: String,
@@ -70,7 +69,11 @@ impl ErrorStatus {
     /// The delay that the body requests.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         let seconds = self.details.as_ref()?.retry_after_seconds;
-        (seconds > 0).then(|| Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
+        if seconds > 0 {
+            Some(Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
+        } else {
+            None
+        }
     }
 }
 
@@ -94,6 +97,7 @@ mod tests {
     fn retry_after_is_bounded() {
         let status = ErrorStatus::parse(br#"{"details":{"retryAfterSeconds":99999}}"#);
         assert_eq!(status.retry_after(), Some(MAX_RETRY_AFTER));
+
         let headers =
             HeaderMap::from_iter([(header::RETRY_AFTER, http::HeaderValue::from(99_999))]);
         assert_eq!(retry_after_header(&headers), Some(MAX_RETRY_AFTER));

@@ -40,12 +40,14 @@ impl Events {
             action: action.to_owned(),
             secondary: None,
         };
+
         let mut result = self.recorder.publish(&event, object).await;
         if matches!(&result, Err(kube::Error::Api(status)) if status.code == 404) {
             // The Event whose count it would increase was deleted, for example with its namespace.
             self.recorder = recorder(&self.client);
             result = self.recorder.publish(&event, object).await;
         }
+
         if let Err(error) = result {
             tracing::warn!(
                 error = &error as &dyn std::error::Error,

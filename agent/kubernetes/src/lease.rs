@@ -1,7 +1,8 @@
 //! Elects the leader among the agent's replicas with a Lease (coordination.k8s.io/v1).
 //!
-//! Each write names the `resourceVersion` that was read, so that two replicas cannot both succeed. Clocks are not compared: a Lease
-//! has expired when a replica has seen the same version for [`DURATION`].
+//! Each write names the `resourceVersion` that was read, so that two replicas cannot both succeed.
+//! Clocks are not compared: a Lease has expired when a replica has seen the same version for
+//! [`DURATION`].
 
 mod observation;
 
@@ -25,7 +26,8 @@ use crate::permissions::LEASE;
 
 /// How long a Lease lasts without a renewal.
 const DURATION: Duration = Duration::from_secs(8);
-/// How long the leader writes without a renewal. The rest of [`DURATION`] is for requests that are on their way.
+/// How long the leader writes without a renewal. The rest of [`DURATION`] is for requests that are
+/// on their way.
 const RENEW_DEADLINE: Duration = Duration::from_secs(6);
 /// Time between two renewals.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -58,7 +60,8 @@ impl Role {
         *self == Self::Leader
     }
 
-    /// Whether the replica speaks for the cluster in the federation. An outage of the API server must not expire the cluster there.
+    /// Whether the replica speaks for the cluster in the federation. An outage of the API server
+    /// must not expire the cluster there.
     pub fn publishes(&self) -> bool {
         !matches!(self, Self::Follower(_))
     }
@@ -75,7 +78,6 @@ impl Role {
 
 /// The part of one replica in the election.
 pub struct Election {
-    /// The client.
     pub client: Client,
     /// The namespace of the Lease.
     pub namespace: String,
@@ -98,6 +100,7 @@ impl Election {
             () = self.campaign(&renewed_at) => {}
             () = drain.wait() => {}
         }
+
         if self.role.send_replace(Role::Follower(None)).publishes()
             && !matches!(timeout(INTERVAL, self.release()).await, Ok(Ok(())))
         {
@@ -107,13 +110,16 @@ impl Election {
 
     async fn campaign(&mut self, renewed_at: &watch::Sender<Instant>) {
         let mut changes = Changes::of_name(self.client.clone(), &self.collection(), LEASE);
-        let (mut seen, mut is_failing) = (Observation::default(), false);
+        let mut seen = Observation::default();
+        let mut is_failing = false;
+
         loop {
             let started = Instant::now();
             let result = timeout(RENEW_DEADLINE, self.attempt(&mut seen)).await;
             let result = result.unwrap_or_else(|_| Err(CallError::Timeout.into()));
             let was_leader = std::mem::take(&mut self.was_leader);
             let was_failing = std::mem::replace(&mut is_failing, result.is_err());
+
             match result {
                 Ok(Some(role)) => {
                     renewed_at.send_replace(started);
@@ -132,10 +138,12 @@ impl Election {
                     }
                 }
             }
+
             let is_follower = !self.role.borrow().publishes();
             let expires_at = seen
                 .expires_at()
                 .filter(|at| is_follower && *at > Instant::now());
+
             tokio::select! {
                 () = sleep_until(expires_at.into_iter().fold(started + INTERVAL, Instant::min)) => {}
                 () = changes.next(), if is_follower => {}
@@ -150,10 +158,12 @@ impl Election {
         let holder = seen.holder(&lease, Instant::now());
         let spec = lease.spec.get_or_insert_default();
         let now = MicroTime(Timestamp::now());
+
         if spec.holder_identity.as_ref() != Some(&self.own.name) {
             if holder.is_some() || !*self.is_eligible.borrow() {
                 return Ok(Some(Role::Follower(holder)));
             }
+
             spec.holder_identity = Some(self.own.name.clone());
             spec.acquire_time = Some(now.clone());
             spec.lease_transitions = Some(
@@ -161,8 +171,10 @@ impl Election {
                     .map_or(0, |count| count.saturating_add(1)),
             );
         }
+
         spec.renew_time = Some(now);
         spec.lease_duration_seconds = DURATION.as_secs().try_into().ok();
+
         lease
             .metadata
             .annotations

@@ -24,11 +24,8 @@ struct Entry {
 /// The entry of one machine. Writes fail if its name has another UID by now.
 #[derive(Debug, Clone)]
 pub struct MachineEntry {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// Its UID.
     pub uid: String,
 }
 
@@ -62,16 +59,19 @@ impl MachineEntry {
             ),
         )
         .await?;
+
         if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
+
         let secret: Secret = response.require_success()?.object()?;
         Ok(secret
             .data
             .and_then(|data| serde_json::from_slice(&data.get(GRANT_KEY)?.0).ok()))
     }
 
-    /// Records the key, unless the entry has one. Returns whether it has this one. Of two concurrent calls, one fails with a conflict.
+    /// Records the key, unless the entry has one. Returns whether it has this one. Of two
+    /// concurrent calls, one fails with a conflict.
     pub async fn bind_key(&self, client: &Client, hash: &str) -> Result<bool, RequestError> {
         let entry: Entry = call::get(client, &self.path())
             .await?
@@ -80,6 +80,7 @@ impl MachineEntry {
         if let Some(known) = entry.annotation(KEY_HASH) {
             return Ok(known == hash);
         }
+
         let metadata = json!({"uid": self.uid, "resourceVersion": entry.metadata.resource_version, "annotations": {KEY_HASH: hash}});
         self.patch(client, &metadata).await.map(|()| true)
     }

@@ -1,4 +1,5 @@
-//! Finds running pods that should have a sidecar but have none, because they started before they were labeled.
+//! Finds running pods that should have a sidecar but have none, because they started before they
+//! were labeled.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -57,6 +58,7 @@ pub async fn run(
             }
             Err(error) => tracing::debug!(%error, "cannot search for pods without a sidecar"),
         }
+
         tokio::select! {
             () = tokio::time::sleep(INTERVAL) => {}
             () = drain.wait() => return,
@@ -78,18 +80,21 @@ async fn search(
         let namespaces = Api::<v1::Namespace>::all(client.clone())
             .list_metadata(&labeled)
             .await;
+
         let namespaces = namespaces
             .map_err(|error| ApiServerError::from_kube(&error))?
             .items;
         let names = namespaces
             .iter()
             .filter_map(|namespace| namespace.metadata.name.as_deref());
+
         let of_namespaces = names.map(|name| {
             (
                 Api::<v1::Pod>::namespaced(client.clone(), name),
                 selectors.pods,
             )
         });
+
         for (pods, labels) in
             of_namespaces.chain([(Api::all(client.clone()), selectors.single_pods)])
         {
@@ -98,10 +103,12 @@ async fn search(
                 .limit(MAX_PODS)
                 .labels(&format!("!{SIDECAR_LABEL},{labels}"))
                 .fields("status.phase=Running");
+
             let pods = pods
                 .list(&without)
                 .await
                 .map_err(|error| ApiServerError::from_kube(&error))?;
+
             found.extend(
                 pods.items
                     .iter()
@@ -109,6 +116,7 @@ async fn search(
             );
         }
     }
+
     Ok(found)
 }
 
@@ -118,5 +126,10 @@ fn name_if_missing(pod: &v1::Pod, settings: &Settings, system: &Namespace) -> Op
     let excluded = EXCLUDED.contains(&namespace) || namespace == system.as_str();
     let remains = !excluded && pod.metadata.deletion_timestamp.is_none();
     let name = format!("{namespace}/{}", pod.metadata.name.as_deref()?);
-    (remains && inject(&mut serde_json::to_value(pod).ok()?, settings).is_ok()).then_some(name)
+
+    if remains && inject(&mut serde_json::to_value(pod).ok()?, settings).is_ok() {
+        Some(name)
+    } else {
+        None
+    }
 }

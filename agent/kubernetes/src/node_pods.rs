@@ -37,6 +37,7 @@ pub async fn run(client: Client, node: String, waiting: watch::Sender<WaitingPod
         .fields(&format!("spec.nodeName={node}"))
         .labels(SIDECAR_LABEL);
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+
     loop {
         match follow(&pods, &selected, &waiting, &mut backoff).await {
             Ok(()) => tracing::debug!("the API server closed the watch"),
@@ -60,11 +61,13 @@ async fn follow(
         .await
         .map_err(|error| ApiServerError::from_kube(&error))?;
     let mut events = pin!(events);
+
     // A watch from version 0 begins with all pods.
     waiting.send_replace(WaitingPods::new());
     let silent = |_| ApiServerError::Unreachable {
         detail: format!("no data for {} s", SILENCE.as_secs()),
     };
+
     while let Some(event) = tokio::time::timeout(SILENCE, events.next())
         .await
         .map_err(silent)?
@@ -77,6 +80,7 @@ async fn follow(
                 return Err(ApiServerError::from_status(status.code, &status.message));
             }
         };
+
         backoff.reset();
         let uid = pod.metadata.uid.clone().unwrap_or_default();
         let waits = exists.then(|| waiting_pod(&pod)).flatten();
@@ -85,6 +89,7 @@ async fn follow(
             None => waiting.remove(&uid).is_some(),
         });
     }
+
     Ok(())
 }
 

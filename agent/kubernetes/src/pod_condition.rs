@@ -1,4 +1,5 @@
-//! Records in the status of a pod whether the node proxy redirects its connections. All replicas of the agent read it from there.
+//! Records in the status of a pod whether the node proxy redirects its connections. All replicas of
+//! the agent read it from there.
 
 use agent_inject::ambient::CONDITION;
 use kube::Client;

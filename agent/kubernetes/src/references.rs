@@ -1,6 +1,7 @@
 //! Reads the Secrets and ConfigMaps that Gateways and DestinationRules refer to.
 //!
-//! The agent may only read them by name, and not list all Secrets of the cluster. It therefore reads them again periodically.
+//! The agent may only read them by name, and not list all Secrets of the cluster. It therefore
+//! reads them again periodically.
 
 mod object_name;
 mod schedule;
@@ -41,23 +42,27 @@ struct Object {
     data: BTreeMap<String, String>,
 }
 
-/// Publishes the contents of `references` until the drain. An object is missing in [`Contents`] until the API server has answered, or
-/// until its deadline makes it invalid. Afterwards, a read without an answer changes nothing.
+/// Publishes the contents of `references` until the drain. An object is missing in [`Contents`]
+/// until the API server has answered, or until its deadline makes it invalid. Afterwards, a read
+/// without an answer changes nothing.
 pub async fn run(
     client: Client,
     mut references: watch::Receiver<References>,
     contents: watch::Sender<Arc<Contents>>,
     drain: DrainWatcher,
 ) {
-    let (mut schedule, mut reads) = (Schedule::default(), FuturesUnordered::new());
+    let mut schedule = Schedule::default();
+    let mut reads = FuturesUnordered::new();
     let publish = |reference: &Reference, texts| {
         contents.send_if_modified(|all| store(all, reference, texts))
     };
     references.mark_changed();
+
     loop {
         while let Some((attempt, request)) = schedule.start(Instant::now()) {
             reads.push(attempt_read(&client, attempt, request));
         }
+
         while let Some(reference) = schedule.expire(Instant::now()) {
             if !contents.borrow().has(&reference) {
                 let message = format!(
@@ -67,7 +72,9 @@ pub async fn run(
                 publish(&reference, Some(Err(message)));
             }
         }
+
         let next_event = schedule.next_event();
+
         tokio::select! {
             Ok(()) = references.changed() => {
                 let wanted = references.borrow_and_update().clone();
@@ -104,6 +111,7 @@ fn store(contents: &mut Arc<Contents>, reference: &Reference, texts: Option<Text
             table.extend(content.map(|content| ($key.clone(), content)));
         }};
     }
+
     match reference {
         Reference::Certificate(key) => set!(certificates, key, certificate),
         Reference::Authorities(key) => set!(authorities, key, authorities),
@@ -112,6 +120,7 @@ fn store(contents: &mut Arc<Contents>, reference: &Reference, texts: Option<Text
         }
         Reference::Parameters(key) => set!(parameters, key, Parameters::from_patches),
     }
+
     true
 }
 
@@ -141,12 +150,14 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
             "has an invalid name: use lowercase letters, digits, '-' and '.'".to_owned(),
         ));
     };
+
     let response = call::get(client, &name.path(resource, namespace))
         .await
         .map_err(|error| match error {
             CallError::Transport(_) => Outcome::Unreachable,
             _ => Outcome::NoAnswer,
         })?;
+
     match response.status {
         StatusCode::NOT_FOUND => Ok(Err("does not exist".to_owned())),
         StatusCode::FORBIDDEN => Ok(Err(
@@ -162,6 +173,7 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
                 // A binary revocation list must be invalid, and not missing.
                 Some(String::from_utf8_lossy(&BASE64_STANDARD.decode(value).ok()?).into_owned())
             };
+
             Ok(Ok(object
                 .data
                 .into_iter()
@@ -190,10 +202,8 @@ fn text<'a>(
 
 /// Envoy would reject the whole configuration for one invalid certificate.
 fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, String> {
-    let (chain, key) = (
-        text(data, "tls.crt", "cert")?,
-        text(data, "tls.key", "key")?,
-    );
+    let chain = text(data, "tls.crt", "cert")?;
+    let key = text(data, "tls.key", "key")?;
     let certificates =
         CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>();
     let certificates = certificates.ok().filter(|chain| is_x509(chain));
@@ -203,6 +213,7 @@ fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, Stri
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     CertifiedKey::from_der(certificates, private_key, &provider)
         .map_err(|error| format!("has a certificate and a private key that do not fit: {error}"))?;
+
     Ok(Arc::new(Certificate {
         chain: chain.clone(),
         key: key.clone(),
@@ -225,8 +236,10 @@ fn authorities_with_revocations(data: &BTreeMap<String, String>) -> Result<Strin
     let Ok(pem) = text(data, "ca.crl", "crl") else {
         return Ok(authorities);
     };
+
     let is_valid =
         |der: &CertificateRevocationListDer<'_>| x509_parser::parse_x509_crl(der).is_ok();
+
     match CertificateRevocationListDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<Vec<_>, _>>()
     {
@@ -239,11 +252,13 @@ fn authorities_with_revocations(data: &BTreeMap<String, String>) -> Result<Strin
                     .chunks(64)
                     .map(String::from_utf8_lossy)
                     .collect();
+
                 format!(
                     "-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n",
                     lines.join("\n")
                 )
             };
+
             Ok(format!(
                 "{}\n{}",
                 authorities.trim_end(),

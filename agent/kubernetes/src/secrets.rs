@@ -1,7 +1,7 @@
 //! Stores the agent's identity and state in Secrets, so that they survive its pods.
 //!
-//! Keys of other field managers are kept. The content does not appear in logs or errors, and is wiped from memory when
-//! dropped, apart from the buffers of the HTTP client.
+//! Keys of other field managers are kept. The content does not appear in logs or errors, and is
+//! wiped from memory when dropped, apart from the buffers of the HTTP client.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -50,7 +50,6 @@ pub enum SecretError {
     Key {
         /// Namespace and name.
         secret: String,
-        /// The key.
         key: String,
     },
     /// The API server rejected the request.
@@ -126,11 +125,14 @@ impl SecretStore {
         if response.status == StatusCode::NOT_FOUND {
             return Ok(Versioned::default());
         }
+
         if !response.status.is_success() {
             return Err(self.rejected(&response));
         }
+
         // The parser's error is dropped, because it may quote the content.
         let stored: Stored = response.object().map_err(|_| self.unreadable())?;
+
         let mut entries = Entries::new();
         for (key, value) in stored.data.unwrap_or_default() {
             let value = Zeroizing::new(value);
@@ -139,6 +141,7 @@ impl SecretStore {
                 .map_err(|_| self.unreadable())?;
             entries.insert(key, Zeroizing::new(value));
         }
+
         self.check_size(&entries)?;
         Ok(Versioned {
             entries,
@@ -146,8 +149,8 @@ impl SecretStore {
         })
     }
 
-    /// Writes `entries`. Keys of an earlier `save` that are missing now are removed; keys of other field managers are
-    /// kept. A missing Secret is created with the type Opaque.
+    /// Writes `entries`. Keys of an earlier `save` that are missing now are removed; keys of other
+    /// field managers are kept. A missing Secret is created with the type Opaque.
     ///
     /// # Errors
     /// [`SecretError`]. The previous content then remains, unless only the response was lost.
@@ -162,7 +165,8 @@ impl SecretStore {
         .await
     }
 
-    /// Writes `entries`, and removes the other keys of `read`, unless the Secret has changed since it was read.
+    /// Writes `entries`, and removes the other keys of `read`, unless the Secret has changed since
+    /// it was read.
     ///
     /// # Errors
     /// [`SecretError`], with the status 409 after a change.
@@ -205,8 +209,8 @@ impl SecretStore {
         format!("/api/v1/namespaces/{}/secrets", self.namespace)
     }
 
-    /// Renders the body by hand: a JSON value would leave copies in memory, and so would a growing buffer. The HTTP
-    /// client takes the buffer and does not wipe it.
+    /// Renders the body by hand: a JSON value would leave copies in memory, and so would a growing
+    /// buffer. The HTTP client takes the buffer and does not wipe it.
     fn body(&self, entries: &Entries, replaced: &Versioned) -> Result<Vec<u8>, SecretError> {
         self.check_size(entries)?;
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
@@ -215,15 +219,18 @@ impl SecretStore {
         body.push_str(&quoted(&self.name));
         body.push_str(r#","namespace":"#);
         body.push_str(&quoted(&self.namespace));
+
         if let Some(version) = &replaced.version {
             body.push_str(r#","resourceVersion":"#);
             body.push_str(&quoted(version));
         }
+
         body.push_str(r#","labels":{"app.kubernetes.io/managed-by":"isthmus"}},"data":{"#);
         let removed = replaced
             .entries
             .keys()
             .filter(|key| !entries.contains_key(*key));
+
         for (index, key) in entries.keys().chain(removed).enumerate() {
             let valid_length = (1..=253).contains(&key.len());
             if !valid_length
@@ -237,9 +244,11 @@ impl SecretStore {
                     key: key.clone(),
                 });
             }
+
             if index > 0 {
                 body.push(',');
             }
+
             body.push_str(&quoted(key));
             match entries.get(key) {
                 Some(value) => {
@@ -250,6 +259,7 @@ impl SecretStore {
                 None => body.push_str(":null"),
             }
         }
+
         body.push_str("}}");
         Ok(body.into_bytes())
     }
@@ -265,6 +275,7 @@ impl SecretStore {
                 size,
             });
         }
+
         Ok(())
     }
 

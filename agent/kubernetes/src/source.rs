@@ -1,18 +1,19 @@
-//! The `kubernetes` source: watches the API server, and publishes the objects that the plan uses, the objects that the
-//! controller writes, and the addresses of the gateways.
+//! The `kubernetes` source: watches the API server, and publishes the objects that the plan uses,
+//! the objects that the controller writes, and the addresses of the gateways.
 //!
-//! Every change is published at once, together with those that arrived meanwhile. Known objects stay in use whatever
-//! fails: only a complete list, a deletion or a removed CRD takes them away.
+//! Every change is published at once, together with those that arrived meanwhile. Known objects
+//! stay in use whatever fails: only a complete list, a deletion or a removed CRD takes them away.
 //!
-//! Reading order: [`kinds`] (how objects are decoded) → `watch` (one watch per kind) → `discovery` (which CRDs there
-//! are) → `message` → `index` (all known objects) and `board` (the progress of the watches) → `publisher` → `snapshot`
-//! (objects on disk) → [`status`].
+//! Reading order: [`kinds`] (how objects are decoded) → `watch` (one watch per kind) → `discovery`
+//! (which CRDs there are) → `message` → `index` (all known objects) and `board` (the progress of
+//! the watches) → `publisher` → `snapshot` (objects on disk) → `heartbeat` → [`status`].
 //!
 //! Tests: tables and properties beside each module; faults of the API server in `tests/it`.
 
 mod board;
 mod discovery;
 mod feeds;
+mod heartbeat;
 mod index;
 mod kinds;
 mod message;
@@ -105,10 +106,12 @@ impl KubernetesSource {
                 None
             }
         };
+
         let (senders, feeds) = FeedSenders::new();
         let status = SourceStatus::default();
         let metrics = Metrics::register(registry);
         let gateway_service = options.gateway_service.clone();
+
         let publisher = Publisher::new(
             gateway_service,
             options.sidecars,
@@ -117,6 +120,7 @@ impl KubernetesSource {
             status.clone(),
             metrics,
         );
+
         Ok((
             Self {
                 client,
@@ -139,6 +143,7 @@ impl KubernetesSource {
         let rediscover = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
         let mut routes = Routes::default();
+
         for kind in kinds() {
             let resource = kind.resource();
             let (sender, route) = channel::channel(match resource {
@@ -149,9 +154,12 @@ impl KubernetesSource {
                 resource if resource.is_built_in() => WatchPath::At(resource.path("v1").into()),
                 _ => WatchPath::Unknown,
             });
+
             routes.0.insert(resource, sender);
-            let (client, out, rediscover) =
-                (self.client.clone(), out.clone(), Arc::clone(&rediscover));
+            let client = self.client.clone();
+            let out = out.clone();
+            let rediscover = Arc::clone(&rediscover);
+
             tasks.spawn(
                 Watcher {
                     kind,
@@ -164,13 +172,17 @@ impl KubernetesSource {
                 .run(),
             );
         }
+
+        tasks.spawn(heartbeat::run(self.client.clone(), self.status));
         let routes = Arc::new(routes);
         tasks.spawn(Discovery::new(self.client, Arc::clone(&routes), out, rediscover).run());
+
         let (live, live_states) = channel::channel(None);
         let keeping = snapshot::keep(self.options.snapshot, live_states, drain.clone());
         let publishing = self.publisher.run(messages, routes, live);
         tokio::pin!(publishing);
         tokio::pin!(keeping);
+
         tokio::select! {
             () = &mut publishing => {}
             // Ends at the drain, after the last write.
@@ -181,6 +193,7 @@ impl KubernetesSource {
                 }
             }
         }
+
         tasks.shutdown().await;
     }
 }

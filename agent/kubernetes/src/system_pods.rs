@@ -40,7 +40,6 @@ pub enum Component {
 /// A pod that has not ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SystemPod {
-    /// Its name.
     pub name: String,
     /// What runs in it.
     pub component: Component,
@@ -62,6 +61,7 @@ pub async fn run(
     let path = format!("/api/v1/namespaces/{namespace}/pods?{SELECTOR}");
     let mut changes = Changes::of_selection(client.clone(), &path);
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
+
     let follow = async {
         loop {
             match list(&client, &path).await {
@@ -77,6 +77,7 @@ pub async fn run(
             }
         }
     };
+
     tokio::select! {
         () = follow => {}
         () = drain.wait() => {}
@@ -95,14 +96,17 @@ fn system_pod(
         status,
     }: Pod,
 ) -> Option<SystemPod> {
-    let (labels, status) = (metadata.labels?, status.unwrap_or_default());
+    let labels = metadata.labels?;
+    let status = status.unwrap_or_default();
     if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
         return None;
     }
+
     let component = match labels.get("app.kubernetes.io/name")?.as_str() {
         "isthmus-gateway" => Component::Gateway,
         _ if labels.contains_key(REPLICA_LABEL) => Component::Replica,
-        // During an upgrade, the old ReplicaSet also grows. Its new pods reject the new configuration, and must not delay the election.
+        // During an upgrade, the old ReplicaSet also grows. Its new pods reject the new
+        // configuration, and must not delay the election.
         _ if status
             .container_statuses
             .iter()
@@ -113,27 +117,32 @@ fn system_pod(
         }
         _ => Component::SoleAgent,
     };
+
     let is_serving = status
         .conditions
         .iter()
         .flatten()
         .any(|it| it.type_ == "Ready" && it.status == "True");
+
     let is_ready = is_serving && metadata.deletion_timestamp.is_none();
     let knows_only_vips = is_serving
         && component != Component::Gateway
         && labels
             .get(REPLICA_LABEL)
             .is_none_or(|value| value != KNOWS_CLUSTER_IPS);
+
     let mut ports = spec?
         .containers
         .into_iter()
         .flat_map(|container| container.ports)
         .flatten();
+
     let port = ports.find(|port| port.name.as_deref() == Some("http"));
     let port = port.and_then(|port| u16::try_from(port.container_port).ok());
     let admin = status
         .pod_ip
         .and_then(|ip| Some(SocketAddr::new(ip.parse().ok()?, port?)));
+
     Some(SystemPod {
         name: metadata.name?,
         component,
@@ -143,7 +152,8 @@ fn system_pod(
     })
 }
 
-/// Removes a pod from its Services, as the node controller does after its grace period. A running kubelet reverts this.
+/// Removes a pod from its Services, as the node controller does after its grace period. A running
+/// kubelet reverts this.
 ///
 /// # Errors
 /// [`RequestError`].
@@ -158,6 +168,7 @@ pub async fn mark_not_ready(
         "lastTransitionTime": Time(Timestamp::now()),
     });
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/status");
+
     let body = json!({ "status": { "conditions": [condition] } });
     call::patch(client, &path, call::STRATEGIC, &body)
         .await?
@@ -179,6 +190,7 @@ mod tests {
             });
             system_pod(serde_json::from_value(pod).unwrap()).map(|pod| pod.component)
         };
+
         assert_eq!(
             [true, false].map(component),
             [Some(Component::SoleAgent), None]
@@ -198,6 +210,7 @@ mod tests {
                 "spec": { "containers": [] },
                 "status": { "conditions": [{ "type": "Ready", "status": ready }] },
             });
+
             assert_eq!(
                 system_pod(serde_json::from_value(pod).unwrap())
                     .unwrap()

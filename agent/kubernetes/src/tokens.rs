@@ -1,8 +1,9 @@
-//! Reviews service-account tokens with the API server (TokenReview, authentication.k8s.io/v1), and caches the results.
+//! Reviews service-account tokens with the API server (TokenReview, authentication.k8s.io/v1), and
+//! caches the results.
 //!
-//! Only the API server's response decides whether a token is valid; the token's own `exp` only shortens the caching.
-//! The cache holds hashes, not tokens, and tokens do not appear in logs or errors. What a service account may do is
-//! decided by the caller.
+//! Only the API server's response decides whether a token is valid; the token's own `exp` only
+//! shortens the caching. The cache holds hashes, not tokens, and tokens do not appear in logs or
+//! errors. What a service account may do is decided by the caller.
 
 mod cache;
 mod expiry;
@@ -28,17 +29,15 @@ use cache::{CachedReview, ReviewCache, ReviewOutcome};
 
 /// Maximum length of a token in bytes. Those of Kubernetes have about 1 KiB.
 const MAX_TOKEN: usize = 16 << 10;
-/// Maximum number of concurrent reviews, so that many invalid tokens do not overload the API server.
+/// Maximum number of concurrent reviews, so that many invalid tokens do not overload the API
+/// server.
 const MAX_CONCURRENT: usize = 16;
 /// How long the review of a token that was valid may take before the last result is used.
 const STALE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A service account.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServiceAccount {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     /// The pod that the token is bound to.
     pub pod: Option<String>,
@@ -52,7 +51,11 @@ impl ServiceAccount {
             .strip_prefix("system:serviceaccount:")?
             .split_once(':')?;
         let valid = !namespace.is_empty() && !name.is_empty() && !name.contains(':');
-        valid.then(|| Self {
+        if !valid {
+            return None;
+        }
+
+        Some(Self {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             pod: None,
@@ -112,8 +115,8 @@ struct ReviewRejected {
     message: String,
 }
 
-/// Reviews tokens and caches the results: valid tokens until they expire, at most 60 s; invalid ones for 5 s. While the API server
-/// is down, a token that was valid stays so until it expires.
+/// Reviews tokens and caches the results: valid tokens until they expire, at most 60 s; invalid
+/// ones for 5 s. While the API server is down, a token that was valid stays so until it expires.
 /// Concurrent reviews of the same token share one request. Clones share the cache.
 #[derive(Clone)]
 pub struct TokenReviewer {
@@ -141,14 +144,18 @@ impl TokenReviewer {
         if token.is_empty() || token.len() > MAX_TOKEN {
             return Err(TokenError::Size { size: token.len() });
         }
+
         let key = key(token, audience);
+
         // Not in the `match` expression, which would hold the lock for all arms.
         let cached = self.cache().find(&key);
         let review = || {
             self.clone()
                 .share_review(key, token.to_owned(), audience.to_owned())
         };
-        // The reviews in the background end with their requests. Only tokens that were valid start one.
+
+        // The reviews in the background end with their requests. Only tokens that were valid start
+        // one.
         match cached {
             CachedReview::Finished(result) => result,
             CachedReview::None => review().await,
@@ -177,13 +184,15 @@ impl TokenReviewer {
     ) -> Result<ServiceAccount, TokenError> {
         let new = self.clone().start(token, audience).boxed().shared();
         let review = self.cache().insert_pending(key, new);
-        // All waiting callers drive the shared review. If one is cancelled the others continue; after the last it is
-        // dropped.
+
+        // All waiting callers drive the shared review. If one is cancelled the others continue;
+        // after the last it is dropped.
         let mut waiter = ReviewWaiter {
             cache: Arc::clone(&self.cache),
             key,
             review,
         };
+
         let outcome = (&mut waiter.review).await;
         self.cache().finish(key, outcome.clone());
         outcome.result
@@ -199,10 +208,18 @@ impl TokenReviewer {
             }
             result => result,
         };
+
         let cache_for = match &result {
             Ok(_) => Some(remaining.unwrap_or(cache::MAX_VALID).min(cache::MAX_VALID)),
-            Err(error) => error.is_reviewed().then_some(cache::INVALID),
+            Err(error) => {
+                if error.is_reviewed() {
+                    Some(cache::INVALID)
+                } else {
+                    None
+                }
+            }
         };
+
         ReviewOutcome {
             result,
             cache_for,
@@ -216,8 +233,10 @@ impl TokenReviewer {
             "kind": "TokenReview",
             "spec": {"token": token, "audiences": [audience]},
         });
+
         let body = body.to_string().into_bytes();
         let path = "/apis/authentication.k8s.io/v1/tokenreviews";
+
         let response = call::call(
             &self.client,
             Method::POST,
@@ -227,17 +246,21 @@ impl TokenReviewer {
             body,
         )
         .await;
+
         let response = response.map_err(|error| TokenError::Unavailable(Arc::new(error)))?;
         if !response.status.is_success() {
-            let (status, message) = (response.status.as_u16(), response.error_status().message);
+            let status = response.status.as_u16();
+            let message = response.error_status().message;
             return Err(TokenError::Unavailable(Arc::new(ReviewRejected {
                 status,
                 message,
             })));
         }
+
         let review: Review = response
             .object()
             .map_err(|error| TokenError::Unavailable(Arc::new(error)))?;
+
         let status = review.status;
         if !status.authenticated {
             let mut reason = status
@@ -246,7 +269,9 @@ impl TokenReviewer {
             truncate(&mut reason, 256);
             return Err(TokenError::Refused(reason));
         }
-        // An authenticator without support for audiences returns none. Then the token is for the API server itself.
+
+        // An authenticator without support for audiences returns none. Then the token is for the
+        // API server itself.
         if !status
             .audiences
             .iter()
@@ -255,10 +280,12 @@ impl TokenReviewer {
         {
             return Err(TokenError::Audience(audience));
         }
+
         let User {
             username,
             mut extra,
         } = status.user.unwrap_or_default();
+
         let account = ServiceAccount::from_username(&username.unwrap_or_default())
             .ok_or(TokenError::NotAServiceAccount)?;
         let pod = extra
@@ -277,8 +304,8 @@ fn lock(cache: &Mutex<ReviewCache>) -> MutexGuard<'_, ReviewCache> {
     cache.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A caller that waits for a review. The last one to leave removes the pending review, which would otherwise keep a
-/// permit without making progress.
+/// A caller that waits for a review. The last one to leave removes the pending review, which would
+/// otherwise keep a permit without making progress.
 struct ReviewWaiter {
     cache: Arc<Mutex<ReviewCache>>,
     key: cache::Key,

@@ -1,4 +1,5 @@
-//! The present errors of the tasks that write to the API server and retry by themselves, for `isthmus check`.
+//! The present errors of the tasks that write to the API server and retry by themselves, for
+//! `isthmus check`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,7 +10,8 @@ use tokio::sync::watch;
 #[derive(Debug, Clone, Default)]
 pub struct WriteErrors(watch::Sender<BTreeMap<&'static str, Vec<String>>>);
 
-/// Reports for one task. Its error ends with the task, for example when the replica no longer leads.
+/// Reports for one task. Its error ends with the task, for example when the replica no longer
+/// leads.
 #[derive(Debug)]
 pub struct ErrorReporter {
     errors: WriteErrors,

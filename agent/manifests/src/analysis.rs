@@ -39,11 +39,12 @@ impl Analysis {
     }
 }
 
-/// Analyses files: their names and contents. Documents without a `kind`, and kinds that do not concern Isthmus, are ignored.
-/// `isthmus-system` is always a root namespace.
+/// Analyses files: their names and contents. Documents without a `kind`, and kinds that do not
+/// concern Isthmus, are ignored. `isthmus-system` is always a root namespace.
 pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analysis {
     add_implied_roots(&mut settings);
     let mut problems = Vec::new();
+
     let mut found: Vec<(&str, Vec<Found>)> = Vec::new();
     for (name, bytes) in files {
         let contents = match yaml::documents(bytes) {
@@ -53,6 +54,7 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
             }
             Err(error) => error.into(),
         };
+
         let (objects, of_file) = contents.into_parts(name);
         problems.extend(
             of_file
@@ -61,18 +63,21 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
         );
         found.push((name, objects));
     }
+
     let (objects, duplicates) = merge(
         found
             .iter()
             .map(|(name, objects)| (*name, objects.as_slice())),
     );
     problems.extend(duplicates);
+
     let findings = analysis::check_files(&objects, &settings);
     problems.extend(
         findings
             .into_iter()
             .filter_map(|finding| locate(finding, &found)),
     );
+
     problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
     let count = found.iter().map(|(_, objects)| objects.len()).sum();
     Analysis {
@@ -85,10 +90,13 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
 
 /// Adds the root namespaces that the chart always sets.
 pub(crate) fn add_implied_roots(settings: &mut MeshSettings) {
-    let implied = [GLOBAL_NAMESPACE]
-        .into_iter()
-        .chain(settings.semantics.is_istio().then_some(ISTIO_ROOT));
+    let mut implied = vec![GLOBAL_NAMESPACE];
+    if settings.semantics.is_istio() {
+        implied.push(ISTIO_ROOT);
+    }
+
     settings.root = implied
+        .into_iter()
         .flat_map(str::parse)
         .chain(settings.root.iter().cloned())
         .collect();
@@ -105,6 +113,7 @@ fn locate(finding: AnalysisFinding, found: &[(&str, Vec<Found>)]) -> Option<Prob
         message,
     } = finding;
     let is_concerned = |found: &&Found| found.id.kind == kind.title() && found.id.key == key;
+
     // The first definition applies.
     let (file, object) = found
         .iter()

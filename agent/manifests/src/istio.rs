@@ -37,7 +37,8 @@ pub fn ingress_class(ingress: &Value) -> Option<&str> {
     .find_map(|pointer| ingress.pointer(pointer)?.as_str())
 }
 
-/// Whether an EnvoyFilter only adds Istio's filters for statistics and metadata exchange, with the standard metrics.
+/// Whether an EnvoyFilter only adds Istio's filters for statistics and metadata exchange, with the
+/// standard metrics.
 pub(crate) fn is_built_in_filter(filter: &Value) -> bool {
     let patches = list(filter, "/spec/configPatches");
     !patches.is_empty() && patches.iter().all(adds_built_in_filter)
@@ -50,6 +51,7 @@ fn adds_built_in_filter(patch: &Value) -> bool {
     let Some(value) = patch.pointer("/patch/value") else {
         return false;
     };
+
     match (text(patch, "/applyTo"), text(patch, "/patch/operation")) {
         ("CLUSTER", "MERGE") => {
             value.as_object().is_some_and(|fields| fields.len() == 1)

@@ -9,14 +9,15 @@ use agent_objects::source_state::{Problem, Reason, Severity};
 
 use crate::object::{Found, ObjectId};
 
-/// Collects the objects of all files, ordered by file name. If two files define an object, the first one wins and the
-/// second definition is reported as an error.
+/// Collects the objects of all files, ordered by file name. If two files define an object, the
+/// first one wins and the second definition is reported as an error.
 pub fn merge<'a>(
     files: impl Iterator<Item = (&'a str, &'a [Found])>,
 ) -> (LocalObjects, Vec<Problem>) {
     let mut objects = LocalObjects::default();
     let mut problems = Vec::new();
     let mut seen: BTreeMap<&ObjectId, (&str, u64)> = BTreeMap::new();
+
     for (file, found) in files {
         for Found {
             position,
@@ -48,5 +49,6 @@ pub fn merge<'a>(
             }
         }
     }
+
     (objects, problems)
 }

@@ -90,6 +90,7 @@ impl Contents {
                 .into_iter()
                 .map(move |error| error.into_problem(severity, name))
         };
+
         let errors = problems(self.errors, Severity::Error);
         (
             self.objects,
@@ -114,6 +115,7 @@ impl Contents {
                             finding.message,
                         )
                     });
+
                 read(kind, node, value)
                     .inspect(|_| self.warnings.extend(ignored))
                     .inspect_err(|finding| {
@@ -144,6 +146,7 @@ impl Contents {
                 Err(finding)
             }
         };
+
         match read {
             Ok(found) => self.objects.push(found),
             Err(Finding {
@@ -152,6 +155,7 @@ impl Contents {
                 verdict,
             }) => {
                 let error = Diagnostic::at(document, &base.clone().join(field), message);
+
                 match verdict {
                     Verdict::Invalid => self.errors.push(error),
                     // Users expect an effect of each Istio resource.
@@ -189,6 +193,7 @@ fn as_stored(node: &Node) -> Value {
             *value = Value::from("");
         }
     }
+
     object
 }
 
@@ -210,11 +215,17 @@ const COMPARED_KINDS: [&str; 12] = [
 
 fn read(kind: &AnyKind, node: &Node, mut value: Value) -> Result<Found, Finding> {
     let is_security_policy = is_security_policy(&kind.resource);
+
     loop {
         match decode(kind, &value) {
             Ok((key, object)) => {
                 let kind = kind.resource.title();
-                let document = COMPARED_KINDS.contains(&kind).then(|| node.clone());
+                let document = if COMPARED_KINDS.contains(&kind) {
+                    Some(node.clone())
+                } else {
+                    None
+                };
+
                 return Ok(Found {
                     position: node.position,
                     id: ObjectId { kind, key },
@@ -242,8 +253,9 @@ fn decode(kind: &AnyKind, value: &Value) -> Result<(ObjectKey, AnyObject), Findi
     Ok((document.key().clone(), object))
 }
 
-/// Converts the words that YAML 1.1 has for booleans, such as `yes`, at `path` and at the same place in all other items
-/// of the lists on the way. `kubectl` accepts them. Returns whether there was one.
+/// Converts the words that YAML 1.1 has for booleans, such as `yes`, at `path` and at the same
+/// place in all other items of the lists on the way. `kubectl` accepts them. Returns whether there
+/// was one.
 fn convert_booleans(value: &mut Value, path: &[Step]) -> bool {
     match path.split_first() {
         None => {
@@ -289,6 +301,7 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
             .text()
             .ok_or_else(|| Finding::new(FieldPath::of(&[key]), "is not a text")),
     };
+
     let kind = text("kind")?;
     let api_version = text("apiVersion")?;
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
@@ -298,6 +311,7 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
             .map(Type::List)
             .ok_or_else(|| Finding::new(FieldPath::of(&["items"]), "is not a list"));
     }
+
     if kind == "EnvoyFilter" && istio::is_built_in_filter(&node.to_json()) {
         let message = format!(
             "{kind} is not needed: {}",
@@ -305,16 +319,19 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
         );
         return Ok(Type::Unused(Reason::NotSupported, message));
     }
+
     if kind == "Ingress" && istio::ingress_class(&node.to_json()) == Some(istio::CLASS) {
         return Ok(Type::Unused(
             Reason::NotSupported,
             istio::INSTEAD_OF_INGRESS.to_owned(),
         ));
     }
+
     let known = KINDS
         .iter()
         .chain(FILE_KINDS)
         .find(|known| known.resource.group == group && known.resource.kind == kind);
+
     match known {
         Some(known) if known.resource.versions.contains(&version) => Ok(Type::Object(known)),
         Some(known) => {
@@ -328,7 +345,9 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
         )),
         None => {
             let short = |text: &str| text.chars().take(64).collect::<String>();
-            let (kind, api_version) = (short(kind), short(api_version));
+            let kind = short(kind);
+            let api_version = short(api_version);
+
             Ok(if kind == "IstioOperator" {
                 Type::Unused(
                     Reason::NotSupported,

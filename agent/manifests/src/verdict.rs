@@ -1,5 +1,5 @@
-//! Whether resources have the same effect as in Istio. A verdict combines the decoder, the table of fields, and the findings of the
-//! translation with Istio's semantics.
+//! Whether resources have the same effect as in Istio. A verdict combines the decoder, the table of
+//! fields, and the findings of the translation with Istio's semantics.
 
 mod findings;
 mod gateway_api;
@@ -40,7 +40,6 @@ pub enum Verdict {
 pub struct Comparison {
     /// The worst verdict of its details.
     pub result: Verdict,
-    /// `kind`.
     pub kind: String,
     /// `metadata.namespace`, as written.
     pub namespace: String,
@@ -81,7 +80,8 @@ impl Comparison {
     }
 }
 
-/// One result for each object. `None`: it is not a resource of Istio or of the Gateway API, or the agent leaves it to another controller.
+/// One result for each object. `None`: it is not a resource of Istio or of the Gateway API, or the
+/// agent leaves it to another controller.
 ///
 /// Each namespace may have EnvoyFilters, because the chart values can allow them.
 pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Comparison>> {
@@ -89,13 +89,17 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
     settings.envoy_filter_namespaces.insert("*".to_owned());
     add_implied_roots(&mut settings);
     let mut comparisons = Vec::new();
-    // Files can define a resource several times, as for several environments. Each repetition is translated separately.
+
+    // Files can define a resource several times, as for several environments. Each repetition is
+    // translated separately.
     let mut repetitions: BTreeMap<ObjectId, usize> = BTreeMap::new();
     let mut translations: BTreeMap<usize, (LocalObjects, BTreeMap<ObjectId, usize>)> =
         BTreeMap::new();
+
     for (position, object) in objects.iter().enumerate() {
         let (comparison, found) = decode(object);
         comparisons.push(comparison);
+
         let Some(Found {
             id,
             object: decoded,
@@ -104,6 +108,7 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
         else {
             continue;
         };
+
         let repetition = *repetitions
             .entry(id.clone())
             .and_modify(|count| *count += 1)
@@ -112,11 +117,13 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
         decoded.store(&id.key, local);
         positions.insert(id, position);
     }
+
     for (local, positions) in translations.values() {
         for finding in check_files(local, &settings) {
             let Some(verdict) = findings::verdict(&finding) else {
                 continue;
             };
+
             let AnalysisFinding {
                 kind,
                 key,
@@ -124,10 +131,12 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
                 message,
                 ..
             } = finding;
+
             let position = positions.get(&ObjectId {
                 kind: kind.title(),
                 key,
             });
+
             if let Some(Some(comparison)) =
                 position.and_then(|position| comparisons.get_mut(*position))
             {
@@ -135,13 +144,16 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
             }
         }
     }
+
     comparisons
 }
 
 /// What the object alone shows, and its decoded form if the translation needs it.
 fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
-    let (api, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
+    let api = text(object, "/apiVersion");
+    let kind = text(object, "/kind");
     let read = || Contents::parse(object.to_string().as_bytes()).into_parts("");
+
     if !is_mesh_api(api) {
         return (
             None,
@@ -152,6 +164,7 @@ fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
             },
         );
     }
+
     let mut comparison = Comparison::same(object);
     if kind == "EnvoyFilter" && istio::is_built_in_filter(object) {
         return (
@@ -159,6 +172,7 @@ fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
             None,
         );
     }
+
     let (mut found, problems) = read();
     match problems
         .iter()
@@ -168,11 +182,13 @@ fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
         Some(problem) => {
             let field = problem.field.iter().filter(|field| *field != "kind");
             let field: String = field.map(|field| format!("{field}: ")).collect();
+
             let effect = if api.starts_with("security.") {
                 "; a stricter policy replaces it"
             } else {
                 ""
             };
+
             comparison.add(
                 Verdict::Unsupported,
                 format!("{field}{}{effect}", problem.message),
@@ -187,6 +203,7 @@ fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
             }
         }
     }
+
     (Some(comparison), found.pop())
 }
 

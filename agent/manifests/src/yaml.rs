@@ -57,10 +57,11 @@ impl Diagnostic {
     }
 }
 
-/// The documents of a file, in order and without empty ones. Duplicate keys, deep nesting, too many nodes and anchors
-/// that expand too far are errors as well.
+/// The documents of a file, in order and without empty ones. Duplicate keys, deep nesting, too many
+/// nodes and anchors that expand too far are errors as well.
 pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
     let text = text::decode(bytes)?;
+
     let mut documents = Vec::new();
     for (first_line, part) in text::json_objects(&text).unwrap_or_else(|| vec![(0, &text)]) {
         let parsed: Result<Vec<Node>, Error> =
@@ -69,6 +70,7 @@ pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
             line: position.line + first_line,
             ..position
         };
+
         let parsed = parsed.map_err(|error| {
             let diagnostic = diagnostic(&error);
             Diagnostic {
@@ -76,6 +78,7 @@ pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
                 ..diagnostic
             }
         })?;
+
         documents.extend(
             parsed
                 .into_iter()
@@ -83,6 +86,7 @@ pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
                 .map(|document| document.below(first_line)),
         );
     }
+
     Ok(documents)
 }
 
@@ -116,21 +120,25 @@ fn diagnostic(error: &Error) -> Diagnostic {
         line: at.line(),
         column: at.column(),
     });
+
     // An error inside an alias is reported without the alias around it.
     let mut inner = error.without_snippet();
     while let Error::AliasError { error, .. } = inner {
         inner = error.without_snippet();
     }
+
     let mut message = inner
         .to_string()
         .lines()
         .next()
         .unwrap_or_default()
         .to_owned();
+
     // The position is a field of its own.
     if let Some(at) = message.find(" at line ") {
         message.truncate(at);
     }
+
     match inner {
         Error::Budget { .. }
         | Error::AliasReplayLimitExceeded { .. }

@@ -1,7 +1,8 @@
 //! Keeps the address of a StatefulSet's pod while the pod is recreated.
 //!
-//! The export of a single pod ends with the pod, and a new derived Service would get another cluster IP. So its Service and
-//! ServiceImport remain for some time, without endpoints. A new leader starts that time again.
+//! The export of a single pod ends with the pod, and a new derived Service would get another
+//! cluster IP. So its Service and ServiceImport remain for some time, without endpoints. A new
+//! leader starts that time again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,7 +23,8 @@ pub struct AbsentPods {
 }
 
 impl AbsentPods {
-    /// Removes the deletions of their objects from `actions`, while their namespace has a headless import.
+    /// Removes the deletions of their objects from `actions`, while their namespace has a headless
+    /// import.
     pub fn postpone_deletions(
         &mut self,
         actions: &mut Vec<Action>,
@@ -36,6 +38,7 @@ impl AbsentPods {
             .filter(|(_, import)| import.content.kind == ExportKind::Headless);
         let namespaces: BTreeSet<_> = headless.map(|(id, _)| &id.namespace).collect();
         let before = std::mem::take(&mut self.kept_until);
+
         actions.retain(|action| {
             let is_absent = |id: &&ServiceId| {
                 is_name_of_pod(&id.name)
@@ -45,10 +48,12 @@ impl AbsentPods {
             let Some(id) = deleted_import(action, observed).filter(is_absent) else {
                 return true;
             };
+
             let until = before.get(id).copied().unwrap_or(now + KEEP);
             self.kept_until.insert(id.clone(), until);
             until <= now
         });
+
         self.next_deletion = self
             .kept_until
             .values()

@@ -14,14 +14,12 @@ pub enum Action {
     ApplyImport {
         /// Namespace and name.
         id: ServiceId,
-        /// The content.
         content: ImportContent,
     },
     /// Updates the status of a ServiceImport.
     ApplyImportStatus {
         /// Namespace and name.
         id: ServiceId,
-        /// The status.
         status: ImportStatus,
     },
     /// Creates or updates a derived Service.
@@ -30,14 +28,12 @@ pub enum Action {
         name: ObjectName,
         /// The ServiceImport that owns it.
         owner: Owner,
-        /// The content.
         content: DerivedContent,
     },
     /// Updates the VIPs in the status of a derived Service.
     ApplyDerivedStatus {
         /// Namespace and name.
         name: ObjectName,
-        /// The content.
         content: DerivedContent,
     },
     /// Creates or updates an EndpointSlice.
@@ -46,7 +42,6 @@ pub enum Action {
         name: ObjectName,
         /// The ServiceImport that owns it.
         owner: Owner,
-        /// The content.
         content: SliceContent,
     },
     /// Updates the conditions of a ServiceExport.
@@ -58,26 +53,18 @@ pub enum Action {
     },
     /// Creates or updates a ClusterProperty.
     ApplyProperty {
-        /// Its name.
         name: String,
         /// `spec.value`.
         value: String,
     },
     /// Deletes a managed object, if its uid is still the observed one.
-    Delete {
-        /// The object.
-        object: Object,
-        /// Its uid.
-        uid: String,
-    },
+    Delete { object: Object, uid: String },
 }
 
 /// The ServiceImport that owns an object in the same namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {
-    /// Its name.
     pub name: String,
-    /// Its uid.
     pub uid: String,
 }
 
@@ -88,6 +75,7 @@ impl Action {
         else {
             return None;
         };
+
         let import = owner.name.parse().ok()?;
         Some(Object::Import(ServiceId {
             namespace: name.namespace.clone(),

@@ -1,7 +1,8 @@
 //! The services of the federation and of this cluster, reduced to what the controller decides from.
 //!
-//! Most changes are endpoints behind a VIP, which the catalog does not contain. After such a change the catalog is
-//! equal, and the controller is not woken. Unchanged services are shared between successive catalogs.
+//! Most changes are endpoints behind a VIP, which the catalog does not contain. After such a change
+//! the catalog is equal, and the controller is not woken. Unchanged services are shared between
+//! successive catalogs.
 
 mod builder;
 
@@ -24,7 +25,8 @@ pub struct ClustersetCatalog {
     pub alive: BTreeSet<ClusterId>,
     /// Services with at least one exporting cluster.
     pub services: BTreeMap<ServiceId, CatalogService>,
-    /// Whether each ServiceExport of this cluster is valid. One that was not checked yet has no entry.
+    /// Whether each ServiceExport of this cluster is valid. One that was not checked yet has no
+    /// entry.
     pub own_exports: BTreeMap<ServiceId, ExportValidity>,
 }
 
@@ -45,7 +47,8 @@ pub enum Freshness {
     /// No view was received yet: nothing is desired, and nothing is deleted.
     #[default]
     Unknown,
-    /// The view is from an earlier run and may be older than that run's last writes. Existing objects stay unchanged.
+    /// The view is from an earlier run and may be older than that run's last writes. Existing
+    /// objects stay unchanged.
     Cached,
     /// A server has confirmed the view since the start.
     Confirmed,
@@ -58,8 +61,8 @@ pub struct CatalogService {
     pub vip: Option<Vip>,
     /// The merged exports without an unchecked export of this cluster; `None` if there are none.
     pub merged: Option<Arc<MergedService>>,
-    /// The same with this cluster's own export, if its ServiceExport was not checked yet. It is used while that
-    /// ServiceExport exists: the local view may be older than the observed objects.
+    /// The same with this cluster's own export, if its ServiceExport was not checked yet. It is
+    /// used while that ServiceExport exists: the local view may be older than the observed objects.
     pub merged_with_unchecked: Option<Arc<MergedService>>,
 }
 
@@ -75,9 +78,7 @@ pub struct MergedService {
 /// The export of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exporter {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Its ports.
     pub ports: Vec<ServicePort>,
     /// The IP families of its Service; empty if unknown.
     pub ip_families: BTreeSet<IpFamily>,

@@ -41,21 +41,24 @@ pub struct ImportStatus {
     pub slices_present: Option<bool>,
 }
 
-/// A derived Service: a Service without a selector, owned by the ServiceImport, through which pods without a proxy reach the import.
+/// A derived Service: a Service without a selector, owned by the ServiceImport, through which pods
+/// without a proxy reach the import.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DerivedContent {
     /// The imported service.
     pub import: ServiceId,
     /// Which addresses it has.
     pub kind: DerivedKind,
-    /// TCP and UDP ports, sorted by number; none for a headless Service. They are named after their number, because the import may
-    /// have a port without a name.
+    /// TCP and UDP ports, sorted by number; none for a headless Service. They are named after their
+    /// number, because the import may have a port without a name.
     pub ports: Vec<ServicePort>,
     /// Whether its EndpointSlices list the local pods while these are the preferred endpoints.
     pub is_direct: bool,
-    /// `spec.sessionAffinity`: a client always uses the same gateway, which then selects the same endpoint.
+    /// `spec.sessionAffinity`: a client always uses the same gateway, which then selects the same
+    /// endpoint.
     pub session_affinity: SessionAffinity,
-    /// Whether it has a selector. This controller sets none, and server-side apply cannot remove one.
+    /// Whether it has a selector. This controller sets none, and server-side apply cannot remove
+    /// one.
     pub selector: bool,
     /// `status.loadBalancer.ingress`, each with `ipMode: VIP`.
     pub vips: Vec<IpAddr>,
@@ -64,7 +67,6 @@ pub struct DerivedContent {
 /// The addresses of a derived Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DerivedKind {
-    /// A cluster IP.
     ClusterIp,
     /// A cluster IP, and the VIPs as the addresses of a load balancer.
     LoadBalancer,
@@ -88,7 +90,8 @@ pub struct SliceContent {
 /// What an EndpointSlice is for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SliceRole {
-    /// The local gateways behind a derived Service, for kube-proxy (label `kubernetes.io/service-name`).
+    /// The local gateways behind a derived Service, for kube-proxy (label
+    /// `kubernetes.io/service-name`).
     Derived {
         /// The name of the derived Service.
         service: String,
@@ -124,26 +127,22 @@ pub struct SlicePort {
 /// An endpoint of an EndpointSlice.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SliceEndpoint {
-    /// Its address.
     pub address: IpAddr,
     /// `conditions.ready`.
     pub ready: bool,
-    /// `hostname`.
     pub hostname: Option<String>,
-    /// `zone`.
     pub zone: Option<Zone>,
 }
 
-/// A condition without `lastTransitionTime` and `observedGeneration`, which are added when it is written.
+/// A condition without `lastTransitionTime` and `observedGeneration`, which are added when it is
+/// written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
     /// `type`.
     pub kind: ConditionKind,
-    /// `status`.
     pub status: ConditionStatus,
     /// `reason`; several reasons are joined with commas (KEP-1645).
     pub reason: String,
-    /// `message`.
     pub message: String,
 }
 
@@ -152,20 +151,17 @@ pub struct Condition {
 pub enum ConditionKind {
     /// On ServiceExports: the Service can be exported.
     Valid,
-    /// On ServiceExports: the federation has accepted the export. On ServiceImports: the service can be used.
+    /// On ServiceExports: the federation has accepted the export. On ServiceImports: the service
+    /// can be used.
     Ready,
     /// On ServiceExports: the exporting clusters disagree.
     Conflict,
 }
 
-/// The status of a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConditionStatus {
-    /// `True`.
     True,
-    /// `False`.
     False,
-    /// `Unknown`.
     Unknown,
 }
 

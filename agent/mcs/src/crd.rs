@@ -1,9 +1,11 @@
-//! The custom resources as the API server sends them: ServiceExport and ServiceImport (`multicluster.x-k8s.io`, v1beta1
-//! and v1alpha1 with the same schema) and ClusterProperty (`about.k8s.io`).
+//! The custom resources as the API server sends them: ServiceExport and ServiceImport
+//! (`multicluster.x-k8s.io`, v1beta1 and v1alpha1 with the same schema) and ClusterProperty
+//! (`about.k8s.io`).
 //!
-//! The installed CRDs may be newer than this code. Unknown fields are ignored, and a part with an unknown schema
-//! becomes [`Lenient::Unknown`] instead of an error, so that one object cannot stop the watch of all others. Sizes are
-//! not limited here; [`parse`](super::parse) keeps only bounded values.
+//! The installed CRDs may be newer than this code. Unknown fields are ignored, and a part with an
+//! unknown schema becomes [`Lenient::Unknown`] instead of an error, so that one object cannot stop
+//! the watch of all others. Sizes are not limited here; [`parse`](super::parse) keeps only bounded
+//! values.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
@@ -45,10 +47,8 @@ impl<T> Default for Lenient<T> {
 /// A ServiceExport, without its spec.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceExport {
-    /// `metadata`.
     #[serde(default)]
     pub metadata: ObjectMeta,
-    /// `status`.
     #[serde(default)]
     pub status: Lenient<ServiceExportStatus>,
 }
@@ -65,13 +65,10 @@ pub struct ServiceExportStatus {
 /// A ServiceImport.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceImport {
-    /// `metadata`.
     #[serde(default)]
     pub metadata: ObjectMeta,
-    /// `spec`.
     #[serde(default)]
     pub spec: Lenient<ServiceImportSpec>,
-    /// `status`.
     #[serde(default)]
     pub status: Lenient<ServiceImportStatus>,
 }
@@ -80,7 +77,6 @@ pub struct ServiceImport {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceImportSpec {
-    /// Ports.
     #[serde(default)]
     pub ports: Option<Vec<ServicePort>>,
     /// The VIPs.
@@ -95,7 +91,6 @@ pub struct ServiceImportSpec {
     /// The timeout of session affinity.
     #[serde(default)]
     pub session_affinity_config: Option<SessionAffinityConfig>,
-    /// IP families of `ips`.
     #[serde(default)]
     pub ip_families: Option<Vec<String>>,
     /// `Cluster` or `Local`.
@@ -110,7 +105,6 @@ pub struct ServiceImportSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServicePort {
-    /// Its name.
     #[serde(default)]
     pub name: Option<String>,
     /// Default TCP.
@@ -135,7 +129,6 @@ pub struct SessionAffinityConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientIpConfig {
-    /// Seconds.
     #[serde(default)]
     pub timeout_seconds: Option<i64>,
 }
@@ -162,11 +155,11 @@ pub struct ClusterStatus {
     pub cluster: String,
 }
 
-/// A condition (meta/v1). The time is text, so that an invalid one does not make the object unreadable.
+/// A condition (meta/v1). The time is text, so that an invalid one does not make the object
+/// unreadable.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// Its type.
     #[serde(rename = "type")]
     pub type_: String,
     /// `True`, `False` or `Unknown`.
@@ -188,10 +181,8 @@ pub struct Condition {
 /// A ClusterProperty.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClusterProperty {
-    /// `metadata`.
     #[serde(default)]
     pub metadata: ObjectMeta,
-    /// `spec`.
     #[serde(default)]
     pub spec: Lenient<ClusterPropertySpec>,
 }

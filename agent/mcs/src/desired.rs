@@ -1,7 +1,8 @@
 //! Computes the objects that the API server should hold.
 //!
-//! Before the federation's view is known, only the conditions of this cluster's ServiceExports are desired.
-//! [`DesiredObjects::confirmed`] tells [`diff`](super::diff) whether a missing object may be deleted.
+//! Before the federation's view is known, only the conditions of this cluster's ServiceExports are
+//! desired. [`DesiredObjects::confirmed`] tells [`diff`](super::diff) whether a missing object may
+//! be deleted.
 
 mod conflict;
 mod derived;
@@ -30,8 +31,8 @@ const WRITE_REFUSED: &str = "WriteRefused";
 /// The desired objects, sorted by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DesiredObjects {
-    /// Whether a server has confirmed the federation's view since the start. Otherwise existing objects are neither
-    /// changed nor deleted.
+    /// Whether a server has confirmed the federation's view since the start. Otherwise existing
+    /// objects are neither changed nor deleted.
     pub confirmed: bool,
     /// ServiceImports.
     pub imports: BTreeMap<ServiceId, DesiredImport>,
@@ -39,7 +40,8 @@ pub struct DesiredObjects {
     pub derived: BTreeMap<ObjectName, DerivedContent>,
     /// EndpointSlices.
     pub slices: BTreeMap<ObjectName, DesiredSlice>,
-    /// Conditions of this cluster's ServiceExports. Exports that were not checked yet have no entry.
+    /// Conditions of this cluster's ServiceExports. Exports that were not checked yet have no
+    /// entry.
     pub export_conditions: BTreeMap<ServiceId, Vec<Condition>>,
     /// Values of the ClusterProperties, by name.
     pub properties: BTreeMap<String, String>,
@@ -53,12 +55,15 @@ impl DesiredObjects {
             Object::Slice(name) => self.slices.get(name).map(|slice| &slice.import),
             Object::Export(_) | Object::Import(_) | Object::Property(_) => None,
         };
+
         let ready = import
             .and_then(|import| self.imports.get_mut(import))
             .map(|import| &mut import.status.ready);
+
         // One of several rejected objects is enough.
         if let Some(ready) = ready.filter(|ready| ready.reason != WRITE_REFUSED) {
-            (ready.status, ready.reason) = (ConditionStatus::False, WRITE_REFUSED.to_owned());
+            ready.status = ConditionStatus::False;
+            ready.reason = WRITE_REFUSED.to_owned();
             ready.message = format!(
                 "The API server rejects {object}: {message}. {}",
                 ready.message
@@ -72,7 +77,6 @@ impl DesiredObjects {
 pub struct DesiredImport {
     /// Its spec, labels and annotations.
     pub content: ImportContent,
-    /// Its status.
     pub status: ImportStatus,
 }
 
@@ -81,7 +85,6 @@ pub struct DesiredImport {
 pub struct DesiredSlice {
     /// The ServiceImport that owns it.
     pub import: ServiceId,
-    /// Its content.
     pub content: SliceContent,
 }
 
@@ -93,6 +96,7 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
     } else {
         Vec::new()
     };
+
     let mut desired = DesiredObjects {
         confirmed: input.catalog.freshness == Freshness::Confirmed,
         export_conditions: exports::conditions(input, observed, &services),
@@ -103,15 +107,19 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
         },
         ..DesiredObjects::default()
     };
+
     if observed.capabilities.imports.is_none() {
         return desired;
     }
+
     let gateways = slices::gateways(input, observed);
+
     for service in services
         .iter()
         .filter(|service| observed.namespaces.contains(&service.id.namespace))
     {
         let import = imports::import(service, input, &observed.capabilities);
+
         // Objects that belong to another controller's ServiceImport are left to that controller.
         if observed
             .imports
@@ -122,6 +130,7 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
                 derived_slices::add(&mut desired.slices, &name, &derived, input, &gateways);
                 desired.derived.insert(name, derived);
             }
+
             slices::add_exporters(
                 &mut desired.slices,
                 service,
@@ -130,8 +139,10 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
                 &gateways,
             );
         }
+
         desired.imports.insert(service.id.clone(), import);
     }
+
     desired
 }
 

@@ -1,7 +1,8 @@
 //! Compares desired and observed objects and returns the writes that are missing.
 //!
-//! Each action is valid by itself. If a round ends early or some writes fail, the next round returns what is left.
-//! Actions are ordered by urgency: imports and their status, objects that carry traffic, status of exports, deletions.
+//! Each action is valid by itself. If a round ends early or some writes fail, the next round
+//! returns what is left. Actions are ordered by urgency: imports and their status, objects that
+//! carry traffic, status of exports, deletions.
 
 mod dependants;
 mod exports;
@@ -19,9 +20,9 @@ use super::observed::{ObservedObject, ObservedObjects};
 
 /// Returns all writes that are needed now.
 ///
-/// Nothing is created or deleted before `observed` is complete, since an object may exist that was not listed yet.
-/// Before `desired` is confirmed, existing objects are neither deleted nor changed, apart from the gateways, pods and
-/// NetworkPolicies, which this cluster knows by itself.
+/// Nothing is created or deleted before `observed` is complete, since an object may exist that was
+/// not listed yet. Before `desired` is confirmed, existing objects are neither deleted nor changed,
+/// apart from the gateways, pods and NetworkPolicies, which this cluster knows by itself.
 pub fn diff(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Action> {
     let mut actions = Vec::new();
     let mut deletions = Vec::new();
@@ -29,16 +30,19 @@ pub fn diff(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Action>
     dependants::actions(desired, observed, &mut actions, &mut deletions);
     exports::actions(desired, observed, &mut actions);
     property_actions(desired, observed, &mut actions);
+
     if desired.confirmed && observed.complete {
         obsolete::actions(desired, observed, &mut actions);
         actions.append(&mut deletions);
     } else if observed.complete {
         dependants::obsolete_pods(desired, observed, &mut actions);
     }
+
     actions
 }
 
-/// Existing objects with the name of a desired one that this controller does not manage. They are not written.
+/// Existing objects with the name of a desired one that this controller does not manage. They are
+/// not written.
 pub fn unmanaged_objects(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Object> {
     fn unmanaged<'a, K: Ord + Clone + 'a, D, T>(
         desired: &'a BTreeMap<K, D>,
@@ -50,6 +54,7 @@ pub fn unmanaged_objects(desired: &DesiredObjects, observed: &ObservedObjects) -
             .filter(|key| observed.get(*key).is_some_and(|existing| !existing.managed));
         keys.map(move |key| object(key.clone()))
     }
+
     unmanaged(&desired.imports, &observed.imports, Object::Import)
         .chain(unmanaged(
             &desired.derived,
@@ -86,8 +91,9 @@ fn property_actions(
     }
 }
 
-/// Whether to write an object: if it is certainly missing, or if it is managed, differs and may be changed. An object
-/// that is being deleted is not written, because the write would recreate only a part of it.
+/// Whether to write an object: if it is certainly missing, or if it is managed, differs and may be
+/// changed. An object that is being deleted is not written, because the write would recreate only a
+/// part of it.
 fn must_write<T>(
     existing: Option<&Arc<ObservedObject<T>>>,
     observed: &ObservedObjects,
@@ -100,7 +106,8 @@ fn must_write<T>(
     }
 }
 
-/// The managed ServiceImport as an owner of other objects. `None` until it exists, since its uid is not known before.
+/// The managed ServiceImport as an owner of other objects. `None` until it exists, since its uid is
+/// not known before.
 fn import_owner<'a>(import: &'a ServiceId, observed: &'a ObservedObjects) -> Option<OwnerRef<'a>> {
     let existing = observed
         .imports

@@ -1,9 +1,10 @@
-//! The ports on which this cluster's gateways listen for imports, on their own addresses: one for each imported
-//! port, the same on every gateway, and the same for TCP and UDP.
+//! The ports on which this cluster's gateways listen for imports, on their own addresses: one for
+//! each imported port, the same on every gateway, and the same for TCP and UDP.
 //!
-//! A port stays the same as long as its import exists and is within its fair share, because connections and the nodes' rules refer to it. The
-//! preferred port is a hash of the service port, so that most ports survive the loss of the saved file. At startup,
-//! ports are also recovered from the cluster's derived EndpointSlices. Only the leader assigns ports; other replicas follow these
+//! A port stays the same as long as its import exists and is within its fair share, because
+//! connections and the nodes' rules refer to it. The preferred port is a hash of the service port,
+//! so that most ports survive the loss of the saved file. At startup, ports are also recovered from
+//! the cluster's derived EndpointSlices. Only the leader assigns ports; other replicas follow these
 //! slices, so that no gateway has another port than the one that kube-proxy uses.
 
 mod range;
@@ -49,8 +50,9 @@ impl EgressPorts {
         }
     }
 
-    /// Assigns a port to each of `wanted`, and releases all others. If the range is too small, the exporting clusters in
-    /// `view` and their namespaces get fair shares. Returns whether an assignment changed.
+    /// Assigns a port to each of `wanted`, and releases all others. If the range is too small, the
+    /// exporting clusters in `view` and their namespaces get fair shares. Returns whether an
+    /// assignment changed.
     pub fn assign(
         &mut self,
         wanted: impl IntoIterator<Item = ServicePortId>,
@@ -59,11 +61,13 @@ impl EgressPorts {
         let mut wanted: BTreeSet<ServicePortId> = wanted.into_iter().collect();
         self.unassigned = shares::excess(&wanted, &self.ports, self.range.len(), view);
         wanted.retain(|id| !self.unassigned.contains(id));
+
         let released = self.ports.keys().any(|id| !wanted.contains(id));
         if released {
             Arc::make_mut(&mut self.ports).retain(|id, _| wanted.contains(id));
             self.assigned = self.ports.values().copied().collect();
         }
+
         let before = self.ports.len();
         for id in wanted {
             if !self.ports.contains_key(&id)
@@ -72,6 +76,7 @@ impl EgressPorts {
                 self.insert(id, port);
             }
         }
+
         released || self.ports.len() != before
     }
 
@@ -80,8 +85,8 @@ impl EgressPorts {
         self.unassigned.is_empty() && self.ports.keys().eq(wanted)
     }
 
-    /// Takes over ports that are already in use, if they are in the range and free. Existing assignments stay. Call
-    /// this before the first [`assign`](Self::assign).
+    /// Takes over ports that are already in use, if they are in the range and free. Existing
+    /// assignments stay. Call this before the first [`assign`](Self::assign).
     pub fn adopt(&mut self, found: impl IntoIterator<Item = (ServicePortId, NonZeroU16)>) {
         let found: BTreeSet<(ServicePortId, NonZeroU16)> = found.into_iter().collect();
         for (id, port) in found {
@@ -110,7 +115,11 @@ impl EgressPorts {
 
     /// The imported ports without an assignment, if there are any.
     pub fn exhausted(&self) -> Option<PortRangeExhausted> {
-        (!self.unassigned.is_empty()).then(|| PortRangeExhausted {
+        if self.unassigned.is_empty() {
+            return None;
+        }
+
+        Some(PortRangeExhausted {
             range: self.range,
             missing: self.unassigned.len(),
             first: self.unassigned.iter().take(MAX_LISTED).cloned().collect(),
@@ -134,11 +143,13 @@ impl EgressPorts {
         Arc::make_mut(&mut self.ports).insert(id, port);
     }
 
-    /// The first free port, starting at the preferred one and wrapping around at the end of the range.
+    /// The first free port, starting at the preferred one and wrapping around at the end of the
+    /// range.
     fn find_free(&self, id: &ServicePortId) -> Option<NonZeroU16> {
         if self.assigned.len() >= self.range.len() {
             return None;
         }
+
         let digest = Sha256::digest(id.to_string().as_bytes());
         let start = digest
             .iter()
@@ -156,17 +167,20 @@ pub fn ports_in_use(observed: &ObservedObjects) -> BTreeMap<ServicePortId, NonZe
         .slices
         .iter()
         .filter(|(_, slice)| slice.managed && !slice.deleting);
+
     let mut found = BTreeMap::new();
     for (name, slice) in slices.filter_map(|(name, slice)| Some((name, slice.content.as_ref()?))) {
         let Some((service, ports)) = served_by_gateways(name, &slice.role, observed) else {
             continue;
         };
+
         for slice_port in &slice.ports {
             if let Some(port) = ports.iter().find(|port| port.name == slice_port.name) {
                 let id = ServicePortId {
                     service: service.clone(),
                     port: port.port,
                 };
+
                 // The slice that kube-proxy uses takes precedence.
                 let known = found.entry(id).or_insert(slice_port.port);
                 if matches!(slice.role, SliceRole::Derived { .. }) {
@@ -175,10 +189,12 @@ pub fn ports_in_use(observed: &ObservedObjects) -> BTreeMap<ServicePortId, NonZe
             }
         }
     }
+
     found
 }
 
-/// The import and its ports, if the slice lists the gateways. While a derived Service lists local pods, only the slices of KEP-1645 do.
+/// The import and its ports, if the slice lists the gateways. While a derived Service lists local
+/// pods, only the slices of KEP-1645 do.
 fn served_by_gateways<'a>(
     slice: &ObjectName,
     role: &'a SliceRole,
@@ -190,17 +206,24 @@ fn served_by_gateways<'a>(
                 namespace: slice.namespace.clone(),
                 name: service.clone(),
             };
+
             let derived = observed
                 .derived
                 .get(&name)
                 .filter(|service| service.managed)?
                 .content
                 .as_ref()?;
+
             let is_intact = derived
                 .ports
                 .iter()
                 .all(|port| names::derived_port_name(port) == port.name);
-            is_intact.then_some((&derived.import, &derived.ports))
+
+            if is_intact {
+                Some((&derived.import, &derived.ports))
+            } else {
+                None
+            }
         }
         SliceRole::Mcs { service, .. } => {
             let spec = observed
@@ -210,7 +233,12 @@ fn served_by_gateways<'a>(
                 .as_ref()?
                 .spec
                 .as_ref()?;
-            (spec.kind == ExportKind::ClusterSetIp).then_some((service, &spec.ports))
+
+            if spec.kind == ExportKind::ClusterSetIp {
+                Some((service, &spec.ports))
+            } else {
+                None
+            }
         }
         SliceRole::Direct { .. } => None,
     }
@@ -219,7 +247,6 @@ fn served_by_gateways<'a>(
 /// There are more imported ports than the range can hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortRangeExhausted {
-    /// The range.
     pub range: PortRange,
     /// Number of imported ports without an assignment.
     pub missing: usize,
@@ -234,12 +261,14 @@ impl fmt::Display for PortRangeExhausted {
             missing,
             first,
         } = self;
+
         let listed: Vec<String> = first.iter().map(ToString::to_string).collect();
         let more = if *missing > first.len() {
             " and others"
         } else {
             ""
         };
+
         write!(
             f,
             "all {} ports of [gateway] egress_ports = \"{range}\" are in use, and {missing} imported ports have none: \

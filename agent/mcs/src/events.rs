@@ -1,5 +1,5 @@
-//! Kubernetes Events of the controller. An Event reports a change of a condition, once. Expected transitions, such as
-//! `Pending` of a new export, cause none.
+//! Kubernetes Events of the controller. An Event reports a change of a condition, once. Expected
+//! transitions, such as `Pending` of a new export, cause none.
 
 use super::action::Object;
 use super::content::{Condition, ConditionKind, ConditionStatus};
@@ -21,7 +21,6 @@ pub struct EventContent {
 /// The type of an Event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventKind {
-    /// `Normal`.
     Normal,
     /// `Warning`: a problem that needs attention.
     Warning,
@@ -37,7 +36,8 @@ impl EventKind {
     }
 }
 
-/// The Events of a ServiceExport whose conditions change from `before` to `after`: at most one for each condition.
+/// The Events of a ServiceExport whose conditions change from `before` to `after`: at most one for
+/// each condition.
 pub fn export_events<'a>(
     before: impl IntoIterator<Item = &'a Condition> + Clone,
     after: &[Condition],
@@ -45,6 +45,7 @@ pub fn export_events<'a>(
     let is_valid = !after
         .iter()
         .any(|c| c.kind == ConditionKind::Valid && c.status == ConditionStatus::False);
+
     let changed = |condition: &Condition| {
         let old = before
             .clone()
@@ -55,6 +56,7 @@ pub fn export_events<'a>(
         }
         event(condition, old.map(|old| old.status), is_valid)
     };
+
     after.iter().filter_map(changed).collect()
 }
 
@@ -65,6 +67,7 @@ fn event(
 ) -> Option<EventContent> {
     use ConditionKind::{Conflict, Ready, Valid};
     use ConditionStatus::{False, True, Unknown};
+
     let (kind, reason) = match (condition.kind, condition.status) {
         (Valid, False) => (EventKind::Warning, valid_reason(&condition.reason)),
         (Valid, True) if old == Some(False) => (EventKind::Normal, "Valid"),
@@ -77,6 +80,7 @@ fn event(
         (Conflict, False) if old == Some(True) => (EventKind::Normal, "NoConflicts"),
         (Valid | Ready | Conflict, True | False | Unknown) => return None,
     };
+
     Some(EventContent {
         kind,
         reason,
@@ -100,10 +104,12 @@ pub fn unmanaged_event(object: &Object) -> EventContent {
             "app.kubernetes.io/managed-by: isthmus"
         }
     };
+
     let message = format!(
         "{object} lacks the label {label}, so this controller does not manage it. Delete the object, or add the label to \
          hand it over to this controller."
     );
+
     EventContent {
         kind: EventKind::Warning,
         reason: "NotOurs",
@@ -116,12 +122,14 @@ fn shorten(text: &str) -> String {
     if text.len() <= MAX_MESSAGE {
         return text.to_owned();
     }
+
     let room = MAX_MESSAGE - '…'.len_utf8();
     let mut short: String = text
         .char_indices()
         .take_while(|(at, c)| at + c.len_utf8() <= room)
         .map(|(_, c)| c)
         .collect();
+
     short.push('…');
     short
 }

@@ -1,15 +1,18 @@
-//! The multi-cluster Services controller: which objects this cluster's API server should hold, and the writes that are
-//! missing. The objects are those of KEP-1645 (ServiceImports and EndpointSlices, conditions of ServiceExports) and
-//! KEP-2149 (ClusterProperties), and derived Services, through which pods without a proxy reach an import.
+//! The multi-cluster Services controller: which objects this cluster's API server should hold, and
+//! the writes that are missing. The objects are those of KEP-1645 (ServiceImports and
+//! EndpointSlices, conditions of ServiceExports) and KEP-2149 (ClusterProperties), and derived
+//! Services, through which pods without a proxy reach an import.
 //!
-//! Desired and observed objects are compared as the types in [`content`], which have only the fields that this
-//! controller writes. Defaults and fields of other managers therefore cause no write. Objects are written by
-//! server-side apply, which keeps what other field managers added.
+//! Desired and observed objects are compared as the types in [`content`], which have only the
+//! fields that this controller writes. Defaults and fields of other managers therefore cause no
+//! write. Objects are written by server-side apply, which keeps what other field managers added.
 //!
-//! Reading order: [`content`], [`names`] and [`metadata`] → [`catalog`] and [`input`] → [`desired`] → [`observed`]
-//! (parsed by [`crd`] and [`parse`]) → [`diff`] and [`action`] → [`render`] (request bodies) and [`events`].
+//! Reading order: [`content`], [`names`] and [`metadata`] → [`catalog`] and [`input`] → [`desired`]
+//! → [`observed`] (parsed by [`crd`] and [`parse`]) → [`diff`] and [`action`] → [`render`] (request
+//! bodies) and [`events`].
 //!
-//! Tests: tables beside each module; golden files and invariants in `tests/`, with a fake API server in memory.
+//! Tests: tables beside each module; golden files and invariants in `tests/`, with a fake API
+//! server in memory.
 
 mod absent_pods;
 pub mod action;
@@ -26,6 +29,7 @@ pub mod names;
 pub mod observed;
 pub mod parse;
 pub mod render;
+pub mod testing;
 
 pub use absent_pods::AbsentPods;
 pub use action::{Action, Object};

@@ -1,7 +1,8 @@
 //! Which exported labels and annotations a ServiceImport gets.
 //!
-//! Entries that Kubernetes would reject (validation of metadata in apimachinery) and keys that this controller sets
-//! itself are dropped, so that no exporter can prevent the write of a ServiceImport or change who manages it.
+//! Entries that Kubernetes would reject (validation of metadata in apimachinery) and keys that this
+//! controller sets itself are dropped, so that no exporter can prevent the write of a ServiceImport
+//! or change who manages it.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use super::names::{ANNOTATION_PREFIX, MANAGED_BY};
 const MAX_NAME: usize = 63;
 /// Maximum length of a key's prefix, in bytes.
 const MAX_PREFIX: usize = 253;
-/// Maximum size of the annotations of an import, keys and values together, in bytes. Kubernetes allows 256 KiB; the
-/// rest is left to other controllers.
+/// Maximum size of the annotations of an import, keys and values together, in bytes. Kubernetes
+/// allows 256 KiB; the rest is left to other controllers.
 const MAX_ANNOTATIONS: usize = 128 * 1024;
 
 /// The valid ones of the exported labels.
@@ -35,6 +36,7 @@ pub(crate) fn importable_annotations(
     let valid = |key: &str| is_qualified_name(&key.to_ascii_lowercase()) && !is_reserved(key);
     let mut remaining = MAX_ANNOTATIONS;
     let mut annotations = BTreeMap::new();
+
     for (key, value) in exported.iter().filter(|(key, _)| valid(key)) {
         let size = key.len().saturating_add(value.len());
         let Some(rest) = remaining.checked_sub(size) else {
@@ -43,6 +45,7 @@ pub(crate) fn importable_annotations(
         remaining = rest;
         annotations.insert(key.clone(), value.clone());
     }
+
     annotations
 }
 
@@ -62,7 +65,8 @@ pub(crate) fn is_qualified_name(text: &str) -> bool {
     }
 }
 
-/// Whether `text` is one label of an RFC 1123 subdomain. As in Kubernetes, only the length of the whole is limited.
+/// Whether `text` is one label of an RFC 1123 subdomain. As in Kubernetes, only the length of the
+/// whole is limited.
 fn is_dns_label(text: &str) -> bool {
     let inside = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     text.chars().all(inside) && has_alphanumeric_ends(text)

@@ -8,18 +8,19 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::content::{Condition, DerivedContent, ImportContent, ImportStatus, SliceContent};
 
-/// The objects that this controller reads or writes. Unchanged objects are shared between successive values, so that a
-/// copy is cheap.
+/// The objects that this controller reads or writes. Unchanged objects are shared between
+/// successive values, so that a copy is cheap.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ObservedObjects {
-    /// Whether every kind that the API server serves has been listed. Until then a missing object may exist, and
-    /// nothing is deleted.
+    /// Whether every kind that the API server serves has been listed. Until then a missing object
+    /// may exist, and nothing is deleted.
     pub complete: bool,
     /// What the API server supports.
     pub capabilities: Capabilities,
     /// Namespaces that are not terminating.
     pub namespaces: BTreeSet<Namespace>,
-    /// All ServiceExports, with their conditions of the types that this controller sets, sorted by type.
+    /// All ServiceExports, with their conditions of the types that this controller sets, sorted by
+    /// type.
     pub exports: BTreeMap<ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>>,
     /// All ServiceImports, including those of other controllers.
     pub imports: BTreeMap<ServiceId, Arc<ObservedObject<ObservedImport>>>,
@@ -34,9 +35,7 @@ pub struct ObservedObjects {
 /// Namespace and name of an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectName {
-    /// Its namespace.
     pub namespace: Namespace,
-    /// Its name.
     pub name: String,
 }
 
@@ -51,11 +50,12 @@ pub struct ObservedObject<T> {
     pub generation: i64,
     /// Whether it has a deletion timestamp.
     pub deleting: bool,
-    /// Whether it has our `managed-by` label. Unmanaged objects are never written or deleted, apart from the status of
-    /// ServiceExports.
+    /// Whether it has our `managed-by` label. Unmanaged objects are never written or deleted, apart
+    /// from the status of ServiceExports.
     pub managed: bool,
-    /// The annotation `isthmus.dev/content`: the hash of the content that this controller applied last. It shows
-    /// whether an additional label is from this controller or from another field manager.
+    /// The annotation `isthmus.dev/content`: the hash of the content that this controller applied
+    /// last. It shows whether an additional label is from this controller or from another field
+    /// manager.
     pub applied_hash: Option<String>,
     /// The uid in `ownerReferences`, if the only owner is a ServiceImport.
     pub owner_uid: Option<String>,
@@ -66,7 +66,8 @@ pub struct ObservedObject<T> {
 /// The content of an existing ServiceImport. Spec and status are written separately.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedImport {
-    /// The spec, with all labels and annotations except our own; `None` if this controller would never write it.
+    /// The spec, with all labels and annotations except our own; `None` if this controller would
+    /// never write it.
     pub spec: Option<ImportContent>,
     /// The status; `None` if it is missing or this controller would never write it.
     pub status: Option<ObservedImportStatus>,

@@ -1,8 +1,8 @@
 //! Parses objects of the API server into the types of [`content`](super::content).
 //!
-//! No object causes an error. If an object has values that this controller would never write, its content is `None`;
-//! defaults and the fields of other managers are ignored. The whole result is `None` if the namespace or name cannot be
-//! that of a service.
+//! No object causes an error. If an object has values that this controller would never write, its
+//! content is `None`; defaults and the fields of other managers are ignored. The whole result is
+//! `None` if the namespace or name cannot be that of a service.
 
 mod conditions;
 mod derived;

@@ -1,5 +1,6 @@
-//! Renders actions as bodies of server-side apply. A body contains all fields that this controller sets; a field that
-//! it applied before and leaves out now is removed. The status has a body of its own, for the subresource.
+//! Renders actions as bodies of server-side apply. A body contains all fields that this controller
+//! sets; a field that it applied before and leaves out now is removed. The status has a body of its
+//! own, for the subresource.
 
 mod conditions;
 mod derived;
@@ -20,19 +21,18 @@ use super::observed::{McsVersion, ObjectName, ObservedObjects};
 pub use derived::derived_hash;
 pub use import::import_hash;
 
-/// A request body for server-side apply as [`FIELD_MANAGER`](super::names::FIELD_MANAGER), with force.
+/// A request body for server-side apply as [`FIELD_MANAGER`](super::names::FIELD_MANAGER), with
+/// force.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Patch {
-    /// The object.
     pub object: Object,
     /// Whether the body is for the subresource `status`.
     pub status: bool,
-    /// The body.
     pub body: Value,
 }
 
-/// Renders `action`. `observed` gives API versions, generations, and the transition times of unchanged conditions;
-/// changed conditions get `now`.
+/// Renders `action`. `observed` gives API versions, generations, and the transition times of
+/// unchanged conditions; changed conditions get `now`.
 ///
 /// `None` for a deletion, and if the API server does not serve the kind.
 pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option<Patch> {
@@ -85,6 +85,7 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
         Action::ApplyProperty { name, value } => (false, property::body(name, value)),
         Action::Delete { .. } => return None,
     };
+
     Some(Patch {
         object: action.object(),
         status,
@@ -96,7 +97,8 @@ fn mcs_version(version: McsVersion) -> String {
     format!("{}/{}", crd::MCS_GROUP, version.as_str())
 }
 
-/// The metadata of an object that a ServiceImport owns. `controller` is false, because a ServiceImport does not control it (KEP-1645).
+/// The metadata of an object that a ServiceImport owns. `controller` is false, because a
+/// ServiceImport does not control it (KEP-1645).
 fn owned_metadata(version: McsVersion, name: &ObjectName, owner: &Owner) -> Map<String, Value> {
     let owners = json!([{
         "apiVersion": mcs_version(version),
@@ -105,6 +107,7 @@ fn owned_metadata(version: McsVersion, name: &ObjectName, owner: &Owner) -> Map<
         "uid": owner.uid,
         "controller": false,
     }]);
+
     let mut metadata = name_metadata(&name.name, Some(name.namespace.as_str()));
     metadata.insert("ownerReferences".to_owned(), owners);
     metadata
@@ -123,11 +126,13 @@ fn object(api_version: &str, kind: &str, content: Value, name: Map<String, Value
     let mut object = content;
     put(&mut object, "apiVersion", Some(api_version));
     put(&mut object, "kind", Some(kind));
+
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.extend(name);
         let annotations = metadata.entry("annotations").or_insert_with(|| json!({}));
         put(annotations, CONTENT_HASH, Some(hash));
     }
+
     object
 }
 

@@ -5,7 +5,3 @@ mod controller;
 pub(crate) mod fixture;
 mod golden;
 mod invariants;
-pub(crate) mod store;
-
-// For `store`, which other crates include too.
-use crate as mcs;

@@ -1,7 +1,7 @@
 //! Decides about a resource before the API server stores it.
 //!
-//! Istio and other controllers read the same kinds, and accept more than the agent supports. So only what is certainly invalid for them
-//! too is rejected. All other findings are warnings.
+//! Istio and other controllers read the same kinds, and accept more than the agent supports. So
+//! only what is certainly invalid for them too is rejected. All other findings are warnings.
 
 use serde_json::Value;
 
@@ -52,18 +52,19 @@ pub fn review(object: &Value) -> Option<Objection> {
     let name = object.get("kind")?.as_str()?;
     let mut kinds = TABLE_KINDS.iter().map(|table| &table.kind);
     let kind = kinds.find(|kind| (kind.resource.group, kind.resource.kind) == (group, name))?;
+
     // As from a watch: the API server has validated the metadata.
-    let (key, json) = (
-        Document::from_value(object).ok()?.key().clone(),
-        object.to_string(),
-    );
+    let key = Document::from_value(object).ok()?.key().clone();
+    let json = object.to_string();
     let finding = (kind.decode)(&Document::from_json(key, &json))
         .err()
         .filter(|finding| finding.verdict == Verdict::Invalid || kind.resource.is_of_istio())?;
+
     let is_certain = group == "isthmus.dev"
         || (kind.resource.is_of_istio()
             && finding.verdict == Verdict::Invalid
             && is_invalid_in_istio(&finding.message));
+
     Some(Objection {
         resource: &kind.resource,
         finding,
@@ -91,6 +92,7 @@ mod tests {
             .map(|table| table.kind.resource)
             .find(|known| known.kind == kind)
             .unwrap();
+
         let metadata = json!({ "namespace": "shop", "name": "web" });
         review(
             &json!({ "apiVersion": resource.api_version("v1"), "kind": kind, "metadata": metadata, "spec": spec }),
@@ -108,6 +110,7 @@ mod tests {
             &operation(json!({ "method": ["GET"] })),
         )
         .unwrap();
+
         let text = objection.finding.to_string();
         assert!(
             objection.is_certain
@@ -123,6 +126,7 @@ mod tests {
         let when = |key| json!({ "rules": [{ "when": [{ "key": key, "values": ["a"] }] }] });
         let balancer = |name| json!({ "host": "web", "trafficPolicy": { "loadBalancer": { "simple": name } } });
         let policy = "AuthorizationPolicy";
+
         for (kind, spec, expected) in [
             (policy, operation(json!({ "methods": ["GET"] })), None),
             (policy, operation(json!({ "methods": "GET" })), Some(true)),

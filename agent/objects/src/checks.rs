@@ -30,12 +30,14 @@ pub(crate) fn subdomain(name: &str) -> Result<(), Finding> {
     if name.is_empty() {
         return Err(invalid("is missing".to_owned()));
     }
+
     if name.len() > MAX_SUBDOMAIN {
         return Err(invalid(format!(
             "has {} bytes, more than {MAX_SUBDOMAIN}",
             name.len()
         )));
     }
+
     let is_valid_part = |part: &str| {
         let edge =
             |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
@@ -43,6 +45,7 @@ pub(crate) fn subdomain(name: &str) -> Result<(), Finding> {
             && edge(part.chars().next_back())
             && part.chars().all(|c| c == '-' || edge(Some(c)))
     };
+
     match name.split('.').find(|part| !is_valid_part(part)) {
         None => Ok(()),
         Some(part) => Err(invalid(format!(
@@ -84,6 +87,7 @@ pub(crate) fn port(
             format!("{number} is not a port number; 1 to 65535 are"),
         ));
     }
+
     if let Some(other) =
         protocol.filter(|protocol| !matches!(*protocol, "" | "TCP" | "UDP" | "SCTP"))
     {
@@ -93,6 +97,7 @@ pub(crate) fn port(
         );
         return Err(Finding::new(path.key("protocol"), message));
     }
+
     match name {
         None | Some("") => Ok(()),
         name => id::<PortName>(name, path.key("name")).map(drop),
@@ -106,6 +111,7 @@ pub(crate) fn address(address_type: &str, text: &str, field: FieldPath) -> Resul
         "IPv6" => text.parse::<Ipv6Addr>().is_ok(),
         _ => true,
     };
+
     if valid {
         Ok(())
     } else {

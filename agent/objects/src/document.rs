@@ -33,7 +33,6 @@ enum Body<'a> {
 /// Why an object cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// The field.
     pub field: FieldPath,
     /// What is wrong with it.
     pub message: String,
@@ -46,7 +45,8 @@ pub struct Finding {
 pub enum Verdict {
     /// It has an error. Its last valid version stays in use.
     Invalid,
-    /// It has an error for this agent, but can be for another controller. Its last valid version stays in use.
+    /// It has an error for this agent, but can be for another controller. Its last valid version
+    /// stays in use.
     Unsupported,
     /// It is valid, but the agent has no use for it.
     Unused,
@@ -72,6 +72,7 @@ impl Finding {
 
     fn of_serde(error: &serde_path_to_error::Error<serde_json::Error>) -> Self {
         let mut message = error.inner().to_string();
+
         // serde writes: unknown field `a`, expected one of `b`, `c`.
         let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
         if message.starts_with("unknown ")
@@ -80,6 +81,7 @@ impl Finding {
         {
             message = format!("{message}; did you mean {similar}?");
         }
+
         Self::new(error.path().into(), message)
     }
 }
@@ -130,6 +132,7 @@ impl<'a> Document<'a> {
             key: ObjectKey::default(),
             body: Body::Value(value),
         };
+
         let Identified { metadata } = document.parse()?;
         let text = |text: Option<String>| text.unwrap_or_default().into();
         document.key = ObjectKey {
@@ -139,7 +142,8 @@ impl<'a> Document<'a> {
         Ok(document)
     }
 
-    /// Its namespace and name. Either may be empty until [`decode`](crate::decode) has checked them.
+    /// Its namespace and name. Either may be empty until [`decode`](crate::decode) has checked
+    /// them.
     pub fn key(&self) -> &ObjectKey {
         &self.key
     }
@@ -171,7 +175,8 @@ impl<'a> Document<'a> {
         }
     }
 
-    /// As [`parse`](Self::parse), but without a tree, for kinds that change often. It compiles a second deserializer for `T`.
+    /// As [`parse`](Self::parse), but without a tree, for kinds that change often. It compiles a
+    /// second deserializer for `T`.
     ///
     /// # Errors
     /// As [`parse`](Self::parse).
@@ -199,8 +204,9 @@ impl<'a> Document<'a> {
         self
     }
 
-    /// Rejects unknown fields of the map at `path` in a file: a misspelt `annotations` would otherwise be ignored.
-    /// Objects of the API server pass, because it has validated them and may know more fields.
+    /// Rejects unknown fields of the map at `path` in a file: a misspelt `annotations` would
+    /// otherwise be ignored. Objects of the API server pass, because it has validated them and may
+    /// know more fields.
     ///
     /// # Errors
     /// With the first unknown field.
@@ -208,10 +214,12 @@ impl<'a> Document<'a> {
         let Body::Value(value) = self.body else {
             return Ok(());
         };
+
         let map = path
             .iter()
             .try_fold(value, |value, key| value.get(key))
             .and_then(Value::as_object);
+
         match map
             .into_iter()
             .flatten()

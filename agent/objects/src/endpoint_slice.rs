@@ -29,6 +29,7 @@ impl Kind for EndpointSlice {
         let slice: Self = document.parse()?;
         document.namespace()?;
         checks::subdomain(&document.key().name)?;
+
         let kind = slice.address_type.as_str();
         if !matches!(kind, "IPv4" | "IPv6" | "FQDN") {
             let message = format!(
@@ -37,6 +38,7 @@ impl Kind for EndpointSlice {
             );
             return Err(Finding::new(FieldPath::of(&["addressType"]), message));
         }
+
         for (index, port) in slice.ports.iter().flatten().enumerate() {
             let path = FieldPath::of(&["ports"]).index(index);
             checks::port(
@@ -46,6 +48,7 @@ impl Kind for EndpointSlice {
                 port.name.as_deref(),
             )?;
         }
+
         for (index, endpoint) in slice.endpoints.iter().flatten().enumerate() {
             let path = FieldPath::of(&["endpoints"]).index(index).key("addresses");
             if endpoint.addresses.is_empty() {
@@ -55,7 +58,9 @@ impl Kind for EndpointSlice {
                 checks::address(kind, address, path.clone().index(index))?;
             }
         }
+
         let labels = FieldPath::of(&["metadata", "labels"]);
+
         match service_name(&slice) {
             None => {
                 let message =
@@ -72,18 +77,21 @@ impl Kind for EndpointSlice {
 
 fn service_name(slice: &EndpointSlice) -> Option<&str> {
     let name = slice.metadata.labels.as_ref()?.get(SERVICE_NAME_LABEL)?;
-    (!name.is_empty()).then_some(name)
+    if name.is_empty() {
+        return None;
+    }
+
+    Some(name)
 }
 
 impl Stored for EndpointSlice {
     fn store(self: Arc<Self>, key: &ObjectKey, objects: &mut LocalObjects) -> bool {
-        let (namespace, name) = (
-            key.namespace.parse().ok(),
-            service_name(&self).and_then(|name| name.parse().ok()),
-        );
+        let namespace = key.namespace.parse().ok();
+        let name = service_name(&self).and_then(|name| name.parse().ok());
         let (Some(namespace), Some(name)) = (namespace, name) else {
             return false;
         };
+
         let slices = objects
             .slices
             .entry(ServiceId { namespace, name })

@@ -1,4 +1,5 @@
-//! `Endpoints`, the predecessor of EndpointSlices. Only files need them: Kubernetes copies them into EndpointSlices.
+//! `Endpoints`, the predecessor of EndpointSlices. Only files need them: Kubernetes copies them
+//! into EndpointSlices.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,8 +18,10 @@ impl Kind for Endpoints {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let endpoints: Self = document.parse()?;
         document.service_id()?;
+
         for (index, subset) in endpoints.subsets.iter().flatten().enumerate() {
             let path = FieldPath::of(&["subsets"]).index(index);
+
             for (index, port) in subset.ports.iter().flatten().enumerate() {
                 let path = path.clone().key("ports").index(index);
                 checks::port(
@@ -28,6 +31,7 @@ impl Kind for Endpoints {
                     port.name.as_deref(),
                 )?;
             }
+
             for (field, addresses) in [
                 ("addresses", &subset.addresses),
                 ("notReadyAddresses", &subset.not_ready_addresses),
@@ -44,6 +48,7 @@ impl Kind for Endpoints {
                 }
             }
         }
+
         Ok(endpoints)
     }
 }
@@ -53,6 +58,7 @@ impl Stored for Endpoints {
         let Some(service) = key.service_id() else {
             return false;
         };
+
         let slices = Arc::make_mut(objects.slices.entry(service).or_default());
         let mut changed = false;
         for (index, subset) in self.subsets.iter().flatten().enumerate() {
@@ -62,6 +68,7 @@ impl Stored for Endpoints {
                 changed |= put(slices, name, Arc::new(slice(subset, address_type)));
             }
         }
+
         changed
     }
 }
@@ -74,6 +81,7 @@ fn slice(subset: &EndpointSubset, address_type: &str) -> EndpointSlice {
             .parse()
             .is_ok_and(|ip: IpAddr| ip.is_ipv6() == (address_type == "IPv6"))
     };
+
     let endpoints = |addresses: &Option<Vec<EndpointAddress>>, ready| {
         let addresses = addresses.iter().flatten().filter(is_of_type);
         let endpoint = |address: &EndpointAddress| Endpoint {
@@ -85,16 +93,20 @@ fn slice(subset: &EndpointSubset, address_type: &str) -> EndpointSlice {
             hostname: address.hostname.clone(),
             ..Endpoint::default()
         };
+
         addresses.map(endpoint).collect::<Vec<_>>()
     };
+
     let port = |port: &k8s_openapi::api::core::v1::EndpointPort| EndpointPort {
         name: port.name.clone(),
         port: Some(port.port),
         protocol: port.protocol.clone(),
         app_protocol: port.app_protocol.clone(),
     };
+
     let mut all = endpoints(&subset.addresses, true);
     all.extend(endpoints(&subset.not_ready_addresses, false));
+
     EndpointSlice {
         address_type: address_type.to_owned(),
         endpoints: Some(all),

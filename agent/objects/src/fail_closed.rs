@@ -1,6 +1,8 @@
-//! Rewrites an invalid security policy into a valid one that allows no more than its author can have meant.
+//! Rewrites an invalid security policy into a valid one that allows no more than its author can
+//! have meant.
 //!
-//! The decoder of the kind says which parts can be read, so this module knows only the outline of each kind.
+//! The decoder of the kind says which parts can be read, so this module knows only the outline of
+//! each kind.
 
 use serde_json::{Map, Value, json};
 
@@ -24,13 +26,16 @@ pub fn fail_closed(resource: &Resource, object: &Value) -> Option<Value> {
         .iter()
         .find(|table| table.kind.resource == *resource && is_security_policy(resource))?
         .kind;
+
     let spec = object
         .get("spec")
         .and_then(Value::as_object)
         .cloned()
         .unwrap_or_default();
+
     let policy = Policy { kind, spec };
     let mut metadata = object.get("metadata")?.as_object()?.clone();
+
     let (fields, strictest) = match resource.kind {
         "AuthorizationPolicy" => (
             policy.authorization(),
@@ -51,16 +56,19 @@ pub fn fail_closed(resource: &Resource, object: &Value) -> Option<Value> {
             json!({ "limits": [] }),
         ),
     };
+
     let fields = if policy.accepts(fields.clone()) {
         fields
     } else {
         strictest
     };
+
     let spec = merge(policy.selection().unwrap_or_default(), fields);
     let replacement = json!({ "metadata": metadata, "spec": spec });
     if policy.decodes(&replacement) {
         return Some(replacement);
     }
+
     // The label for sharing is what is invalid.
     metadata.remove("labels");
     Some(json!({ "metadata": metadata, "spec": spec }))
@@ -91,20 +99,27 @@ impl Policy {
     fn selection(&self) -> Option<Fields> {
         let mut selection = self.spec.clone();
         selection.retain(|name, _| SELECTION.contains(&name.as_str()));
+
         let required = if self.kind.resource.kind == "RateLimitPolicy" {
             json!({ "limits": [] })
         } else {
             json!({})
         };
-        self.accepts(merge(selection.clone(), required))
-            .then_some(selection)
+
+        if self.accepts(merge(selection.clone(), required)) {
+            Some(selection)
+        } else {
+            None
+        }
     }
 
-    /// An ALLOW rule that cannot be read matches nothing, and a DENY condition that cannot be read is true.
+    /// An ALLOW rule that cannot be read matches nothing, and a DENY condition that cannot be read
+    /// is true.
     fn authorization(&self) -> Value {
         let is_known = |name: &str| {
             SELECTION.contains(&name) || ["action", "provider", "rules"].contains(&name)
         };
+
         let unknown: Vec<&Value> = self
             .spec
             .iter()
@@ -112,6 +127,7 @@ impl Policy {
             .map(|(_, value)| value)
             .collect();
         let provider = self.spec.get("provider");
+
         // An unknown field can be the misspelled action, selector or list of rules.
         let action = match self.spec.get("action") {
             None if provider.is_none() && !unknown.iter().any(|value| value.is_string()) => {
@@ -119,12 +135,14 @@ impl Policy {
             }
             action => action.and_then(Value::as_str),
         };
+
         let denied: Vec<Value> = match self.spec.get("rules") {
             Some(Value::Array(rules)) if !unknown.iter().any(|value| value.is_array()) => {
                 rules.iter().map(|rule| self.widen(rule)).collect()
             }
             _ => vec![json!({})],
         };
+
         match action {
             Some("ALLOW")
                 if unknown.is_empty() && provider.is_none() && self.selection().is_some() =>
@@ -146,33 +164,44 @@ impl Policy {
         let is_readable = |list: &str, entry: &Value| {
             self.accepts(json!({ "action": "DENY", "rules": [{ list: [entry] }] }))
         };
+
         let alternatives = |list: &str, part: &str| -> Vec<Value> {
             let widen = |entry: &Value| {
                 let mut fields = entry.get(part)?.as_object()?.clone();
                 fields.retain(|name, value| is_readable(list, &json!({ part: { name: value } })));
-                (!fields.is_empty()).then(|| json!({ part: fields }))
+                if fields.is_empty() {
+                    return None;
+                }
+
+                Some(json!({ part: fields }))
             };
+
             // If one alternative is always true, so is the list.
             entries(rule.get(list))
                 .map(widen)
                 .collect::<Option<_>>()
                 .unwrap_or_default()
         };
+
         let when: Vec<&Value> = entries(rule.get("when"))
             .filter(|entry| is_readable("when", entry))
             .collect();
         json!({ "from": alternatives("from", "source"), "to": alternatives("to", "operation"), "when": when })
     }
 
-    /// A rule that cannot be read rejects its tokens. It keeps its readable fields, which say where the tokens are.
+    /// A rule that cannot be read rejects its tokens. It keeps its readable fields, which say where
+    /// the tokens are.
     fn request_authentication(&self) -> Value {
         let is_known = |name: &String| SELECTION.contains(&name.as_str()) || name == "jwtRules";
         let is_scope_known = self.selection().is_some() && self.spec.keys().all(is_known);
+
         let restrict = |rule: &Value| {
             if is_scope_known && self.accepts(json!({ "jwtRules": [rule] })) {
                 return rule.clone();
             }
+
             let mut fields = rule.as_object().cloned().unwrap_or_default();
+
             // The name of the field can be misspelled too.
             if fields
                 .iter()
@@ -180,6 +209,7 @@ impl Policy {
             {
                 fields.insert("presence".to_owned(), "REQUIRED".into());
             }
+
             fields.retain(|name, value| {
                 name != "jwks"
                     && self.accepts(
@@ -188,6 +218,7 @@ impl Policy {
             });
             merge(unknown_issuer(), fields.into())
         };
+
         let rules: Vec<Value> = entries(self.spec.get("jwtRules")).map(restrict).collect();
         json!({ "jwtRules": if rules.is_empty() { vec![unknown_issuer().into()] } else { rules } })
     }

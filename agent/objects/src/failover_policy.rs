@@ -1,7 +1,8 @@
-//! `FailoverPolicy` of `isthmus.dev/v1alpha1`: how the traffic of a service is shared among clusters.
+//! `FailoverPolicy` of `isthmus.dev/v1alpha1`: how the traffic of a service is shared among
+//! clusters.
 //!
-//! A policy applies to the services of its namespace, or to those that it names. Policies in [`GLOBAL_NAMESPACE`] apply
-//! to all services.
+//! A policy applies to the services of its namespace, or to those that it names. Policies in
+//! [`GLOBAL_NAMESPACE`] apply to all services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,6 +68,7 @@ impl Kind for FailoverPolicyResource {
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let namespace = document.namespace()?;
+
         let spec = document.spec::<Option<Spec>>()?.unwrap_or_default();
         let scopes = match spec.services {
             None if namespace.as_str() == GLOBAL_NAMESPACE => BTreeSet::from([Scope::All]),
@@ -88,10 +90,13 @@ impl Kind for FailoverPolicyResource {
                 names.into_iter().map(service).collect()
             }
         };
+
         if let Some(regions) = &spec.allowed_regions {
             check_count("allowedRegions", regions.len())?;
         }
+
         let default = FailoverPolicy::default();
+
         let ramp_up = spec.ramp_up.unwrap_or_default();
         let policy = FailoverPolicy {
             order: order(spec.order, spec.clusters, spec.weights)?,
@@ -120,6 +125,7 @@ impl Kind for FailoverPolicyResource {
                 )?,
             },
         };
+
         Ok(Self { scopes, policy })
     }
 }
@@ -141,6 +147,7 @@ fn order(
         }
         (None, None, Some(weights)) => {
             check_count("weights", weights.len())?;
+
             match weights
                 .iter()
                 .find(|(_, weight)| !(1..=MAX_WEIGHT).contains(*weight))
@@ -243,11 +250,13 @@ mod tests {
             "weights": {"west": 3, "south": 1}, "threshold": 50, "maxShare": 80, "minClusters": 2,
             "allowedRegions": ["eu"], "return": {"afterSeconds": 5},
         });
+
         let policy = read("shop", spec).unwrap().policy;
         assert_eq!(
             (policy.threshold, policy.max_share, policy.min_clusters),
             (50, 80, 2)
         );
+
         assert_eq!(
             policy.ramp_up,
             RampUp {
@@ -256,6 +265,7 @@ mod tests {
             }
         );
         assert!(matches!(policy.order, Order::Weights(weights) if weights.len() == 2));
+
         let nearest = read("shop", json!({"order": "Latency"})).unwrap();
         assert_eq!(nearest.policy.order, Order::Latency);
     }
@@ -295,6 +305,7 @@ mod tests {
         ] {
             assert_eq!(read("shop", spec), Err(expected.to_owned()));
         }
+
         assert!(
             read("shop", json!({"treshold": 50}))
                 .unwrap_err()

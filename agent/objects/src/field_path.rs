@@ -66,7 +66,8 @@ impl From<&serde_path_to_error::Path> for FieldPath {
 }
 
 impl fmt::Display for FieldPath {
-    /// `spec.ports[0].port`, `metadata.labels[kubernetes.io/service-name]`. Keys are user input and cut at 64 characters.
+    /// `spec.ports[0].port`, `metadata.labels[kubernetes.io/service-name]`. Keys are user input and
+    /// cut at 64 characters.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (position, step) in self.0.iter().enumerate() {
             match step {
@@ -76,6 +77,7 @@ impl fmt::Display for FieldPath {
                     let plain = key
                         .chars()
                         .all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
+
                     match (plain, position) {
                         (true, 0) => f.write_str(&key)?,
                         (true, _) => write!(f, ".{key}")?,
@@ -84,6 +86,7 @@ impl fmt::Display for FieldPath {
                 }
             }
         }
+
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! What each field of Istio's kinds does here, compared to Istio. The rows are in `agent/objects/fields/`.
+//! What each field of Istio's kinds does here, compared to Istio. The rows are in
+//! `agent/objects/fields/`.
 
 mod condition;
 mod table;
@@ -48,7 +49,8 @@ impl fmt::Display for FieldFinding {
     }
 }
 
-/// All fields of a resource that differ from Istio, are ignored or are not supported. Empty for kinds of other APIs.
+/// All fields of a resource that differ from Istio, are ignored or are not supported. Empty for
+/// kinds of other APIs.
 pub fn findings(object: &Value) -> Vec<FieldFinding> {
     report(object, Status::Differs)
 }
@@ -65,6 +67,7 @@ fn report(object: &Value, minimum: Status) -> Vec<FieldFinding> {
     if !text("apiVersion").contains(".istio.io/") {
         return Vec::new();
     }
+
     let mut reported = BTreeSet::new();
     let matches = Search::run(text("kind"), object, minimum).into_iter();
     matches
@@ -96,19 +99,23 @@ pub(crate) fn supported_part(
         } else {
             Verdict::Invalid
         };
+
         return Err(Finding {
             field: found.field.clone(),
             message: found.row.message(),
             verdict,
         });
     }
+
     if matches.is_empty() {
         return Ok(None);
     }
+
     let mut supported = object.clone();
     for found in &matches {
         remove(&mut supported, found.field.steps());
     }
+
     Ok(Some(supported))
 }
 
@@ -152,18 +159,21 @@ impl<'a> Search<'a> {
         let (Some(table), Some(spec)) = (KINDS.get(kind), object.get("spec")) else {
             return Vec::new();
         };
+
         let mut search = Self {
             resource: object,
             spec,
             minimum,
             matches: Vec::new(),
         };
+
         search.visit(table, spec, &FieldPath::of(&["spec"]));
         search.matches
     }
 
     fn visit(&mut self, table: &'static Field, parent: &Value, path: &FieldPath) {
         let minimum = self.minimum;
+
         for (key, value) in parent.as_object().into_iter().flatten() {
             let known = table
                 .fields
@@ -172,6 +182,7 @@ impl<'a> Search<'a> {
             let Some((&name, field)) = known.filter(|(_, field)| field.worst >= minimum) else {
                 continue;
             };
+
             let path = path.clone().key(key);
             let scope = Scope {
                 resource: self.resource,
@@ -179,6 +190,7 @@ impl<'a> Search<'a> {
                 parent,
                 value,
             };
+
             for row in field.rows.iter().filter(|row| row.status >= minimum) {
                 let has_effect = row.condition.holds(scope);
                 if has_effect || field.is_always_removed() {
@@ -190,6 +202,7 @@ impl<'a> Search<'a> {
                     });
                 }
             }
+
             match value {
                 Value::Array(items) => {
                     for (index, item) in items.iter().enumerate() {

@@ -1,8 +1,8 @@
 //! The Gateway API: Gateways, and routes for them and for requests to services (GAMMA).
 //!
-//! Types in `fields` validate single values, so that serde reports the field of an error. Reading order: `parents` →
-//! `matches` and `grpc_matches` → `filters` → `backends` → `rules` → `stream_route`; `route_object` for the status. `listener` →
-//! `gateway` → the other kinds.
+//! Types in `fields` validate single values, so that serde reports the field of an error. Reading
+//! order: `parents` → `matches` and `grpc_matches` → `filters` → `backends` → `rules` →
+//! `stream_route`; `route_object` for the status. `listener` → `gateway` → the other kinds.
 
 pub mod backend_tls_policy;
 mod backends;
@@ -120,15 +120,19 @@ fn decode<R: Rule>(document: &Document<'_>) -> Result<HttpRoute, Finding> {
         &["hostnames", "parentRefs", "rules", "useDefaultGateways"],
     )?;
     let namespace = document.namespace()?;
-    // Parents come first, because routes of other parents can have rules that only these understand.
+
+    // Parents come first, because routes of other parents can have rules that only these
+    // understand.
     let Parents { parent_refs } = document.spec()?;
     let (parents, clients) = parents::services(&parent_refs.0, &namespace)?;
+
     let service_entries: Vec<_> = parent_refs
         .0
         .iter()
         .filter(|parent| parent.is_service_entry())
         .cloned()
         .collect();
+
     let gateways: Vec<_> = parent_refs
         .0
         .into_iter()
@@ -141,11 +145,13 @@ fn decode<R: Rule>(document: &Document<'_>) -> Result<HttpRoute, Finding> {
             message,
         ));
     }
+
     let verdict = if parents.is_empty() {
         Verdict::Unsupported
     } else {
         Verdict::Invalid
     };
+
     let (hostnames, rules, created) = decode_rules::<R>(document, &namespace)
         .map_err(|finding| Finding { verdict, ..finding })?;
     let routes = HttpRoutes {
@@ -155,6 +161,7 @@ fn decode<R: Rule>(document: &Document<'_>) -> Result<HttpRoute, Finding> {
         order: Order::MostSpecific,
         created,
     };
+
     Ok(HttpRoute {
         routes,
         gateways,
@@ -170,20 +177,24 @@ fn decode_rules<R: Rule>(
 ) -> Result<(Vec<Hostname>, Vec<HttpRule>, String), Finding> {
     let Manifest::<R> { metadata, spec } = document.parse()?;
     let field = FieldPath::of(&["spec", "rules"]);
+
     let rules = if spec.rules.0.is_empty() {
         R::defaults()
     } else {
         spec.rules.0
     };
+
     let translate = |(index, rule): (usize, R)| {
         rule.translate(namespace)
             .map_err(|message| Finding::new(field.clone().index(index), message))
     };
+
     let rules = rules
         .into_iter()
         .enumerate()
         .map(translate)
         .collect::<Result<Vec<_>, _>>()?;
+
     let matches: usize = rules.iter().map(|rule| rule.matches.len()).sum();
     if matches > MAX_MATCHES {
         return Err(Finding::new(
@@ -191,6 +202,7 @@ fn decode_rules<R: Rule>(
             format!("has {matches} matches, at most {MAX_MATCHES} are allowed"),
         ));
     }
+
     Ok((
         spec.hostnames.0,
         rules,
@@ -224,6 +236,7 @@ impl Kind for GrpcRoute {
             service_entries,
             hostnames,
         } = decode::<rules::GrpcRouteRule>(document)?;
+
         Ok(Self {
             routes,
             gateways,

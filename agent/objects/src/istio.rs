@@ -1,12 +1,14 @@
 //! Istio's API `networking.istio.io`, translated into the neutral rules of `agent-policy`.
 //!
-//! Every type of this module deserializes one part of a resource and validates it at the same time, so that an error
-//! has the path of its field. The types lack the fields that [`crate::fields`] ignores or rejects.
+//! Every type of this module deserializes one part of a resource and validates it at the same time,
+//! so that an error has the path of its field. The types lack the fields that [`crate::fields`]
+//! ignores or rejects.
 //!
-//! Reading order: `values` → `host` → `text_match` → `headers` → `http_match` → `forward` → `http_route` → `places` → `rules` →
-//! `virtual_service`; `connection_pool` → `traffic_policy` → `destination_rule`; `workload_entry` → `service_entry`; `sidecar`;
-//! `gateway_tls` → `gateway`; `selection` → `access_values` → `access_conditions` → `authorization_policy`; `request_authentication`;
-//! `telemetry`; `envoy_filter`; `unsupported`.
+//! Reading order: `values` → `host` → `text_match` → `headers` → `http_match` → `forward` →
+//! `http_route` → `places` → `rules` → `virtual_service`; `connection_pool` → `traffic_policy` →
+//! `destination_rule`; `workload_entry` → `service_entry`; `sidecar`; `gateway_tls` → `gateway`;
+//! `selection` → `access_values` → `access_conditions` → `authorization_policy`;
+//! `request_authentication`; `telemetry`; `envoy_filter`; `unsupported`.
 
 mod access_conditions;
 mod access_values;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use federation_model::ServiceId;
 use serde::{Deserialize, Serialize};
 
-/// Namespace (empty for kinds of the whole cluster) and name. Written as `namespace/name` or `name`.
+/// Namespace (empty for kinds of the whole cluster) and name. Written as `namespace/name` or
+/// `name`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct ObjectKey {

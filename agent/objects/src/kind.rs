@@ -36,7 +36,8 @@ const METADATA_FIELDS: [&str; 15] = [
     "uid",
 ];
 
-/// Decodes an object of a known kind and checks its metadata. For Istio's kinds, the table of [`fields`] applies first.
+/// Decodes an object of a known kind and checks its metadata. For Istio's kinds, the table of
+/// [`fields`] applies first.
 ///
 /// # Errors
 /// With the first error and its field.
@@ -47,13 +48,16 @@ pub fn decode<K: Kind>(document: &Document<'_>) -> Result<K, Finding> {
     } else {
         None
     };
+
     let object = match &supported {
         Some(tree) => K::decode(&document.with_tree(tree))?,
         None => K::decode(document)?,
     };
+
     if K::RESOURCE.namespaced {
         document.namespace()?;
     }
+
     checks::subdomain(&document.key().name)?;
     Ok(object)
 }

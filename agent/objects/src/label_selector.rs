@@ -80,6 +80,7 @@ mod tests {
     #[test]
     fn all_conditions_must_be_fulfilled() {
         let labels: BTreeMap<String, String> = [("env".to_owned(), "test".to_owned())].into();
+
         let expression = |key: &str, operator: &str, values: &[&str]| json!({ "matchExpressions": [{ "key": key, "operator": operator, "values": values }] });
         for (selector, expected) in [
             (json!({}), true),

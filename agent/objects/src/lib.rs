@@ -1,12 +1,13 @@
 //! The Kubernetes objects that the agent plans with: one file per kind.
 //!
-//! Both sources read every kind through its [`Kind`]: the `files` source (`agent-agent`) from YAML, the `kubernetes`
-//! source (`agent-kubernetes`) from the API server. What they have read is [`LocalObjects`]. This crate does no I/O and
-//! knows no clock.
+//! Both sources read every kind through its [`Kind`]: the `files` source (`agent-agent`) from YAML,
+//! the `kubernetes` source (`agent-kubernetes`) from the API server. What they have read is
+//! [`LocalObjects`]. This crate does no I/O and knows no clock.
 //!
 //! # Adding a kind
 //!
-//! 1. Write `src/<kind>.rs`: the type that the plan receives, and its [`Kind`] (see `failover_policy.rs`):
+//! 1. Write `src/<kind>.rs`: the type that the plan receives, and its [`Kind`] (see
+//!    `failover_policy.rs`):
 //!
 //!    ```
 //!    use agent_objects::{Document, FieldPath, Finding, Kind, Resource};
@@ -45,12 +46,14 @@
 //!        }
 //!    }
 //!    ```
-//! 2. Add the module below and a line to the list in `local_objects.rs`: `reference_grants: ReferenceGrant,`.
+//! 2. Add the module below and a line to the list in `local_objects.rs`:
+//!    `reference_grants: ReferenceGrant,`.
 //!
-//! The plan then finds the objects in `LocalObjects::reference_grants`. Errors are reported with file, line and
-//! field, or with the object's name; the last valid version stays in use. The API server is watched as soon as the CRD
-//! is installed. For that the agent needs the right to read the kind: add it to `agent/kubernetes/src/permissions.rs`
-//! and to the chart's role (a test compares the two).
+//! The plan then finds the objects in `LocalObjects::reference_grants`. Errors are reported with
+//! file, line and field, or with the object's name; the last valid version stays in use. The API
+//! server is watched as soon as the CRD is installed. For that the agent needs the right to read
+//! the kind: add it to `agent/kubernetes/src/permissions/rules.rs` and to the chart's role (a test
+//! compares the two).
 //!
 //! Reading order: [`Resource`] → [`Document`] → [`Kind`] → one of the kinds → [`LocalObjects`].
 

@@ -6,7 +6,8 @@ use std::marker::PhantomData;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 
-/// A list of at most `MAX` entries. Reading stops there: an entry such as `{}` needs much more memory than text.
+/// A list of at most `MAX` entries. Reading stops there: an entry such as `{}` needs much more
+/// memory than text.
 #[derive(Debug)]
 pub(crate) struct List<T, const MAX: usize>(pub(crate) Vec<T>);
 
@@ -48,6 +49,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for ListVisitor<T,
             }
             list.push(entry);
         }
+
         Ok(List(list))
     }
 }

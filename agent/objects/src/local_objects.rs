@@ -22,11 +22,13 @@ use crate::{
     TrafficExtension, UdpRoute, VirtualService, WasmPlugin, WorkloadGroup,
 };
 
-/// Declares [`LocalObjects`], [`KINDS`] and [`TABLE_KINDS`] from the list of kinds at the end of this file.
+/// Declares [`LocalObjects`], [`KINDS`] and [`TABLE_KINDS`] from the list of kinds at the end of
+/// this file.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $table:ident: $kind:ident,)*) => {
-        /// The objects of this cluster, as a source last read them. Every change makes a new version, which shares
-        /// unchanged objects with the one before: a copy costs pointers, and equal pointers mean equal objects.
+        /// The objects of this cluster, as a source last read them. Every change makes a new
+        /// version, which shares unchanged objects with the one before: a copy costs pointers, and
+        /// equal pointers mean equal objects.
         #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
         pub struct LocalObjects {
             /// Namespaces that exist and are not being deleted.
@@ -40,7 +42,8 @@ macro_rules! kinds {
             /// ServiceExports.
             #[serde(with = "pairs")]
             pub exports: BTreeMap<ServiceId, Arc<ServiceExport>>,
-            /// The derived Services of imports, by their own name. Only the `kubernetes` source has them.
+            /// The derived Services of imports, by their own name. Only the `kubernetes` source has
+            /// them.
             #[serde(default, with = "pairs")]
             pub derived_services: BTreeMap<ServiceId, Arc<DerivedService>>,
             $($(#[$doc])* #[serde(default)] pub $table: Table<$kind>,)*
@@ -93,7 +96,8 @@ pub fn put<K: Ord, T: PartialEq>(map: &mut BTreeMap<K, Arc<T>>, key: K, object: 
     changed
 }
 
-/// Kinds that only files have. Of the API server, the agent reads the objects that Kubernetes makes of them.
+/// Kinds that only files have. Of the API server, the agent reads the objects that Kubernetes makes
+/// of them.
 pub const FILE_KINDS: &[AnyKind] = &[AnyKind::of::<Endpoints>()];
 
 // The snapshot on disk has these names, or those in `rename`.
@@ -145,7 +149,6 @@ kinds! {
     udp_routes: UdpRoute,
     /// Services that expect TLS from Gateways.
     backend_tls_policies: BackendTlsPolicy,
-    /// Istio Gateways.
     istio_gateways: IstioGateway,
     /// EnvoyFilters, also those of namespaces that may have none.
     envoy_filters: EnvoyFilter,

@@ -1,4 +1,5 @@
-//! `NetworkPolicy`: only which pods it isolates from incoming connections. The CNI enforces its rules.
+//! `NetworkPolicy`: only which pods it isolates from incoming connections. The CNI enforces its
+//! rules.
 
 use std::collections::BTreeMap;
 
@@ -51,6 +52,7 @@ mod tests {
     #[test]
     fn policy_may_isolate_a_service_unless_their_selectors_contradict() {
         let selector = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
+
         let expression = |key: &str, operator: &str| json!({"podSelector": {"matchExpressions": [{"key": key, "operator": operator, "values": ["web"]}]}});
         for (spec, expected) in [
             (json!({}), true),

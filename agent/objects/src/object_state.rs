@@ -14,7 +14,6 @@ pub struct ObjectState {
     pub generation: i64,
     /// `metadata.uid`.
     pub uid: String,
-    /// `status`.
     pub status: Value,
 }
 
@@ -41,6 +40,7 @@ impl ObjectState {
             generation,
             uid,
         } = metadata;
+
         Ok(Self {
             created: creation_timestamp.unwrap_or_default(),
             generation,

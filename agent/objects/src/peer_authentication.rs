@@ -89,12 +89,14 @@ impl Kind for PeerAuthentication {
         let Manifest { metadata, spec } = document.parse()?;
         let selector = spec.selector.unwrap_or_default().match_labels;
         let field = FieldPath::of(&["spec", "portLevelMtls"]);
+
         if selector.is_empty() && !spec.port_level_mtls.is_empty() {
             return Err(Finding::new(
                 field,
                 "requires a selector, because ports belong to workloads",
             ));
         }
+
         let port = |(port, mtls): (String, Mtls)| match port.parse() {
             Ok(number) if number != 0 => Ok((number, mtls.into())),
             _ => Err(Finding::new(
@@ -102,11 +104,13 @@ impl Kind for PeerAuthentication {
                 "is not a port from 1 to 65535",
             )),
         };
+
         let ports = spec
             .port_level_mtls
             .into_iter()
             .map(port)
             .collect::<Result<_, _>>()?;
+
         let created = metadata.creation_timestamp.unwrap_or_default();
         Ok(Self {
             selector,
@@ -138,12 +142,14 @@ mod tests {
             "mtls": { "mode": "STRICT" },
             "portLevelMtls": { "8080": { "mode": "DISABLE" }, "9090": { "mode": "UNSET" } },
         });
+
         let policy = decode(&spec).unwrap();
         assert_eq!(policy.mode, Some(PeerMode::Strict));
         assert_eq!(
             policy.ports,
             [(8080, Some(PeerMode::Disable)), (9090, None)].into()
         );
+
         let inherited = decode(&json!({ "mtls": {} })).unwrap();
         assert_eq!((inherited.mode, inherited.selector.len()), (None, 0));
     }

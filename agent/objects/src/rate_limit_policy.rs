@@ -63,6 +63,7 @@ impl Kind for RateLimitPolicy {
             target_refs,
             limits,
         } = document.spec()?;
+
         let limit = |(index, limit): (usize, Limit)| {
             let seconds = limit.seconds.map_or(1, NonZeroU32::get);
             if seconds > MAX_SECONDS {
@@ -74,6 +75,7 @@ impl Kind for RateLimitPolicy {
                     format!("is more than {MAX_SECONDS}, which is a day"),
                 ));
             }
+
             Ok(RequestLimit {
                 requests: limit.requests,
                 interval: Duration::from_secs(seconds.into()),
@@ -84,12 +86,14 @@ impl Kind for RateLimitPolicy {
                 paths: limit.paths.into_iter().map(|path| path.0).collect(),
             })
         };
+
         let limits = limits
             .0
             .into_iter()
             .enumerate()
             .map(limit)
             .collect::<Result<_, _>>()?;
+
         Ok(Self {
             selection: selection(selector, None, target_refs)?,
             limits,

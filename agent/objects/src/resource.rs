@@ -15,8 +15,8 @@ pub struct Resource {
     pub versions: &'static [&'static str],
     /// Whether its objects are in namespaces.
     pub namespaced: bool,
-    /// What does not work while the CRD is not installed, for a warning. `None` if the kind is optional or part of
-    /// Kubernetes itself.
+    /// What does not work while the CRD is not installed, for a warning. `None` if the kind is
+    /// optional or part of Kubernetes itself.
     pub without_crd: Option<&'static str>,
 }
 
@@ -59,8 +59,10 @@ impl Resource {
         } else {
             "istio_".to_owned()
         };
+
         let mut chars = self.plural.chars().peekable();
         let mut after_lowercase = false;
+
         while let Some(c) = chars.next() {
             let word_begins = c.is_uppercase()
                 && (after_lowercase || chars.peek().is_some_and(|c| c.is_lowercase()));
@@ -70,6 +72,7 @@ impl Resource {
             label.push(c.to_ascii_lowercase());
             after_lowercase = c.is_lowercase();
         }
+
         label
     }
 
@@ -131,11 +134,13 @@ mod tests {
                 namespaced: true,
                 without_crd: None,
             };
+
             assert_eq!(
                 (resource.name().as_str(), resource.label().as_str()),
                 (name, label)
             );
             assert_eq!(resource.path("v1"), format!("/apis/example.com/v1/{name}"));
+
             let object = resource.object_path("v1", &ObjectKey::from("demo/a".to_owned()));
             assert_eq!(
                 object,

@@ -29,11 +29,13 @@ impl Kind for Service {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let service: Self = document.parse_fast()?;
         document.service_id()?;
+
         let ports = service
             .spec
             .as_ref()
             .and_then(|spec| spec.ports.as_deref())
             .unwrap_or_default();
+
         for (index, port) in ports.iter().enumerate() {
             let path = FieldPath::of(&["spec", "ports"]).index(index);
             checks::port(
@@ -43,6 +45,7 @@ impl Kind for Service {
                 port.name.as_deref(),
             )?;
         }
+
         Ok(service)
     }
 }

@@ -16,7 +16,8 @@ const ANNOTATION_PREFIX: &str = "isthmus.dev/";
 pub struct ServiceExport {
     /// The object's own annotations under `isthmus.dev/`.
     pub annotations: BTreeMap<String, String>,
-    /// The names of its own labels under `isthmus.dev/`. They have no effect, and are probably meant as annotations.
+    /// The names of its own labels under `isthmus.dev/`. They have no effect, and are probably
+    /// meant as annotations.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_labels: BTreeSet<String>,
     /// `spec.exportedLabels`.
@@ -61,9 +62,11 @@ impl Kind for ServiceExport {
         document.only_fields(&["spec"], &["exportedAnnotations", "exportedLabels"])?;
         let Manifest { metadata, spec } = document.parse_fast()?;
         document.service_id()?;
+
         let spec = spec.unwrap_or_default();
         let mut annotations = metadata.annotations.unwrap_or_default();
         annotations.retain(|key, _| key.starts_with(ANNOTATION_PREFIX));
+
         let labels = metadata.labels.unwrap_or_default().into_keys();
         Ok(Self {
             annotations,
@@ -104,6 +107,7 @@ mod tests {
             Value::Null,
         )
         .unwrap();
+
         assert_eq!(
             export.annotations.keys().collect::<Vec<_>>(),
             ["isthmus.dev/scope"]
@@ -116,6 +120,7 @@ mod tests {
             let metadata = format!(r#"{{"namespace": "demo", "name": "echo"{metadata}}}"#);
             format!(r#"{{"kind": "ServiceExport", "metadata": {metadata}{rest}}}"#)
         };
+
         for (text, expected) in [
             (
                 manifest(r#", "annotation": {"isthmus.dev/scope": "west"}"#, ""),

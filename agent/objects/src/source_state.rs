@@ -14,7 +14,8 @@ pub struct SourceState {
     pub objects: LocalObjects,
     /// Current problems, by file and line, or by object.
     pub problems: Vec<Problem>,
-    /// Whether the source has been read since the start. Until then, empty `objects` mean "unknown".
+    /// Whether the source has been read since the start. Until then, empty `objects` mean
+    /// "unknown".
     pub loaded: bool,
 }
 
@@ -352,15 +353,18 @@ impl Serialize for Subject {
 }
 
 impl fmt::Display for Problem {
-    /// `demo.yaml:12:9: spec.ports[0].port: 0 is not a port number`, or the object in place of file and line.
+    /// `demo.yaml:12:9: spec.ports[0].port: 0 is not a port number`, or the object in place of file
+    /// and line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.object {
             Some(object) => write!(f, "{object}")?,
             None => f.write_str(&self.file)?,
         }
+
         for position in [self.line, self.column].into_iter().flatten() {
             write!(f, ":{position}")?;
         }
+
         match &self.field {
             Some(field) => write!(f, ": {field}: {}", self.message),
             None => write!(f, ": {}", self.message),

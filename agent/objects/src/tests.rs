@@ -1,4 +1,5 @@
-//! The recipe of the crate documentation, followed: a kind that is declared here, read as both sources read it.
+//! The recipe of the crate documentation, followed: a kind that is declared here, read as both
+//! sources read it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +54,7 @@ fn new_kind_is_read_alike_from_files_and_api_server() {
         languages: vec!["en".to_owned()],
     };
     assert_eq!(both(&object), [Ok(greeting()), Ok(greeting())]);
+
     for (object, message) in [
         (
             json!({"metadata": metadata, "spec": {"text": "hello", "languages": ["en", 5]}}),
@@ -79,6 +81,7 @@ fn new_kind_is_read_alike_from_files_and_api_server() {
 fn every_kind_is_listed_once() {
     let names: BTreeSet<String> = KINDS.iter().map(|kind| kind.resource.label()).collect();
     assert_eq!(names.len(), KINDS.len());
+
     assert_eq!(
         names.into_iter().collect::<Vec<_>>(),
         [
@@ -140,24 +143,29 @@ fn stored_objects_are_shared_and_survive_a_snapshot() {
             json!({"metadata": {"namespace": "demo", "name": "all"}, "spec": {"threshold": 50}}),
         ),
     ];
+
     let mut objects = LocalObjects::default();
     for (name, manifest) in &manifests {
         let kind = KINDS
             .iter()
             .find(|kind| kind.resource.kind == *name)
             .unwrap();
+
         let document = Document::from_value(manifest).unwrap();
         let object = (kind.decode)(&document).unwrap();
         assert!(
             Arc::clone(&object).store(document.key(), &mut objects),
             "{name} is new"
         );
+
         assert!(
             !object.store(document.key(), &mut objects),
             "{name} is there already"
         );
     }
+
     let snapshot = serde_json::to_value(&objects).unwrap();
+
     // The format of snapshots that exist.
     assert_eq!(snapshot["namespaces"], json!(["demo"]));
     assert_eq!(snapshot["services"][0][0], "demo/echo");
@@ -165,12 +173,14 @@ fn stored_objects_are_shared_and_survive_a_snapshot() {
         (&snapshot["slices"][0][0], &snapshot["slices"][0][1]),
         (&json!("demo/echo"), &json!("echo-1"))
     );
+
     assert_eq!(snapshot["exports"][0][0], "demo/echo");
     assert!(snapshot["policies"]["demo/all"].is_object());
     assert_eq!(
         serde_json::from_value::<LocalObjects>(snapshot).unwrap(),
         objects
     );
+
     let policies = TABLE_KINDS
         .iter()
         .find(|table| table.kind.resource == FailoverPolicyResource::RESOURCE)

@@ -1,7 +1,8 @@
 //! Authorization for a workload, in one neutral form.
 //!
-//! A request is denied if an authorizer denies it, or if a policy of [`PolicyAction::Deny`] matches it. Otherwise it is allowed if the
-//! workload has no policies of [`PolicyAction::Allow`], or if one of them matches.
+//! A request is denied if an authorizer denies it, or if a policy of [`PolicyAction::Deny`] matches
+//! it. Otherwise it is allowed if the workload has no policies of [`PolicyAction::Allow`], or if
+//! one of them matches.
 
 mod aliases;
 mod attachment;
@@ -121,7 +122,8 @@ pub enum Attribute {
     Header(String, Vec<Glob>),
     /// HTTP: the issuer and the subject of the client's token, as `issuer/subject`.
     TokenSubject(Vec<Glob>),
-    /// HTTP: a claim of the client's token, by the names that lead to it. Of a list, one entry must match.
+    /// HTTP: a claim of the client's token, by the names that lead to it. Of a list, one entry must
+    /// match.
     Claim(Vec<String>, Vec<Glob>),
 }
 

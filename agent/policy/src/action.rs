@@ -15,7 +15,6 @@ pub enum Action {
     Respond {
         /// The status code.
         status: u16,
-        /// The body.
         body: String,
         /// Changes of its headers.
         #[serde(default)]
@@ -51,6 +50,7 @@ impl Action {
         } else {
             None
         };
+
         forward.into_iter().flat_map(|Forward { to, mirrors, .. }| {
             let mirrors = mirrors.iter_mut().map(|mirror| &mut mirror.to);
             to.iter_mut().filter_map(|to| to.to.as_mut()).chain(mirrors)
@@ -65,9 +65,7 @@ pub struct Redirect {
     pub scheme: Option<String>,
     /// The host, without a port.
     pub host: Option<String>,
-    /// The port.
     pub port: RedirectPort,
-    /// The path.
     pub path: Option<PathRewrite>,
     /// 301, 302, 303, 307 or 308.
     pub status: u16,
@@ -76,7 +74,6 @@ pub struct Redirect {
     pub headers: HeaderChanges,
 }
 
-/// The port of a redirect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RedirectPort {
     /// That of the request, unless the scheme changes.
@@ -94,9 +91,11 @@ pub enum RedirectPort {
 pub enum PathRewrite {
     /// Replaces the whole path.
     Full(String),
-    /// Replaces the prefix that the rule matched, or the whole path if the rule matched an exact one.
+    /// Replaces the prefix that the rule matched, or the whole path if the rule matched an exact
+    /// one.
     Prefix(String),
-    /// The same without regard to segments: with `/` instead of `/api`, `/api/users` becomes `//users`.
+    /// The same without regard to segments: with `/` instead of `/api`, `/api/users` becomes
+    /// `//users`.
     LiteralPrefix(String),
     /// Replaces each match. `\1` stands for the first group.
     Regex {
@@ -116,7 +115,8 @@ pub struct HeaderChanges {
     pub add: Vec<(String, String)>,
     /// Removes a header.
     pub remove: Vec<String>,
-    /// Whether the values are in Envoy's format, with variables such as `%REQ(x)%`. Otherwise they are literal.
+    /// Whether the values are in Envoy's format, with variables such as `%REQ(x)%`. Otherwise they
+    /// are literal.
     #[serde(default)]
     pub has_variables: bool,
 }

@@ -1,4 +1,5 @@
-//! The HTTP routes of an ExternalName Service. Its clients connect to its target, so only the host of a request tells them apart.
+//! The HTTP routes of an ExternalName Service. Its clients connect to its target, so only the host
+//! of a request tells them apart.
 
 use federation_model::ServiceId;
 
@@ -12,12 +13,12 @@ use crate::{
 pub struct AliasRoutes {
     /// The ExternalName Service.
     pub service: ServiceId,
-    /// Its rules.
     pub rules: PortRoutes,
 }
 
 impl AliasRoutes {
-    /// The rules of a client, for the requests that name the Service. The last one responds to the rest of them with status 404.
+    /// The rules of a client, for the requests that name the Service. The last one responds to the
+    /// rest of them with status 404.
     pub fn for_client(&self, client: Client<'_>) -> Vec<PortRoute> {
         let applies = self.rules.applicable(client);
         let mut rules: Vec<PortRoute> = self
@@ -27,6 +28,7 @@ impl AliasRoutes {
             .filter(|rule| applies(rule))
             .cloned()
             .collect();
+
         let not_found = rules.last().map(|last| PortRoute {
             matching: HttpMatch::default(),
             action: Action::Respond {
@@ -37,13 +39,16 @@ impl AliasRoutes {
             .into(),
             ..last.clone()
         });
+
         rules.extend(not_found);
         let names = ValueMatch::Is(Text::Regex(self.names(client)));
+
         for rule in &mut rules {
             rule.matching
                 .headers
                 .push((":authority".to_owned(), names.clone()));
         }
+
         rules
     }
 
@@ -55,6 +60,7 @@ impl AliasRoutes {
         } else {
             ""
         };
+
         let domain = cluster_domain().replace('.', r"\.");
         Pattern::trusted(format!(
             r"(?i){name}(\.{namespace}(\.svc(\.{domain})?)?){optional}(:[0-9]+)?"

@@ -1,6 +1,7 @@
 //! The DNS domain of the cluster's Services.
 //!
-//! It is a constant of the process, because the decoder of each resource needs it, and `serde` passes no context.
+//! It is a constant of the process, because the decoder of each resource needs it, and `serde`
+//! passes no context.
 
 use std::sync::OnceLock;
 

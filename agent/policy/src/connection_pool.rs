@@ -17,7 +17,6 @@ pub struct ConnectionLimits {
     pub requests: Option<u32>,
     /// Retries at the same time.
     pub retries: Option<u32>,
-    /// Requests per connection.
     pub requests_per_connection: Option<u32>,
     /// How long an HTTP connection may be idle; zero: forever.
     pub idle_timeout: Option<Duration>,
@@ -85,7 +84,6 @@ pub struct RetryBudget {
     pub interval: Option<Duration>,
 }
 
-/// A version of the PROXY protocol.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProxyProtocolVersion {
     /// A line of text.

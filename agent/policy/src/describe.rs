@@ -9,8 +9,8 @@ mod tests;
 use crate::{Client, Clients, PortRoute, PortRoutes, Request};
 
 impl PortRoutes {
-    /// All rules, each with the reason why it does not match a request, as a phrase that follows its name. The first one without
-    /// a reason is the one that [`Self::select`] returns.
+    /// All rules, each with the reason why it does not match a request, as a phrase that follows
+    /// its name. The first one without a reason is the one that [`Self::select`] returns.
     pub fn evaluate<'a>(
         &'a self,
         client: Client<'a>,
@@ -34,6 +34,7 @@ fn unmet_condition(route: &PortRoute, client: Client<'_>, request: &Request) -> 
     {
         return Some(format!("is only for {}", route.clients));
     }
+
     let mut conditions = condition::split(&route.matching).into_iter();
     let unmet =
         conditions.find(|(_, condition)| !condition.selects(client) || !condition.matches(request));

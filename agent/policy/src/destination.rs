@@ -15,7 +15,8 @@ pub enum Domain {
     Clusterset,
     /// `svc.cluster.local`: the endpoints of the local cluster.
     Cluster,
-    /// External services, which ServiceEntries declare. Their ids follow from their names: see [`Hostname::id`].
+    /// External services, which ServiceEntries declare. Their ids follow from their names: see
+    /// [`Hostname::id`].
     External,
 }
 
@@ -27,8 +28,9 @@ const ANY: &str = "any---name";
 const NO_DOMAIN: &str = "no----domain";
 
 impl Hostname {
-    /// The id of the host in [`Domain::External`]: its first label is the name, and the rest the namespace. So `example.com` has
-    /// the same id as a Service that resources call `example.com`. `None` for `*`, or if a part is too long.
+    /// The id of the host in [`Domain::External`]: its first label is the name, and the rest the
+    /// namespace. So `example.com` has the same id as a Service that resources call `example.com`.
+    /// `None` for `*`, or if a part is too long.
     pub fn id(&self) -> Option<ServiceId> {
         let Some((name, domain)) = self.as_str().split_once('.') else {
             return Some(ServiceId {
@@ -36,11 +38,13 @@ impl Hostname {
                 name: self.as_str().parse().ok()?,
             });
         };
+
         let name = if name == "*" {
             ANY
         } else {
             Some(name).filter(|name| *name != ANY)?
         };
+
         let domain = Some(domain).filter(|domain| !domain.contains(DOT))?;
         Some(ServiceId {
             namespace: domain.replace('.', DOT).parse().ok()?,
@@ -73,22 +77,22 @@ impl Domain {
 pub struct ServiceRef {
     /// The service.
     pub id: ServiceId,
-    /// `None` if the resource does not say it, as with the host `reviews`: a rule for such a service applies in all
-    /// domains, and its destinations are in the domain of the request if they exist there.
+    /// `None` if the resource does not say it, as with the host `reviews`: a rule for such a
+    /// service applies in all domains, and its destinations are in the domain of the request if
+    /// they exist there.
     pub domain: Option<Domain>,
 }
 
 /// Where a request goes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Destination {
-    /// The service.
     pub service: ServiceRef,
     /// `None`: the port of the request, or the only port of the service.
     pub port: Option<NonZeroU16>,
     /// The name of a [`Subset`](crate::Subset) of the service; `None`: all endpoints.
     pub subset: Option<String>,
-    /// The namespace of the route, which decides between the ServiceEntries for a host. `None` in EnvoyFilters, and in resources that an
-    /// earlier release has saved.
+    /// The namespace of the route, which decides between the ServiceEntries for a host. `None` in
+    /// EnvoyFilters, and in resources that an earlier release has saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route_namespace: Option<Namespace>,
 }
@@ -102,11 +106,13 @@ impl ServiceRef {
             .map(|domain| domain.host(&self.id))
     }
 
-    /// Its name, if that is a wildcard which includes the names of Services, such as `*.shop.svc.cluster.local`.
+    /// Its name, if that is a wildcard which includes the names of Services, such as
+    /// `*.shop.svc.cluster.local`.
     pub fn service_wildcard(&self) -> Option<Hostname> {
         if self.domain != Some(Domain::External) || self.id.name.as_str() != ANY {
             return None;
         }
+
         let host = Domain::External.host(&self.id);
         let suffix = host.trim_start_matches('*');
         let includes_services = [cluster_domain(), "clusterset.local"]
@@ -115,6 +121,7 @@ impl ServiceRef {
                 let services = format!(".svc.{domain}");
                 suffix.ends_with(&services) || services.ends_with(suffix)
             });
+
         if includes_services {
             Hostname::try_from(host).ok()
         } else {
@@ -158,6 +165,7 @@ mod tests {
             let id = Hostname::try_from(name.to_owned()).unwrap().id().unwrap();
             assert_eq!(Domain::External.host(&id), name);
         }
+
         for name in ["*", "a.b---c.com", &format!("a.{}.com", "b".repeat(70))] {
             assert_eq!(
                 Hostname::try_from(name.to_owned()).unwrap().id(),

@@ -57,10 +57,11 @@ impl DestinationRule {
             .filter_map(|policy| policy.origination()?.credential.as_ref())
     }
 
-    /// The timeouts of all its ports and subsets. With the default semantics, only HTTP connections have a maximum duration.
+    /// The timeouts of all its ports and subsets. With the default semantics, only HTTP connections
+    /// have a maximum duration.
     pub fn tcp_timeouts(&self, semantics: Semantics) -> TcpTimeouts {
         let timeouts = self.policy.tcp_timeouts;
-        if semantics.is_istio() {
+        if semantics.destinations().limits_tcp_duration {
             timeouts
         } else {
             TcpTimeouts {
@@ -70,14 +71,14 @@ impl DestinationRule {
         }
     }
 
-    /// What applies to a port of the service or of one of its subsets. The settings of a port replace the others completely,
-    /// those of a subset only where it has some.
+    /// What applies to a port of the service or of one of its subsets. The settings of a port
+    /// replace the others completely, those of a subset only where it has some.
     pub fn policy_of(&self, port: u16, subset: Option<&Subset>) -> TrafficPolicy {
         self.policy_with(Semantics::Isthmus, port, subset)
     }
 
-    /// The same as [`Self::policy_of`]. In Istio, a subset replaces the whole load balancer, and its settings for a port replace all that
-    /// a port can have.
+    /// The same as [`Self::policy_of`]. In Istio, a subset replaces the whole load balancer, and
+    /// its settings for a port replace all that a port can have.
     pub fn policy_with(
         &self,
         semantics: Semantics,
@@ -86,24 +87,36 @@ impl DestinationRule {
     ) -> TrafficPolicy {
         let mut policy = self.ports.get(&port).unwrap_or(&self.policy).clone();
         policy.tcp_timeouts = self.tcp_timeouts(semantics);
+
         let Some(subset) = subset else { return policy };
         let own = subset.ports.get(&port).unwrap_or(&subset.policy).clone();
         let has_balancer =
             own.balancing.is_some() || own.warm_up.is_some() || own.locality.is_some();
-        let replaces_all = semantics.is_istio() && subset.ports.contains_key(&port);
-        let replaces_balancer = replaces_all || (semantics.is_istio() && has_balancer);
+
+        let replaces = semantics.destinations().subsets_replace_settings;
+        let replaces_all = replaces && subset.ports.contains_key(&port);
+        let replaces_balancer = replaces_all || (replaces && has_balancer);
         if replaces_balancer || own.balancing.is_some() {
-            (policy.balancing, policy.ring_size) = (own.balancing, own.ring_size);
+            policy.balancing = own.balancing;
+            policy.ring_size = own.ring_size;
         }
+
         if replaces_balancer || own.warm_up.is_some() {
-            (policy.warm_up, policy.warm_up_curve) = (own.warm_up, own.warm_up_curve);
+            policy.warm_up = own.warm_up;
+            policy.warm_up_curve = own.warm_up_curve;
         }
+
         if replaces_balancer || own.locality.is_some() {
-            (policy.locality, policy.is_zone_aware) = (own.locality, own.is_zone_aware);
+            policy.locality = own.locality;
+            policy.is_zone_aware = own.is_zone_aware;
         }
+
         if replaces_all {
-            (policy.limits, policy.outliers, policy.tls) = (None, None, None);
+            policy.limits = None;
+            policy.outliers = None;
+            policy.tls = None;
         }
+
         TrafficPolicy {
             limits: own.limits.or(policy.limits),
             outliers: own.outliers.or(policy.outliers),
@@ -159,7 +172,8 @@ impl Subset {
 pub struct TrafficPolicy {
     /// How an endpoint is selected.
     pub balancing: Option<Balancing>,
-    /// The minimum number of entries of a hash ring. `None` for Maglev, which the default semantics always use.
+    /// The minimum number of entries of a hash ring. `None` for Maglev, which the default semantics
+    /// always use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ring_size: Option<u64>,
     /// How long a new endpoint gets fewer requests.
@@ -173,7 +187,6 @@ pub struct TrafficPolicy {
     /// Whether `locality` is a `zoneAwareLbSetting`, which needs no outlier detection in Istio.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_zone_aware: bool,
-    /// Limits.
     pub limits: Option<ConnectionLimits>,
     /// When a failing endpoint gets no requests.
     pub outliers: Option<OutlierDetection>,
@@ -213,7 +226,8 @@ impl TrafficPolicy {
         }
     }
 
-    /// The key for consistent hashing. The load balancer of a DestinationRule overrides session affinity.
+    /// The key for consistent hashing. The load balancer of a DestinationRule overrides session
+    /// affinity.
     pub fn hash_key(&self, has_session_affinity: bool) -> Option<HashKey> {
         match &self.balancing {
             Some(Balancing::Hash(key)) => Some(key.clone()),
@@ -241,13 +255,10 @@ pub enum Balancing {
 /// What decides which endpoint a request goes to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HashKey {
-    /// A header.
     Header(String),
     /// A cookie. The proxy creates it if `ttl` is set.
     Cookie {
-        /// Its name.
         name: String,
-        /// Its path.
         path: Option<String>,
         /// How long a browser keeps it; zero: until it is closed.
         ttl: Option<Duration>,
@@ -255,9 +266,7 @@ pub enum HashKey {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         attributes: Vec<(String, String)>,
     },
-    /// The client.
     Client,
-    /// A query parameter.
     QueryParameter(String),
 }
 

@@ -110,7 +110,8 @@ pub struct RouteMatch {
 pub struct RouteFields {
     /// Whether the virtual host gets the fields, instead of its routes.
     pub is_for_host: bool,
-    /// Whether the route configuration gets them, instead of its virtual hosts and routes. It has no rate limits.
+    /// Whether the route configuration gets them, instead of its virtual hosts and routes. It has
+    /// no rate limits.
     #[serde(default)]
     pub is_for_configuration: bool,
     /// Changes of requests.
@@ -156,7 +157,6 @@ pub struct Cluster {
     pub name: String,
     /// A host name or an address.
     pub host: String,
-    /// Its port.
     pub port: NonZeroU16,
     /// Whether it gets HTTP/2 instead of HTTP/1.1.
     pub is_http2: bool,
@@ -180,7 +180,6 @@ pub enum Position {
 /// The configuration of a filter. Only Envoy knows its schema.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extension {
-    /// Its name.
     pub name: String,
     /// The type of `config`.
     pub type_url: String,
@@ -193,12 +192,12 @@ pub struct Extension {
 pub struct EnvoyFilters {
     /// The namespaces whose resources apply to all namespaces.
     pub root: RootNamespaces,
-    /// The resources.
     pub resources: ByNamespace<EnvoyFilter>,
 }
 
 impl EnvoyFilters {
-    /// The patches for a workload in the order of their application, each with a name such as `shop/headers[0]`.
+    /// The patches for a workload in the order of their application, each with a name such as
+    /// `shop/headers[0]`.
     pub fn patches(
         &self,
         namespace: &Namespace,
@@ -208,14 +207,17 @@ impl EnvoyFilters {
             .root
             .with(namespace)
             .filter_map(|namespace| self.resources.get_key_value(namespace));
+
         let all = in_scope.flat_map(|(namespace, named)| {
             named
                 .iter()
                 .map(move |(name, filter)| (namespace, name, filter))
         });
+
         let mut selected: Vec<_> = all
             .filter(|(.., filter)| filter.selection.includes(workload) == Some(true))
             .collect();
+
         selected.sort_by_key(|(namespace, _, filter)| {
             (
                 filter.priority,
@@ -223,6 +225,7 @@ impl EnvoyFilters {
                 &filter.created,
             )
         });
+
         let named = selected.into_iter().flat_map(|(namespace, name, filter)| {
             let patches = filter.patches.iter().cloned().enumerate();
             patches.map(move |(index, patch)| (format!("{namespace}/{name}[{index}]"), patch))

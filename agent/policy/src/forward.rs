@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Destination, HeaderChanges, PathRewrite, Text};
 
-/// Forwards a request. The default changes nothing, and forwards it to the service that the client called.
+/// Forwards a request. The default changes nothing, and forwards it to the service that the client
+/// called.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
     /// One of them gets the request. Empty: the service that the client called.
@@ -36,8 +37,8 @@ pub struct Forward {
 /// A destination that gets a share of the requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WeightedDestination {
-    /// Where they go. `None`: the resource must not use this destination, or it is of an unsupported kind. Requests for it get
-    /// [`Forward::missing_status`].
+    /// Where they go. `None`: the resource must not use this destination, or it is of an
+    /// unsupported kind. Requests for it get [`Forward::missing_status`].
     pub to: Option<Destination>,
     /// Its weight. The share is this weight divided by the sum of all.
     pub weight: u32,

@@ -42,6 +42,7 @@ impl Hostname {
             .0
             .match_indices('.')
             .filter_map(|(dot, _)| self.0.get(dot..));
+
         let wildcards = domains
             .map(|domain| format!("*{domain}"))
             .filter(|name| *name != self.0)
@@ -55,7 +56,7 @@ impl Hostname {
         if self.covers(other) {
             Some(other)
         } else {
-            other.covers(self).then_some(self)
+            if other.covers(self) { Some(self) } else { None }
         }
     }
 }
@@ -66,6 +67,7 @@ impl TryFrom<String> for Hostname {
     fn try_from(text: String) -> Result<Self, InvalidHostname> {
         let name = text.to_ascii_lowercase();
         let labels = name.strip_prefix("*.").unwrap_or(&name);
+
         let is_valid = |label: &str| {
             let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
             !label.is_empty()
@@ -73,6 +75,7 @@ impl TryFrom<String> for Hostname {
                 && !label.ends_with('-')
                 && label.chars().all(is_allowed)
         };
+
         if name == "*" || (name.len() <= MAX_LENGTH && labels.split('.').all(is_valid)) {
             Ok(Self(name))
         } else {
@@ -120,7 +123,8 @@ mod tests {
             ("*.example.com", "www.other-example.com", None),
             ("a.example.com", "b.example.com", None),
         ] {
-            let (a, b) = (name(a), name(b));
+            let a = name(a);
+            let b = name(b);
             assert_eq!(a.common(&b).map(Hostname::as_str), common, "{a} and {b}");
             assert_eq!(b.common(&a).map(Hostname::as_str), common, "{b} and {a}");
         }

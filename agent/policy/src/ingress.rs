@@ -1,4 +1,5 @@
-//! What the Envoys of an ingress gateway accept from clients outside of the mesh, and where it goes.
+//! What the Envoys of an ingress gateway accept from clients outside of the mesh, and where it
+//! goes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use serde::{Deserialize, Serialize};
 
-use crate::{Destination, Domain, Hostname, PortRoutes, Semantics, Source};
+use crate::{Destination, Domain, Hostname, PortRoutes, RouteBehavior, SecurityBehavior, Source};
 
 /// The port of the admin interface of sidecars and gateways, on their loopback address.
 pub const ENVOY_ADMIN_PORT: u16 = 15_000;
@@ -30,12 +31,13 @@ pub struct Ingress {
     pub target_ports: BTreeMap<NonZeroU16, NonZeroU16>,
     /// What lies between clients and the gateway.
     pub topology: GatewayTopology,
-    /// By port: sorted sets of TLS hosts. A connection for one host of a set can request the others too.
+    /// By port: sorted sets of TLS hosts. A connection for one host of a set can request the others
+    /// too.
     pub shared_routes: BTreeMap<NonZeroU16, Vec<Vec<Hostname>>>,
     /// The HTTP ports that translate gRPC-Web to gRPC.
     pub grpc_web: BTreeSet<NonZeroU16>,
-    /// With those of Istio, requests get the headers that its gateways add.
-    pub semantics: Semantics,
+    pub route_behavior: RouteBehavior,
+    pub security_behavior: SecurityBehavior,
 }
 
 impl Ingress {
@@ -54,7 +56,8 @@ pub struct GatewayTopology {
     pub proxy_protocol: bool,
 }
 
-/// Destinations with their weights. `None` is one that the resource must not use, or that does not exist.
+/// Destinations with their weights. `None` is one that the resource must not use, or that does not
+/// exist.
 pub type Targets = Vec<(Option<Destination>, u32)>;
 
 /// HTTP routes, by the host that clients request. The most specific host applies.
@@ -65,8 +68,8 @@ pub type HttpHosts = BTreeMap<Hostname, Arc<PortRoutes>>;
 pub enum TcpPort {
     /// HTTP without TLS.
     Http(HttpHosts),
-    /// TLS. The name that the client sends (SNI) selects what happens; the most specific one applies. Connections with other
-    /// names are closed.
+    /// TLS. The name that the client sends (SNI) selects what happens; the most specific one
+    /// applies. Connections with other names are closed.
     Tls(BTreeMap<Hostname, TlsHost>),
     /// Forwards connections.
     Tcp(Targets),
@@ -151,7 +154,6 @@ pub struct TlsOptions {
     pub client_names: Vec<String>,
 }
 
-/// A version of TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TlsVersion {
     /// TLS 1.0.
@@ -185,13 +187,15 @@ impl fmt::Debug for Certificate {
 /// How connections to the endpoints of a service port are encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackendTls {
-    /// The name that is sent (SNI), and that the certificate of the endpoint must have unless there are `names`.
+    /// The name that is sent (SNI), and that the certificate of the endpoint must have unless there
+    /// are `names`.
     pub hostname: Hostname,
     /// The accepted CA certificates, in PEM; `None`: those of the system.
     pub authorities: Option<String>,
     /// If not empty, the certificate must have one of these names.
     pub names: Vec<SubjectName>,
-    /// The name of the client certificate in [`Ingress::certificates`], for endpoints that ask for one.
+    /// The name of the client certificate in [`Ingress::certificates`], for endpoints that ask for
+    /// one.
     pub certificate: Option<String>,
 }
 

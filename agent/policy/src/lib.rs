@@ -1,16 +1,18 @@
-//! Routing rules in one neutral form. The resources of Istio and of the Gateway API are translated into it
-//! (`agent-objects`), and Envoy's configuration is built from it (`agent-xds`).
+//! Routing rules in one neutral form. The resources of Istio and of the Gateway API are translated
+//! into it (`agent-objects`), and Envoy's configuration is built from it (`agent-xds`).
 //!
-//! Reading order: [`Destination`] → [`Text`] → [`HttpMatch`] → [`Action`] → [`HttpRule`] → [`HttpRoutes`], which is what
-//! one resource says → [`PortRoutes`], which combines the resources for a service → [`Routing`]. [`DestinationRule`] says how
-//! clients use a service, [`DestinationRules`] finds the one for a client,
-//! [`ServiceEntry`] declares external services, [`Sidecar`] says what a sidecar may connect
-//! to, and [`Ingress`] what an ingress gateway accepts. [`SecurityPolicies`] define authorization for a workload, and
-//! [`telemetry`] what its proxy reports.
+//! Reading order: [`Destination`] → [`Text`] → [`HttpMatch`] → [`Action`] → [`HttpRule`] →
+//! [`HttpRoutes`], which is what one resource says → [`PortRoutes`], which combines the resources
+//! for a service → [`Routing`]. [`DestinationRule`] says how clients use a service,
+//! [`DestinationRules`] finds the one for a client, [`ServiceEntry`] declares external services,
+//! [`Sidecar`] says what a sidecar may connect to, and [`Ingress`] what an ingress gateway accepts.
+//! [`SecurityPolicies`] define authorization for a workload, and [`telemetry`] what its proxy
+//! reports.
 
 mod access;
 mod action;
 mod alias;
+mod behavior;
 mod client_tls;
 mod cluster_domain;
 mod connection_pool;
@@ -49,6 +51,9 @@ pub use access::{
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use alias::AliasRoutes;
+pub use behavior::{
+    DestinationBehavior, GatewayBehavior, RouteBehavior, SecurityBehavior, UpstreamBehavior,
+};
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};
 pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
 pub use connection_pool::{

@@ -20,7 +20,6 @@ pub enum LocalityLb {
     Distribute(Vec<(LocalityPattern, Vec<(LocalityPattern, u32)>)>),
 }
 
-/// A topology label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopologyLabel {
     /// `topology.istio.io/network`.
@@ -33,15 +32,14 @@ pub enum TopologyLabel {
     Zone,
 }
 
-/// An entry of `failoverPriority`: a label, and the value that endpoints must have. Without one, that of the client.
+/// An entry of `failoverPriority`: a label, and the value that endpoints must have. Without one,
+/// that of the client.
 pub type TopologyMatch = (TopologyLabel, Option<String>);
 
 /// `region/zone`. `None` is a wildcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalityPattern {
-    /// The region.
     pub region: Option<String>,
-    /// The zone.
     pub zone: Option<String>,
 }
 
@@ -50,11 +48,9 @@ pub struct LocalityPattern {
 pub struct Locality<'a> {
     /// The network of its cluster.
     pub network: &'a str,
-    /// Its cluster.
     pub cluster: &'a str,
     /// The region of its cluster.
     pub region: &'a str,
-    /// Its zone.
     pub zone: &'a str,
 }
 
@@ -93,9 +89,11 @@ impl LocalityLb {
         let Self::Failover { priority, regions } = self else {
             return (0, 0);
         };
+
         let matches = |(label, value): &&TopologyMatch| {
             endpoint.label(*label) == value.as_deref().unwrap_or_else(|| client.label(*label))
         };
+
         let distance = match regions.get(client.region) {
             _ if !priority.is_empty() && regions.is_empty() => 0,
             _ if endpoint.region == client.region => {
@@ -104,6 +102,7 @@ impl LocalityLb {
             Some(next) if next != endpoint.region => 3,
             _ => 2,
         };
+
         (
             priority.len() - priority.iter().take_while(matches).count(),
             distance,

@@ -16,7 +16,6 @@ pub struct HttpMatch {
     pub ignore_path_case: bool,
     /// `http` or `https`.
     pub scheme: Option<Text>,
-    /// The method.
     pub method: Option<Text>,
     /// The host, with its port if the client sends one.
     pub authority: Option<Text>,
@@ -26,7 +25,6 @@ pub struct HttpMatch {
     pub query: Vec<(String, Option<Text>)>,
     /// The port to which the client connects.
     pub port: Option<u16>,
-    /// The namespace of the client.
     pub client_namespace: Option<Namespace>,
     /// Labels of the client's pod.
     pub client_labels: BTreeMap<String, String>,
@@ -52,7 +50,6 @@ pub struct Request {
     pub path: String,
     /// `http` or `https`.
     pub scheme: String,
-    /// The method.
     pub method: String,
     /// The host, with its port if the client sends one.
     pub authority: String,
@@ -105,6 +102,7 @@ impl HttpMatch {
         let query = |(name, text): &(String, Option<Text>)| {
             request.query.get(name).is_some_and(|value| is(text, value))
         };
+
         self.path
             .as_ref()
             .is_none_or(|path| self.matches_path(path, &request.path))
@@ -120,7 +118,9 @@ impl HttpMatch {
         if !self.ignore_path_case {
             return condition.matches(path);
         }
+
         let lower = |text: &str| text.to_ascii_lowercase();
+
         match condition {
             Path::Text(Text::Exact(text)) => {
                 Path::Text(Text::Exact(lower(text))).matches(&lower(path))
@@ -134,8 +134,8 @@ impl HttpMatch {
     }
 }
 
-/// The names that lead to a claim of a JWT, if the name of a header stands for one: `@request.auth.claims.a.b` or
-/// `@request.auth.claims[a][b]`.
+/// The names that lead to a claim of a JWT, if the name of a header stands for one:
+/// `@request.auth.claims.a.b` or `@request.auth.claims[a][b]`.
 pub fn claim_path(header: &str) -> Option<Vec<String>> {
     let path = header.strip_prefix("@request.auth.claims")?;
     let names = match path.strip_prefix('.') {

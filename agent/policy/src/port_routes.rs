@@ -45,7 +45,8 @@ impl ServiceRoutes {
 pub enum RouteKind {
     /// A VirtualService.
     VirtualService,
-    /// An HTTPRoute. It has no effect on a port for which a GRPCRoute has the same clients (GEP-1294).
+    /// An HTTPRoute. It has no effect on a port for which a GRPCRoute has the same clients
+    /// (GEP-1294).
     Http,
     /// A GRPCRoute.
     Grpc,
@@ -103,14 +104,16 @@ impl Client<'_> {
 }
 
 impl PortRoutes {
-    /// Merges resources. The order within a resource remains if it says so. Otherwise more specific conditions come first, so that
-    /// a rule for all requests in one resource hides no rule of another; then older resources.
+    /// Merges resources. The order within a resource remains if it says so. Otherwise more specific
+    /// conditions come first, so that a rule for all requests in one resource hides no rule of
+    /// another; then older resources.
     pub fn merge(resources: &[ServiceRoutes], port: NonZeroU16) -> Self {
         let is_for_port = |ports: &BTreeSet<NonZeroU16>| ports.contains(&port);
         let mut resources: Vec<_> = resources
             .iter()
             .filter(|resource| resource.ports.as_ref().is_none_or(is_for_port))
             .collect();
+
         let grpc = resources
             .iter()
             .filter(|resource| resource.kind == RouteKind::Grpc);
@@ -119,24 +122,30 @@ impl PortRoutes {
             resource.kind != RouteKind::Http || !grpc.contains(&&resource.clients)
         });
         resources.sort_by_key(|resource| (&resource.routes.created, &resource.source));
+
         let entries = |resource: &ServiceRoutes| entries(resource, port).into_iter().peekable();
         let mut resources: Vec<_> = resources.into_iter().map(entries).collect();
         let mut merged = Vec::new();
+
         loop {
             let heads = resources.iter_mut().filter_map(|entries| {
                 let precedence = entries.peek()?.matching.precedence();
                 Some((precedence, entries))
             });
+
             // The first of equal ones, which is the oldest.
             let Some((_, entries)) = heads.min_by_key(|(precedence, _)| *precedence) else {
                 break;
             };
+
             merged.extend(entries.next());
         }
+
         Self(merged)
     }
 
-    /// Whether a rule can apply to requests of a client. If none does, its requests go to the service.
+    /// Whether a rule can apply to requests of a client. If none does, its requests go to the
+    /// service.
     pub fn applicable<'a>(&self, client: Client<'a>) -> impl Fn(&PortRoute) -> bool + use<'a> {
         let are_replaced = self
             .0
@@ -181,6 +190,7 @@ fn entries(resource: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
         kind,
         ..
     } = resource;
+
     let mut entries = Vec::new();
     for (number, rule) in (1..).zip(&routes.rules) {
         let of_rule = rule
@@ -190,14 +200,17 @@ fn entries(resource: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
         let source: Arc<str> = format!("{}, {of_rule}", resource.source).into();
         let action = Arc::new(rule.action.clone());
         let all = [HttpMatch::default()];
+
         let matches = if rule.matches.is_empty() {
             all.as_slice()
         } else {
             &rule.matches
         };
+
         let of_port = matches
             .iter()
             .filter(|matching| matching.port.is_none_or(|other| other == port.get()));
+
         entries.extend(of_port.map(|matching| PortRoute {
             source: Arc::clone(&source),
             resource: resource.source.clone(),
@@ -211,10 +224,12 @@ fn entries(resource: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
             action: Arc::clone(&action),
         }));
     }
+
     if routes.order == Order::MostSpecific {
         let precedence = |entry: &PortRoute| -> Precedence { entry.matching.precedence() };
         entries.sort_by_key(precedence);
     }
+
     entries
 }
 
@@ -230,6 +245,7 @@ mod tests {
             path: Some(path),
             ..HttpMatch::default()
         };
+
         HttpRule {
             name: None,
             matches: vec![matching],
@@ -249,6 +265,7 @@ mod tests {
             order,
             created: String::new(),
         };
+
         ServiceRoutes {
             source: Source::new("HTTPRoute", "shop/web"),
             routes: routes.into(),
@@ -273,6 +290,7 @@ mod tests {
             path: path.to_owned(),
             ..Request::default()
         };
+
         routes
             .select(client, &request)
             .map(|route| match *route.action {
@@ -292,6 +310,7 @@ mod tests {
             ],
             Clients::All,
         );
+
         let sorted = resource(
             Order::MostSpecific,
             vec![
@@ -301,7 +320,9 @@ mod tests {
             ],
             Clients::All,
         );
+
         let routes = PortRoutes::merge(&[written, sorted], NonZeroU16::MIN);
+
         for (path, expected) in [
             ("/a/b", 201),
             ("/c", 205),
@@ -317,12 +338,14 @@ mod tests {
     fn conditions_on_ports_and_clients_are_evaluated_before_requests() {
         let mut of_port = rule(prefix("/"), 201);
         of_port.matches.first_mut().unwrap().port = Some(80);
+
         let clients = Clients::In(["shop".parse().unwrap()].into());
         let resources = [resource(
             Order::AsWritten,
             vec![of_port, rule(prefix("/"), 202)],
             clients,
         )];
+
         let merged = |port: u16| PortRoutes::merge(&resources, port.try_into().unwrap());
         assert_eq!(status(&merged(80), "shop", "/"), Some(201));
         assert_eq!(status(&merged(81), "shop", "/"), Some(202));
@@ -337,11 +360,13 @@ mod tests {
             vec![rule(prefix("/a"), 201)],
             Clients::All,
         );
+
         let grpc = resource(
             Order::MostSpecific,
             vec![rule(prefix("/"), 202)],
             Clients::All,
         );
+
         let resources = [
             ServiceRoutes {
                 kind: RouteKind::Http,
@@ -353,6 +378,7 @@ mod tests {
                 ..grpc
             },
         ];
+
         for (port, expected) in [(1, 202), (2, 201)] {
             let routes = PortRoutes::merge(&resources, port.try_into().unwrap());
             assert_eq!(status(&routes, "shop", "/a"), Some(expected), "port {port}");
@@ -373,11 +399,13 @@ mod tests {
                 (present, absent)
             );
         }
+
         let regex = |pattern: &str| Text::Regex(pattern.to_owned().try_into().unwrap());
         assert!(
             regex("a.*|b").matches("ab") && !regex("a|b").matches("ab"),
             "the whole text"
         );
+
         let segments = Path::Segments("/a".to_owned());
         assert!(segments.matches("/a/b") && segments.matches("/a") && !segments.matches("/ab"));
     }

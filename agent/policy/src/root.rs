@@ -5,8 +5,8 @@ use std::str::FromStr;
 use federation_model::Namespace;
 use federation_model::ids::InvalidId;
 
-/// The system namespace, and those that an operator adds, such as `istio-system`. Where only one resource can apply, an earlier
-/// namespace takes precedence.
+/// The system namespace, and those that an operator adds, such as `istio-system`. Where only one
+/// resource can apply, an earlier namespace takes precedence.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RootNamespaces(Vec<Namespace>);
 

@@ -16,7 +16,6 @@ pub struct HttpRoutes {
     pub parents: Vec<Parent>,
     /// The clients to which the rules apply.
     pub clients: Clients,
-    /// The rules.
     pub rules: Vec<HttpRule>,
     /// Which rule applies if several match.
     pub order: Order,
@@ -27,7 +26,6 @@ pub struct HttpRoutes {
 /// A service whose requests follow rules.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parent {
-    /// The service.
     pub service: ServiceRef,
     /// `None`: all ports.
     pub port: Option<NonZeroU16>,
@@ -36,7 +34,6 @@ pub struct Parent {
 /// The clients to which rules apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Clients {
-    /// All.
     #[default]
     All,
     /// Those in these namespaces.
@@ -64,7 +61,8 @@ impl Clients {
         }
     }
 
-    /// Whether it includes a client in `namespace`. A client without a namespace is only in [`Self::All`].
+    /// Whether it includes a client in `namespace`. A client without a namespace is only in
+    /// [`Self::All`].
     pub fn includes(&self, namespace: Option<&str>) -> bool {
         match self {
             Self::All => true,
@@ -102,8 +100,8 @@ pub type Precedence = (
 );
 
 impl HttpMatch {
-    /// The precedence of the Gateway API: an exact path, the longest prefix, a method, more headers, more query parameters. It
-    /// leaves open where regular expressions are.
+    /// The precedence of the Gateway API: an exact path, the longest prefix, a method, more
+    /// headers, more query parameters. It leaves open where regular expressions are.
     pub fn precedence(&self) -> Precedence {
         let path = match &self.path {
             Some(Path::Text(Text::Exact(path))) => (2, path.len()),
@@ -113,6 +111,7 @@ impl HttpMatch {
             }
             None => (0, 0),
         };
+
         (
             Reverse(path),
             Reverse(self.method.is_some()),

@@ -18,8 +18,8 @@ pub struct Routing {
     pub tcp: BTreeMap<(Domain, ServiceId), Vec<StreamRule>>,
     /// How clients use services.
     pub destination_rules: Arc<DestinationRules>,
-    /// External services, by their ids in [`Domain::External`]. Several resources can declare a host: the oldest is
-    /// the first.
+    /// External services, by their ids in [`Domain::External`]. Several resources can declare a
+    /// host: the oldest is the first.
     pub external: BTreeMap<ServiceId, Vec<Arc<ExternalHost>>>,
     /// What sidecars may connect to.
     pub sidecars: Sidecars,

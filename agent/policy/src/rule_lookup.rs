@@ -8,8 +8,8 @@ use std::sync::Arc;
 use federation_model::Namespace;
 
 use crate::{
-    Client, Clients, DestinationRule, RootNamespaces, RuleHost, Semantics, Source, TrafficPolicy,
-    matches_labels,
+    Client, Clients, DestinationBehavior, DestinationRule, RootNamespaces, RuleHost, Semantics,
+    Source, TrafficPolicy, matches_labels,
 };
 
 /// The DestinationRules of a cluster.
@@ -24,13 +24,12 @@ pub struct DestinationRules {
     /// The values of each label by which TCP routes select the clients of any namespace.
     route_labels: BTreeMap<String, BTreeSet<String>>,
     root: RootNamespaces,
-    semantics: Semantics,
+    behavior: DestinationBehavior,
 }
 
 /// A DestinationRule with its origin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleEntry {
-    /// Its namespace.
     pub namespace: Namespace,
     /// Its name. If several were merged, that of the oldest.
     pub name: Arc<str>,
@@ -43,7 +42,6 @@ pub struct RuleEntry {
 /// Clients that no DestinationRule and no TCP route can tell apart.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientClass {
-    /// Their namespace.
     pub namespace: Namespace,
     labels: BTreeMap<String, String>,
 }
@@ -69,30 +67,39 @@ impl ClientClass {
 impl DestinationRules {
     /// Indexes rules. Of those with the same age, the earlier one takes precedence.
     pub fn new(mut entries: Vec<RuleEntry>, root: RootNamespaces, semantics: Semantics) -> Self {
+        let behavior = semantics.destinations();
         let mut all = Self {
             root,
-            semantics,
+            behavior,
             ..Self::default()
         };
+
         entries.sort_by(|a, b| a.rule.created.cmp(&b.rule.created));
+
         for entry in entries {
             let labels = entry.rule.selector.keys().cloned();
             all.selected_labels
                 .entry(entry.namespace.clone())
                 .or_default()
                 .extend(labels);
+
             let (hosts, expands) = match &entry.rule.host {
-                RuleHost::Service(service) => (service.hosts().collect(), semantics.is_istio()),
+                RuleHost::Service(service) => (
+                    service.hosts().collect(),
+                    behavior.expands_service_wildcards,
+                ),
                 RuleHost::Wildcard(host) => (vec![host.to_string()], true),
             };
+
             for host in hosts {
                 let of_host = match host.strip_prefix('*') {
                     Some(suffix) if expands => all.wildcards.entry(suffix.to_owned()).or_default(),
                     _ => all.exact.entry(host).or_default(),
                 };
+
                 match of_host
                     .iter_mut()
-                    .find(|older| semantics.is_istio() && older.has_clients_of(&entry))
+                    .find(|older| behavior.merges_rules && older.has_clients_of(&entry))
                 {
                     Some(older) => {
                         merge(Arc::make_mut(&mut older.rule), &entry.rule);
@@ -102,10 +109,12 @@ impl DestinationRules {
                 }
             }
         }
+
         all
     }
 
-    /// Gives the clients with one of these labels a class of their own, because a TCP route selects them.
+    /// Gives the clients with one of these labels a class of their own, because a TCP route selects
+    /// them.
     pub fn distinguish(&mut self, labels: &BTreeMap<String, String>) {
         for (name, value) in labels {
             self.route_labels
@@ -127,6 +136,7 @@ impl DestinationRules {
                 entry,
             ))
         });
+
         ranked
             .min_by(|(a, _), (b, _)| a.cmp(b))
             .map(|(_, entry)| entry)
@@ -153,6 +163,7 @@ impl DestinationRules {
                 )
                 .is_some()
             };
+
             entry
                 .rule
                 .clients
@@ -172,6 +183,7 @@ impl DestinationRules {
                     .get(*name)
                     .is_some_and(|values| values.contains(*value))
         });
+
         let labels = selected
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect();
@@ -184,7 +196,7 @@ impl DestinationRules {
     fn restricted(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &RuleEntry> {
         self.matching(host).map(|(_, entry)| entry).filter(|entry| {
             self.level(entry, owner, Client::UNKNOWN).is_none()
-                && (self.semantics.is_istio() || !entry.rule.selector.is_empty())
+                && (self.behavior.depends_on_client || !entry.rule.selector.is_empty())
         })
     }
 
@@ -209,29 +221,40 @@ impl DestinationRules {
         owner: &Namespace,
         client: Client<'_>,
     ) -> Option<Level> {
-        let (is_own, is_root) = (
-            client.namespace == Some(namespace),
-            self.root.contains(namespace.as_str()),
-        );
+        let is_own = client.namespace == Some(namespace);
+        let is_root = self.root.contains(namespace.as_str());
         if !rule.selector.is_empty() {
-            return (is_own && matches_labels(&rule.selector, client.labels))
-                .then_some(Level::Client);
-        }
-        match self.semantics {
-            Semantics::Isthmus => (namespace == owner || is_root).then_some(Level::Service),
-            Semantics::Istio
-                if !rule
-                    .clients
-                    .includes(client.namespace.map(Namespace::as_str)) =>
-            {
-                None
-            }
-            // A mesh-wide default must not hide the rules of services from the gateways in its namespace.
-            Semantics::Istio if is_own && !(is_root && rule.clients == Clients::All) => {
+            return if is_own && matches_labels(&rule.selector, client.labels) {
                 Some(Level::Client)
-            }
-            Semantics::Istio if namespace == owner => Some(Level::Service),
-            Semantics::Istio => is_root.then_some(Level::Root),
+            } else {
+                None
+            };
+        }
+        if !self.behavior.depends_on_client {
+            return if namespace == owner || is_root {
+                Some(Level::Service)
+            } else {
+                None
+            };
+        }
+        if !rule
+            .clients
+            .includes(client.namespace.map(Namespace::as_str))
+        {
+            return None;
+        }
+
+        // A mesh-wide default must not hide the rules of services from the gateways in its
+        // namespace.
+        let is_mesh_default = is_root && rule.clients == Clients::All;
+        if is_own && !is_mesh_default {
+            Some(Level::Client)
+        } else if namespace == owner {
+            Some(Level::Service)
+        } else if is_root {
+            Some(Level::Root)
+        } else {
+            None
         }
     }
 }
@@ -253,8 +276,10 @@ impl RuleEntry {
 /// The first traffic policy applies, and the first subset of each name.
 fn merge(older: &mut DestinationRule, newer: &DestinationRule) {
     if older.policy == TrafficPolicy::default() && older.ports.is_empty() {
-        (older.policy, older.ports) = (newer.policy.clone(), newer.ports.clone());
+        older.policy = newer.policy.clone();
+        older.ports = newer.ports.clone();
     }
+
     for (name, subset) in &newer.subsets {
         older
             .subsets

@@ -16,7 +16,8 @@ const RETRY_ON: [&str; 4] = [
     "cancelled",
 ];
 
-/// Selects lookup rules and defaults. Decoded resources are the same for both.
+/// Selects lookup rules and defaults, which `behavior.rs` names. Decoded resources are the same for
+/// both.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Semantics {
@@ -38,6 +39,7 @@ impl Semantics {
         if !self.is_istio() {
             return routes;
         }
+
         for rule in &mut routes.rules {
             let path = match &mut rule.action {
                 Action::Forward(forward) => {
@@ -47,10 +49,12 @@ impl Semantics {
                 Action::Redirect(redirect) => &mut redirect.path,
                 Action::Respond { .. } => continue,
             };
+
             if let Some(PathRewrite::Prefix(prefix)) = path {
                 *path = Some(PathRewrite::LiteralPrefix(std::mem::take(prefix)));
             }
         }
+
         routes
     }
 
@@ -67,6 +71,7 @@ impl Semantics {
             outliers.max_ejected_percent.get_or_insert(10);
             outliers.min_healthy_percent.get_or_insert(0);
         }
+
         policy
     }
 }
@@ -79,7 +84,9 @@ fn complete_forward(forward: &mut Forward) {
     {
         retries.on = RETRY_ON.map(String::from).into();
     }
-    // Envoy applies the changes of a rule last. In Istio, those of its only destination follow them.
+
+    // Envoy applies the changes of a rule last. In Istio, those of its only destination follow
+    // them.
     if let [only] = forward.to.as_slice() {
         remove_overridden(&mut forward.request, &only.request);
         remove_overridden(&mut forward.response, &only.response);

@@ -14,11 +14,9 @@ use crate::{Clients, Hostname, ServiceRoutes, Source, StreamRule};
 /// Hosts that one resource declares. They have the same ports and endpoints.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceEntry {
-    /// The hosts.
     pub hosts: Vec<Hostname>,
     /// Destination addresses that mean the hosts: ranges with their prefix lengths.
     pub addresses: Vec<(IpAddr, u8)>,
-    /// The ports.
     pub ports: Vec<EntryPort>,
     /// Where the endpoints come from.
     pub resolution: Resolution,
@@ -34,7 +32,8 @@ pub struct ServiceEntry {
     pub clients: Clients,
     /// When the resource was created, in RFC 3339. Older ones take precedence.
     pub created: String,
-    /// Whether no proxy of another namespace may use it, not even a gateway. The translation sets it for endpoints of other owners.
+    /// Whether no proxy of another namespace may use it, not even a gateway. The translation sets
+    /// it for endpoints of other owners.
     #[serde(skip)]
     pub is_confined: bool,
 }
@@ -63,7 +62,6 @@ pub struct EntryPort {
     pub number: NonZeroU16,
     /// The port of endpoints that do not have another one for `name`.
     pub target: NonZeroU16,
-    /// Its name.
     pub name: String,
     /// The protocol.
     pub app: AppProtocol,
@@ -118,7 +116,6 @@ impl WorkloadEntry {
 pub struct ExternalHost {
     /// The ServiceEntry, or the VirtualService that implies one.
     pub source: Source,
-    /// The host.
     pub host: Hostname,
     /// The namespace of the ServiceEntry.
     pub namespace: Namespace,

@@ -35,7 +35,6 @@ pub struct Sidecar {
 pub struct EgressHost {
     /// Where the Service or ServiceEntry is.
     pub namespace: EgressNamespace,
-    /// Its host.
     pub host: Hostname,
     /// `None`: all ports that no other entry names.
     pub port: Option<u16>,
@@ -46,14 +45,14 @@ pub struct EgressHost {
 pub struct IngressListener {
     /// Its protocol.
     pub app: AppProtocol,
-    /// Where the application listens: a loopback address, or the unspecified one for that of the pod.
+    /// Where the application listens: a loopback address, or the unspecified one for that of the
+    /// pod.
     pub endpoint: Option<SocketAddr>,
 }
 
 /// The namespace of an [`EgressHost`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum EgressNamespace {
-    /// Any.
     Any,
     /// That of the client.
     OfClient,
@@ -81,6 +80,7 @@ impl Sidecars {
         };
         let is_for_all = |(_, sidecar): &&(Source, Sidecar)| sidecar.selector.is_empty();
         let own = || client.namespace.into_iter().flat_map(in_namespace);
+
         let of_root = || self.root.iter().flat_map(in_namespace).find(is_for_all);
         own()
             .find(selects)
@@ -113,15 +113,18 @@ impl Sidecar {
             EgressNamespace::OfClient => client.namespace == Some(namespace),
             EgressNamespace::Named(name) => name == namespace,
         };
+
         let Some(hosts) = &self.hosts else {
             return true;
         };
+
         let port = Some(port).filter(|port| {
             hosts
                 .iter()
                 .chain(&self.excluded)
                 .any(|entry| entry.port == Some(*port))
         });
+
         let matches = |entry: &EgressHost| {
             entry.port == port && is_in(&entry.namespace) && entry.host.covers(host)
         };
@@ -141,6 +144,7 @@ mod tests {
             host: (*host).to_owned().try_into().unwrap(),
             port: None,
         };
+
         Sidecar {
             selector: selector
                 .iter()
@@ -163,6 +167,7 @@ mod tests {
         let of_shop = sidecar(&[], &[(EgressNamespace::Any, "b.com")]);
         let of_all = sidecar(&[], &[(EgressNamespace::Any, "c.com")]);
         let selected_in_root = sidecar(&[("app", "web")], &[]);
+
         let all = Sidecars {
             by_namespace: [
                 (shop, vec![of_shop.clone(), of_pod.clone()]),
@@ -180,7 +185,9 @@ mod tests {
             root: "isthmus-system".parse().unwrap(),
             semantics: Default::default(),
         };
+
         let shop = "shop".parse().unwrap();
+
         for (namespace, app, expected) in [
             (&shop, "web", of_pod),
             (&shop, "db", of_shop),
@@ -213,10 +220,12 @@ mod tests {
                 ),
             ],
         );
+
         let client = Client {
             namespace: Some(&shop),
             labels: &BTreeMap::new(),
         };
+
         for (namespace, host, expected) in [
             (&shop, "db.shop.svc.cluster.local", true),
             (&demo, "web.demo.svc.cluster.local", true),

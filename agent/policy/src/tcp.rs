@@ -23,7 +23,6 @@ pub struct TcpRule {
 /// Conditions on the pod of a client. The default matches all clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClientMatch {
-    /// Its namespace.
     pub namespace: Option<Namespace>,
     /// Labels that it must have.
     pub labels: BTreeMap<String, String>,

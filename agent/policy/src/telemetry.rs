@@ -1,7 +1,7 @@
 //! What proxies report: metrics, access logs and traces.
 //!
-//! Reading order: [`Telemetry`], which is one resource → [`Providers`] → [`Telemetries`], which selects and merges the resources of a
-//! workload → [`Signals`].
+//! Reading order: [`Telemetry`], which is one resource → [`Providers`] → [`Telemetries`], which
+//! selects and merges the resources of a workload → [`Signals`].
 
 mod merge;
 mod providers;
@@ -149,7 +149,6 @@ pub enum SpanTag {
 pub struct Telemetries {
     /// The namespaces whose resources without a selector apply to all namespaces.
     pub root: RootNamespaces,
-    /// The resources.
     pub resources: ByNamespace<Telemetry>,
     /// What they can name.
     pub providers: Arc<Providers>,
@@ -163,7 +162,8 @@ impl Telemetry {
 }
 
 impl Telemetries {
-    /// What the proxy of a workload reports. At most three resources apply: that of the mesh, of the namespace, and of the workload.
+    /// What the proxy of a workload reports. At most three resources apply: that of the mesh, of
+    /// the namespace, and of the workload.
     pub fn signals(
         &self,
         namespace: &Namespace,
@@ -173,6 +173,7 @@ impl Telemetries {
         let selects = |resource: &Telemetry| {
             !resource.has_no_selector() && resource.selection.includes(workload) == Some(true)
         };
+
         let levels = [
             self.root
                 .iter()
@@ -180,6 +181,7 @@ impl Telemetries {
             self.oldest(namespace, Telemetry::has_no_selector),
             self.oldest(namespace, selects),
         ];
+
         Signals::new(
             &levels.into_iter().flatten().collect::<Vec<_>>(),
             &self.providers,

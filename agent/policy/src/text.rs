@@ -28,7 +28,8 @@ pub enum Text {
 pub enum Path {
     /// Compares text: the prefix `/a` matches `/ab`.
     Text(Text),
-    /// Compares whole segments: `/a` matches `/a` and `/a/b`, but not `/ab`. Has no `/` at its end; empty matches all.
+    /// Compares whole segments: `/a` matches `/a` and `/a/b`, but not `/ab`. Has no `/` at its end;
+    /// empty matches all.
     Segments(String),
 }
 
@@ -86,6 +87,7 @@ fn compile(pattern: &str, limit: usize) -> Result<Regex, PatternError> {
     let compiled = RegexBuilder::new(&format!("^(?:{pattern})$"))
         .size_limit(limit)
         .build();
+
     compiled.map_err(|error| {
         PatternError(
             error

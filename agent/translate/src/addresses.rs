@@ -1,5 +1,5 @@
-//! The owners of addresses and names. Each address that a user writes into a ServiceEntry, a WorkloadEntry or an EndpointSlice passes
-//! [`AddressOwners::claim`].
+//! The owners of addresses and names. Each address that a user writes into a ServiceEntry, a
+//! WorkloadEntry or an EndpointSlice passes [`AddressOwners::claim`].
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -24,7 +24,8 @@ pub(crate) enum AddressUse {
     Machine,
 }
 
-/// Why a namespace cannot use an address. The message names no other namespace, because the author of the resource reads it.
+/// Why a namespace cannot use an address. The message names no other namespace, because the author
+/// of the resource reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Conflict {
     #[error("belongs to a Service")]
@@ -64,7 +65,9 @@ impl<'a> AddressOwners<'a> {
         mesh: &'a MeshObjects,
         vips: impl Iterator<Item = (&'a ServiceId, impl IntoIterator<Item = IpAddr>)>,
     ) -> Self {
-        let (mut addresses, mut services) = (Vec::new(), BTreeSet::new());
+        let mut addresses = Vec::new();
+
+        let mut services = BTreeSet::new();
         for (id, service) in mesh.services_with_ports() {
             services.insert((Domain::Cluster, id));
             addresses.extend(
@@ -74,6 +77,7 @@ impl<'a> AddressOwners<'a> {
                     .map(|address| (*address, Owner::Service(id))),
             );
         }
+
         for (id, cluster_ips) in &mesh.derived_services {
             addresses.extend(
                 cluster_ips
@@ -81,6 +85,7 @@ impl<'a> AddressOwners<'a> {
                     .map(|address| (*address, Owner::Service(id))),
             );
         }
+
         for (id, vips) in vips {
             services.insert((Domain::Clusterset, id));
             addresses.extend(
@@ -88,6 +93,7 @@ impl<'a> AddressOwners<'a> {
                     .map(|address| (address, Owner::Service(id))),
             );
         }
+
         for (key, pod) in mesh
             .pods
             .iter()
@@ -100,6 +106,7 @@ impl<'a> AddressOwners<'a> {
                     .map(|address| (*address, Owner::Workload(key))),
             );
         }
+
         addresses.sort_by_key(|(address, _)| *address);
         Self {
             addresses,
@@ -107,7 +114,8 @@ impl<'a> AddressOwners<'a> {
         }
     }
 
-    /// Decides whether a resource in `namespace` can use an IP address, a DNS name or a Unix socket.
+    /// Decides whether a resource in `namespace` can use an IP address, a DNS name or a Unix
+    /// socket.
     pub(crate) fn claim(
         &self,
         namespace: &str,
@@ -131,6 +139,7 @@ impl<'a> AddressOwners<'a> {
             Owner::Service(id) => id.namespace.as_str() == namespace,
             Owner::Workload(key) => *key.namespace == *namespace,
         };
+
         match (self.owners(address).next(), usage) {
             (_, AddressUse::Endpoint(_) | AddressUse::ServiceEndpoint)
                 if self.owners(address).any(is_own) =>
@@ -173,6 +182,7 @@ impl<'a> AddressOwners<'a> {
         let is_foreign = |(domain, id): (Domain, ServiceId)| {
             id.namespace.as_str() != namespace && self.services.contains(&(domain, &id))
         };
+
         match usage {
             AddressUse::Destination if service_named(name).is_some_and(is_foreign) => {
                 Err(Conflict::Service)
@@ -186,7 +196,8 @@ impl<'a> AddressOwners<'a> {
     }
 }
 
-/// Whether the address means another host for each client. Cloud providers serve credentials at a link-local address.
+/// Whether the address means another host for each client. Cloud providers serve credentials at a
+/// link-local address.
 fn is_local(address: IpAddr) -> bool {
     let is_link_local = match address {
         IpAddr::V4(address) => address.is_link_local(),
@@ -224,13 +235,16 @@ mod tests {
             addresses: vec![parse("10.96.0.1")],
             ..MeshService::default()
         };
+
         let mesh = MeshObjects {
             services: [(parse("shop/web"), Arc::new(web))].into(),
             derived_services: [(parse("shop/api-clusterset"), vec![parse("10.96.0.2")])].into(),
             ..MeshObjects::default()
         };
+
         let imports = Imports::new();
         let owners = AddressOwners::new(&mesh, &imports);
+
         for (namespace, address, usage, expected) in [
             ("team", "198.51.100.1", Destination, None),
             ("team", "169.254.169.254", Destination, None),

@@ -1,7 +1,9 @@
-//! Validation errors in mesh resources that only other objects or other rules show. The resources apply nevertheless.
+//! Validation errors in mesh resources that only other objects or other rules show. The resources
+//! apply nevertheless.
 //!
-//! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`parents`] → [`hidden_rules`] →
-//! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`] → [`undeclared_protocol`]; [`telemetry`].
+//! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) →
+//! [`parents`] → [`hidden_rules`] → [`destination_rule`] → [`external_hosts`] → [`gateways`];
+//! [`access`] → [`undeclared_protocol`]; [`telemetry`].
 
 mod access;
 mod ambient;
@@ -54,7 +56,6 @@ pub struct AnalysisFinding {
     pub kind: &'static Resource,
     /// Its namespace and name.
     pub key: ObjectKey,
-    /// The field.
     pub field: FieldPath,
     /// An error if requests fail.
     pub severity: Severity,
@@ -99,20 +100,26 @@ impl Analyzer {
             telemetries: objects.telemetries.clone(),
             ..routing_resources(objects)
         };
+
         if !resources.authorization_policies.is_empty() {
             resources.services = objects.services.clone();
         }
-        // Other controllers support more. The status of a route has the validation errors for the agent's own Gateways.
+
+        // Other controllers support more. The status of a route has the validation errors for the
+        // agent's own Gateways.
         resources.http_routes.retain(|_, route| {
             !(route.routes.parents.is_empty() && route.service_entries.is_empty())
         });
         resources.grpc_routes.retain(|_, route| {
             !(route.routes.parents.is_empty() && route.service_entries.is_empty())
         });
+
         if self.inventory == inventory && self.objects == resources {
             return None;
         }
-        (self.objects, self.inventory) = (resources, inventory);
+
+        self.objects = resources;
+        self.inventory = inventory;
         Some(check(&self.objects, &self.inventory, &self.settings))
     }
 }
@@ -125,13 +132,13 @@ pub fn check(
 ) -> Vec<AnalysisFinding> {
     let mut resolved = Cow::Borrowed(objects);
     inventory.aliases.resolve(&mut resolved, settings);
+
     let objects = &*resolved;
     let entries = service_entries::entries(objects);
-    let (root, rules) = (
-        &settings.root,
-        destination_rules(&objects.destination_rules, settings),
-    );
+    let root = &settings.root;
+    let rules = destination_rules(&objects.destination_rules, settings);
     let mut findings = Vec::new();
+
     let mut check = |kind, key: &ObjectKey, check: &dyn Fn(&mut Checker<'_>)| {
         let mut checker = Checker {
             kind,
@@ -144,9 +151,11 @@ pub fn check(
             entries: &entries,
             findings: Vec::new(),
         };
+
         check(&mut checker);
         findings.append(&mut checker.findings);
     };
+
     for (key, service) in &objects.virtual_services {
         check(&VirtualService::RESOURCE, key, &|checker| {
             checker.virtual_service(service, false);
@@ -155,41 +164,49 @@ pub fn check(
             checker.other_virtual_service(service);
         });
     }
+
     for (key, route) in &objects.http_routes {
         check(&HttpRoute::RESOURCE, key, &|checker| {
             checker.route(&route.routes, &route.service_entries)
         });
     }
+
     for (key, route) in &objects.grpc_routes {
         check(&GrpcRoute::RESOURCE, key, &|checker| {
             checker.route(&route.routes, &route.service_entries)
         });
     }
+
     for (key, rule) in &objects.destination_rules {
         check(&DestinationRule::RESOURCE, key, &|checker| {
             checker.destination_rule(rule)
         });
     }
+
     for (key, gateway) in &objects.istio_gateways {
         check(&IstioGateway::RESOURCE, key, &|checker| {
             checker.istio_gateway(gateway)
         });
     }
+
     for (key, entry) in &objects.service_entries {
         check(&ServiceEntry::RESOURCE, key, &|checker| {
             checker.service_entry(entry)
         });
     }
+
     for (key, filter) in &objects.envoy_filters {
         check(&EnvoyFilter::RESOURCE, key, &|checker| {
             checker.envoy_filter(filter)
         });
     }
+
     for (key, telemetry) in &objects.telemetries {
         check(&Telemetry::RESOURCE, key, &|checker| {
             checker.telemetry(telemetry)
         });
     }
+
     for (id, first) in &inventory.ignored_endpoints {
         check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
             checker.warn(
@@ -199,6 +216,7 @@ pub fn check(
             );
         });
     }
+
     undeclared_protocol::check(objects, inventory, &mut check);
     access::check(objects, check);
     findings.extend(
@@ -234,7 +252,8 @@ struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     fn add(&mut self, severity: Severity, reason: Reason, field: FieldPath, message: String) {
-        let (kind, key) = (self.kind, self.key.clone());
+        let kind = self.kind;
+        let key = self.key.clone();
         let finding = AnalysisFinding {
             kind,
             key,
@@ -243,6 +262,7 @@ impl<'a> Checker<'a> {
             reason,
             message,
         };
+
         // A rule can apply to sidecars and to several gateways.
         if !self.findings.contains(&finding) {
             self.findings.push(finding);
@@ -253,10 +273,15 @@ impl<'a> Checker<'a> {
         self.add(Severity::Warning, reason, field, message.into());
     }
 
-    /// The services that the resource can mean: one in each domain. `None` if those of the domain are unknown.
+    /// The services that the resource can mean: one in each domain. `None` if those of the domain
+    /// are unknown.
     fn find(&self, service: &ServiceRef) -> Option<Vec<&'a CatalogEntry>> {
         let is_known = self.inventory.is_complete() || service.domain != Some(Domain::Clusterset);
-        is_known.then(|| self.entries(service).map(|(_, entry)| entry).collect())
+        if is_known {
+            Some(self.entries(service).map(|(_, entry)| entry).collect())
+        } else {
+            None
+        }
     }
 
     fn entries(&self, service: &ServiceRef) -> impl Iterator<Item = (Domain, &'a CatalogEntry)> {
@@ -266,13 +291,15 @@ impl<'a> Checker<'a> {
         ids.filter_map(|(domain, id)| Some((domain, self.inventory.catalog.get(domain, &id)?)))
     }
 
-    /// Reports a missing service, but only once for each resource. It is a warning if others than the known ones may exist.
+    /// Reports a missing service, but only once for each resource. It is a warning if others than
+    /// the known ones may exist.
     fn add_unknown_service(&mut self, severity: Severity, field: FieldPath, service: &ServiceRef) {
         let severity = if self.inventory.is_complete() {
             severity
         } else {
             Severity::Warning
         };
+
         let message = match service.domain {
             Some(Domain::External) => {
                 format!(
@@ -284,10 +311,12 @@ impl<'a> Checker<'a> {
                 service.id
             ),
         };
+
         let is_known = |finding: &AnalysisFinding| {
             finding.message == message
                 && (finding.severity == severity || severity == Severity::Warning)
         };
+
         if !self.findings.iter().any(is_known) {
             self.add(severity, Reason::UnknownService, field, message);
         }
@@ -300,11 +329,13 @@ impl<'a> Checker<'a> {
             .and_then(|id| self.entries.get(&id))
             .into_iter()
             .flatten();
+
         let external: Vec<_> = entries
             .filter_map(|(key, host, _)| Some((host.to_string(), key.namespace.parse().ok()?)))
             .collect();
         let local =
             domains(service).map(|domain| (domain.host(&service.id), service.id.namespace.clone()));
+
         if external.is_empty() {
             local.collect()
         } else {
@@ -332,14 +363,17 @@ fn name_of(service: &ServiceRef) -> String {
 /// For messages: `80, 443`, or `none`.
 fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
     const MAX: usize = 10;
+
     let mut items: Vec<String> = items
         .into_iter()
         .take(MAX + 1)
         .map(|item| item.to_string())
         .collect();
+
     if let Some(last) = items.get_mut(MAX) {
         "…".clone_into(last);
     }
+
     if items.is_empty() {
         "none".to_owned()
     } else {
@@ -358,6 +392,7 @@ impl From<AnalysisFinding> for Problem {
             reason,
             message,
         } = finding;
+
         let field = Some(field.to_string());
         Self {
             field,

@@ -41,6 +41,7 @@ impl Context<'_> {
             .catalog
             .ports()
             .flat_map(|(id, ..)| self.port_backends(&id, headless, Client::UNKNOWN));
+
         all.map(|backend| {
             (
                 backend.id.clone(),
@@ -63,10 +64,12 @@ impl Context<'_> {
         let all: Vec<_> = ids
             .filter_map(|id| self.backend(id, client, Caller::Sidecar))
             .collect();
+
         let pods = all
             .first()
             .zip(headless.get(id))
             .map(|(service, pods)| headless::pod_backends(service, pods));
+
         all.into_iter()
             .map(|backend| self.with_tcp_route(backend, client))
             .chain(pods.unwrap_or_default())
@@ -87,6 +90,7 @@ impl Context<'_> {
         let subsets = rule
             .into_iter()
             .flat_map(|entry| entry.rule.subsets.keys().cloned().map(Some));
+
         [None]
             .into_iter()
             .chain(subsets)
@@ -97,7 +101,8 @@ impl Context<'_> {
             .collect()
     }
 
-    /// The settings and the subset that a client uses. `None` if its DestinationRule lacks the subset.
+    /// The settings and the subset that a client uses. `None` if its DestinationRule lacks the
+    /// subset.
     pub(crate) fn rule_for(
         &self,
         id: &BackendId,
@@ -111,6 +116,7 @@ impl Context<'_> {
         else {
             return id.subset.is_none().then(AppliedRule::default);
         };
+
         let subset = match &id.subset {
             Some(name) => Some(rule.subsets.get(name)?),
             None => None,
@@ -118,6 +124,7 @@ impl Context<'_> {
         let semantics = self.settings.semantics;
         let policy =
             semantics.complete_policy(rule.policy_with(semantics, id.port.port.get(), subset));
+
         Some(AppliedRule {
             policy,
             subset,
@@ -151,11 +158,11 @@ impl Context<'_> {
             }
             Domain::External => return None,
         };
-        let semantics = self.settings.semantics;
+        let behavior = self.settings.semantics.upstreams();
         let mut backend = Backend {
             hints,
             sources,
-            semantics,
+            behavior,
             ..Backend::new(id, port, policy)
         };
         self.apply_connection_settings(&mut backend, &owner, client, caller);
@@ -168,6 +175,7 @@ impl Context<'_> {
                 .filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
         }
         identities::restrict(&mut backend.port, identities);
+        self.revoked.exclude_from(&mut backend.port);
         backend.locality = self.locality(&backend);
         backend.has_gateway_target = backend
             .port
@@ -176,12 +184,14 @@ impl Context<'_> {
         Some(backend)
     }
 
-    /// A gateway serves several namespaces, so it never leaves the choice to kube-proxy, which also uses the endpoints that the mesh ignores.
+    /// A gateway serves several namespaces, so it never leaves the choice to kube-proxy, which also
+    /// uses the endpoints that the mesh ignores.
     fn local_port(&self, id: &ServicePortId, caller: Caller) -> Option<PortEndpoints> {
         let service = self.mesh.services.get(&id.service)?;
         if caller == Caller::Sidecar || !service.node_local {
             return self.local_ports.get(id).cloned();
         }
+
         let port = service.ports.iter().find(|port| port.port == id.port)?;
         let cluster = &self.clusterset.trust.cluster;
         Some(crate::workloads::local_port(
@@ -197,6 +207,7 @@ impl Context<'_> {
     /// An imported port whose local endpoints have their workloads.
     fn imported_port(&self, id: &ServicePortId) -> Option<PortEndpoints> {
         let mut port = self.clusterset.imports.get(id)?.port.clone();
+
         let is_local = |endpoint: &Endpoint| endpoint.cluster == self.clusterset.trust.cluster;
         if port.endpoints().any(is_local) {
             let endpoints = Arc::make_mut(&mut port.priorities)
@@ -206,10 +217,12 @@ impl Context<'_> {
                 endpoint.workload = self.workloads.at(endpoint.address.ip()).cloned();
             }
         }
+
         Some(port)
     }
 
-    /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters after the local ones.
+    /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters
+    /// after the local ones.
     fn complete_local(
         &self,
         Backend {
@@ -222,6 +235,7 @@ impl Context<'_> {
         caller: Caller,
     ) {
         let local = &self.clusterset.trust.cluster;
+
         if let (Some(Balancing::Passthrough), Some(address), None) =
             (&policy.balancing, id.address, &id.subset)
             && caller == Caller::Sidecar
@@ -230,17 +244,20 @@ impl Context<'_> {
                 Via::Plain => None,
                 Via::Mtls { .. } => Some(endpoint.workload.as_ref()?.id.clone()),
             };
+
             let identities: Option<Vec<_>> = port.endpoints().map(identity).collect();
             let via = Via::sidecar(
                 id.port.port.get(),
                 id.host(),
                 identities.unwrap_or_default(),
             );
+
             let endpoints = vec![Endpoint::new(
                 (address, id.port.port.get()).into(),
                 local.clone(),
                 via,
             )];
+
             if port.endpoints().count() > 0 {
                 port.priorities = vec![Priority { endpoints }].into();
             }
@@ -253,11 +270,13 @@ impl Context<'_> {
         {
             import.filter_map(|endpoint| (endpoint.cluster != *local).then_some(endpoint));
             Arc::make_mut(&mut port.priorities).extend(import.priorities.iter().cloned());
-            (port.connect_timeout, *spans_clusters) = (import.connect_timeout, true);
+            port.connect_timeout = import.connect_timeout;
+            *spans_clusters = true;
         }
     }
 
-    /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
+    /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a
+    /// FailoverPolicy does.
     fn locality(
         &self,
         Backend {
@@ -273,8 +292,15 @@ impl Context<'_> {
         } else {
             None
         };
-        let needs_outliers =
-            self.settings.semantics.is_istio() && !spans_clusters && !policy.is_zone_aware;
+
+        let needs_outliers = self
+            .settings
+            .semantics
+            .destinations()
+            .locality_follows_outlier_detection
+            && !spans_clusters
+            && !policy.is_zone_aware;
+
         let (setting, keeps_priorities) = match &policy.locality {
             Some(LocalityLb::Failover { .. }) if needs_outliers && policy.outliers.is_none() => {
                 return None;
@@ -284,7 +310,11 @@ impl Context<'_> {
                 import.is_some_and(|import| import.has_failover_policy),
             ),
             // In Istio, outlier detection enables it.
-            None if self.settings.semantics.is_istio()
+            None if self
+                .settings
+                .semantics
+                .destinations()
+                .locality_follows_outlier_detection
                 && policy.outliers.is_some()
                 && hints.is_empty()
                 && id.domain == Domain::Cluster =>
@@ -294,6 +324,7 @@ impl Context<'_> {
             _ if import?.prefers_zone => (LocalityLb::same_zone(), true),
             _ => return None,
         };
+
         Some(LocalityOrder {
             setting,
             cluster: self.clusterset.trust.cluster.clone(),
@@ -308,7 +339,8 @@ impl Context<'_> {
         })
     }
 
-    /// The east-west gateway of a cluster without an endpoint list selects its endpoints by the subset in the SNI.
+    /// The east-west gateway of a cluster without an endpoint list selects its endpoints by the
+    /// subset in the SNI.
     fn select(
         &self,
         mut endpoint: Endpoint,
@@ -322,9 +354,11 @@ impl Context<'_> {
         {
             return None;
         }
+
         if !subset.has_pod_labels() {
             return Some(endpoint);
         }
+
         match (&mut endpoint.remote, &mut endpoint.via) {
             (Some(remote), _) if subset.selects(&remote.class.labels) => {
                 let remote = Arc::make_mut(remote);
@@ -340,10 +374,12 @@ impl Context<'_> {
             (None, _) if subset.selects(&endpoint.workload.as_ref()?.labels) => {}
             _ => return None,
         }
+
         Some(endpoint)
     }
 
-    /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It overrides topology hints and localities.
+    /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It
+    /// overrides topology hints and localities.
     fn with_tcp_route(&self, mut backend: Backend, client: Client<'_>) -> Backend {
         let BackendId {
             domain,
@@ -351,12 +387,14 @@ impl Context<'_> {
             subset,
             ..
         } = &backend.id;
+
         let mut routes = self
             .routing
             .tcp
             .get(&(*domain, service.clone()))
             .into_iter()
             .flatten();
+
         if subset.is_none()
             && matches!(backend.port.app, AppProtocol::Tcp | AppProtocol::Undeclared)
             && let Some(route) = routes.find(|route| route.applies(client, *port))
@@ -368,6 +406,7 @@ impl Context<'_> {
                     .ok()?;
                 Some((self.backend(id, client, Caller::Sidecar)?.port, *weight))
             });
+
             let destinations: Vec<_> = destinations.collect();
             let timeouts = destinations.iter().map(|(port, _)| port.connect_timeout);
             backend.port.connect_timeout = timeouts.fold(backend.port.connect_timeout, Ord::max);
@@ -378,6 +417,7 @@ impl Context<'_> {
             backend.sources.push(route.source.clone());
             (backend.hints, backend.locality) = Default::default();
         }
+
         backend
     }
 }
@@ -388,6 +428,7 @@ pub(crate) fn traffic_split(destinations: &[(PortEndpoints, u32)]) -> Arc<Vec<Pr
         .iter()
         .map(|(_, weight)| u64::from(*weight))
         .sum();
+
     let mut merged = Vec::new();
     for (port, weight) in destinations.iter().filter(|(_, weight)| *weight > 0) {
         let share = TOTAL_WEIGHT * u64::from(*weight) / total;
@@ -397,12 +438,14 @@ pub(crate) fn traffic_split(destinations: &[(PortEndpoints, u32)]) -> Arc<Vec<Pr
                 endpoints: Vec::new(),
             },
         );
+
         for (merged, group) in merged.iter_mut().zip(port.priorities.iter()) {
             let sum: u64 = group
                 .endpoints
                 .iter()
                 .map(|endpoint| u64::from(endpoint.weight))
                 .sum();
+
             merged
                 .endpoints
                 .extend(group.endpoints.iter().map(|endpoint| {
@@ -414,5 +457,6 @@ pub(crate) fn traffic_split(destinations: &[(PortEndpoints, u32)]) -> Arc<Vec<Pr
                 }));
         }
     }
+
     merged.into()
 }

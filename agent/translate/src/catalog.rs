@@ -29,8 +29,10 @@ pub(crate) fn catalog(
             sticky: service.sticky,
             ..CatalogEntry::default()
         };
+
         ((Domain::Cluster, id.clone()), entry)
     });
+
     let mut services: BTreeMap<_, _> = local.collect();
     for (id, import) in imports {
         let port = &import.port;
@@ -42,6 +44,7 @@ pub(crate) fn catalog(
         entry.spans_clusters = true;
         entry.tcp.insert(id.port, port.app);
     }
+
     for ((domain, id), entry) in &mut services {
         add_rules(
             entry,
@@ -49,12 +52,14 @@ pub(crate) fn catalog(
             &domain.host(id),
             &[&id.namespace],
         );
+
         let is_imported = |port: &_| {
             imports.contains_key(&ServicePortId {
                 service: id.clone(),
                 port: *port,
             })
         };
+
         let is_balanced = || {
             !entry.addresses.is_empty()
                 && mesh
@@ -62,14 +67,17 @@ pub(crate) fn catalog(
                     .get(id)
                     .is_some_and(|service| !service.node_local)
         };
+
         entry.spans_clusters |=
             settings.cluster_local_failover && is_balanced() && entry.tcp.keys().any(is_imported);
     }
+
     for (id, hosts) in &routing.external {
         let entry = services.entry((Domain::External, id.clone())).or_default();
         let ports = hosts.iter().flat_map(|host| &host.entry.ports);
         entry.tcp.extend(ports.map(|port| (port.number, port.app)));
         entry.hosts.clone_from(hosts);
+
         let owners: Vec<_> = hosts.iter().map(|host| &host.namespace).collect();
         add_rules(
             entry,
@@ -78,11 +86,13 @@ pub(crate) fn catalog(
             &owners,
         );
     }
+
     Catalog(services)
 }
 
-/// Adds the subsets of all clients. Only the rule for all clients sets the keys for consistent hashing that they have in common.
-/// There is no such rule if several ServiceEntries declare the host.
+/// Adds the subsets of all clients. Only the rule for all clients sets the keys for consistent
+/// hashing that they have in common. There is no such rule if several ServiceEntries declare the
+/// host.
 fn add_rules(
     entry: &mut CatalogEntry,
     rules: &Arc<DestinationRules>,
@@ -94,6 +104,7 @@ fn add_rules(
     } else {
         None
     };
+
     for usable @ RuleEntry { rule, .. } in owners.iter().flat_map(|owner| rules.usable(host, owner))
     {
         entry.subsets.extend(rule.subsets.keys().cloned());
@@ -103,9 +114,11 @@ fn add_rules(
         {
             continue;
         }
+
         if common.is_none_or(|common| !std::ptr::eq(common, usable)) {
             entry.client_hashing.get_or_insert_with(|| {
-                let (rules, hosts) = (Arc::clone(rules), entry.hosts.clone());
+                let rules = Arc::clone(rules);
+                let hosts = entry.hosts.clone();
                 ClientHashing {
                     rules,
                     hosts,
@@ -113,8 +126,10 @@ fn add_rules(
                 }
                 .into()
             });
+
             continue;
         }
+
         for (name, subset) in rule
             .subsets
             .iter()

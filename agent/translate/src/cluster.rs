@@ -28,20 +28,23 @@ pub use endpoints::EndpointFilter;
 
 use crate::ingress::NamespaceLabels;
 
-/// What sidecars need to know about their cluster. Unchanged entries are shared between successive versions.
+/// What sidecars need to know about their cluster. Unchanged entries are shared between successive
+/// versions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MeshObjects {
     /// Services, also headless and ExternalName ones.
     pub services: BTreeMap<ServiceId, Arc<MeshService>>,
     /// The cluster IPs of the derived Services of imports.
     pub derived_services: BTreeMap<ServiceId, Vec<IpAddr>>,
-    /// The Services from which an [`EndpointFilter`] has removed endpoints, with the first of these addresses.
+    /// The Services from which an [`EndpointFilter`] has removed endpoints, with the first of these
+    /// addresses.
     pub ignored_endpoints: BTreeMap<ServiceId, IpAddr>,
     /// The labels of namespaces.
     pub namespaces: NamespaceLabels,
     /// The users of proxies in the namespaces that prescribe one.
     pub proxy_users: BTreeMap<Namespace, ProxyUser>,
-    /// The pods that accept mTLS: those with a sidecar, and ambient pods whose connections are redirected.
+    /// The pods that accept mTLS: those with a sidecar, and ambient pods whose connections are
+    /// redirected.
     pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
     /// The other pods, also those of gateways.
     pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
@@ -81,12 +84,14 @@ impl MeshObjects {
                 .iter()
                 .filter_map(|address| address.parse().ok())
                 .collect();
+
             let slices = objects.slices.get(id).cloned().unwrap_or_default();
             let service = MeshService::new(service, addresses, &slices)
                 .transpose()?
                 .unwrap_or_default();
             Some((id.clone(), Arc::new(service)))
         });
+
         Self {
             services: services.collect(),
             ..Self::default()
@@ -100,15 +105,12 @@ pub type RouteKey = (&'static Resource, ObjectKey);
 /// A decoded Pod. The translation makes it an [`agent_ir::Workload`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MeshPod {
-    /// Its namespace.
     pub namespace: Namespace,
     /// The name of its service account.
     pub service_account: String,
     /// Its addresses; none while it starts, and after its end.
     pub addresses: Vec<IpAddr>,
-    /// Its labels.
     pub labels: Arc<BTreeMap<String, String>>,
-    /// Its workload.
     pub workload: Arc<WorkloadInfo>,
     /// The ports whose connections are redirected to the sidecar.
     pub inbound_ports: PortSet,
@@ -131,7 +133,6 @@ impl MeshPod {
     }
 }
 
-/// A Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MeshService {
     /// Its cluster IPs; none for a headless one, which only Gateways use.
@@ -170,7 +171,6 @@ pub struct ExternalName {
 pub struct MeshPort {
     /// Its number.
     pub port: NonZeroU16,
-    /// Its name.
     pub name: Option<PortName>,
     /// The application protocol.
     pub app: AppProtocol,
@@ -183,7 +183,8 @@ pub struct MeshPort {
 }
 
 impl MeshService {
-    /// A Service with the given cluster IPs; `None` if it has no TCP or UDP port and no external name.
+    /// A Service with the given cluster IPs; `None` if it has no TCP or UDP port and no external
+    /// name.
     ///
     /// # Errors
     /// If a field of the Service or of its EndpointSlices is invalid.
@@ -195,6 +196,7 @@ impl MeshService {
         let Some(spec) = service.spec.as_ref() else {
             return Ok(None);
         };
+
         if spec.type_.as_deref() == Some("ExternalName") {
             let host = spec
                 .external_name
@@ -202,11 +204,13 @@ impl MeshService {
                 .unwrap_or_default()
                 .trim_end_matches('.')
                 .to_owned();
+
             let ports = spec
                 .ports
                 .iter()
                 .flatten()
                 .filter_map(|port| NonZeroU16::new(port.port.try_into().ok()?));
+
             let external_name = Some(ExternalName {
                 host,
                 ports: ports.collect(),
@@ -216,10 +220,12 @@ impl MeshService {
                 ..Self::default()
             }));
         }
+
         let all = cluster_ip_ports(spec)?;
         let ports = |protocol: Protocol| -> Result<Vec<MeshPort>, InvalidExport> {
             let backends = service_backends(spec, &all, slices, protocol)?;
             let ports = all.iter().filter(|port| port.protocol == protocol);
+
             let addresses = |port, ready| {
                 backends
                     .iter()
@@ -227,6 +233,7 @@ impl MeshService {
                     .map(|it| it.address)
                     .collect()
             };
+
             let port = |port: &ServicePort| MeshPort {
                 port: port.port,
                 name: port.name.clone(),
@@ -238,17 +245,21 @@ impl MeshService {
                     .filter_map(|it| Some((it.address.ip(), it.zone.clone()?)))
                     .collect(),
             };
+
             Ok(ports.map(port).collect())
         };
+
         let has_udp = all.iter().any(|port| port.protocol == Protocol::Udp);
         let udp = if has_udp {
             ports(Protocol::Udp)?
         } else {
             Vec::new()
         };
+
         let ports = ports(Protocol::Tcp)?;
         let sticky = spec.session_affinity.as_deref() == Some("ClientIP");
         let node_local = spec.internal_traffic_policy.as_deref() == Some("Local");
+
         let is_grpc_web = |port: &&ServicePort| {
             let declared = port
                 .app_protocol
@@ -257,7 +268,9 @@ impl MeshService {
             port.protocol == Protocol::Tcp
                 && declared.is_some_and(|name| name.to_ascii_lowercase().starts_with("grpc-web"))
         };
+
         let has_ports = !(ports.is_empty() && udp.is_empty());
+
         Ok(has_ports.then_some(Self {
             addresses,
             ports,

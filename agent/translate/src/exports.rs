@@ -1,4 +1,5 @@
-//! Completes the exports with the workloads, DestinationRules and policies that the proxies also get.
+//! Completes the exports with the workloads, DestinationRules and policies that the proxies also
+//! get.
 
 mod authorization;
 mod waypoints;
@@ -31,7 +32,8 @@ pub struct ExportInput<'a> {
 }
 
 impl Translator {
-    /// Adds endpoint lists, subsets and policies. It runs the first steps of [`Self::translate`], which then reuses their results.
+    /// Adds endpoint lists, subsets and policies. It runs the first steps of [`Self::translate`],
+    /// which then reuses their results.
     pub fn complete_exports(
         &mut self,
         view: &mut LocalView,
@@ -44,10 +46,13 @@ impl Translator {
             mesh,
             shared_policies,
         } = input;
+
         let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);
         let mut workloads = Arc::default();
+
         if let Some(mesh) = mesh {
             workloads = self.workloads(objects, mesh, &facts.trust_domain);
+
             for (id, first) in mesh
                 .ignored_endpoints
                 .iter()
@@ -58,9 +63,16 @@ impl Translator {
                     &ignored_endpoints_message(*first),
                 );
             }
-            if self.settings.semantics.is_istio() {
+
+            if self
+                .settings
+                .semantics
+                .security()
+                .opens_exports_to_waypoints
+            {
                 lister.open_to_waypoints = waypoints::open_exports(view, &policies, &workloads);
             }
+
             lister.apply(view, &facts.trust_domain, &workloads);
             let rules = self
                 .export_rules
@@ -69,6 +81,7 @@ impl Translator {
                 });
             add_subsets(view, &rules, &workloads);
         }
+
         share_policies(view, objects);
         authorization::add_gateway_access(view, objects, &policies, &workloads);
     }
@@ -93,12 +106,14 @@ fn add_subsets(view: &mut LocalView, rules: &DestinationRules, workloads: &Workl
         let Some(entry) = rule_in(Domain::Clusterset).or_else(|| rule_in(Domain::Cluster)) else {
             continue;
         };
+
         let addresses = |subset: &Subset| {
             let ready = own
                 .backends
                 .iter()
                 .filter(|backend| backend.ready)
                 .map(|backend| backend.address);
+
             ready
                 .filter(|address| {
                     workloads
@@ -107,11 +122,13 @@ fn add_subsets(view: &mut LocalView, rules: &DestinationRules, workloads: &Workl
                 })
                 .collect()
         };
+
         let of_pods = entry
             .rule
             .subsets
             .iter()
             .filter(|(_, subset)| subset.has_pod_labels());
+
         Arc::make_mut(own).subsets = of_pods
             .map(|(name, subset)| (name.to_ascii_lowercase(), addresses(subset)))
             .collect();

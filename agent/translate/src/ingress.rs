@@ -1,8 +1,10 @@
-//! Gateways of the Gateway API: what their Envoys accept, and the status of all objects that take part.
+//! Gateways of the Gateway API: what their Envoys accept, and the status of all objects that take
+//! part.
 //!
-//! Reading order: [`contents`] (Secrets and ConfigMaps) → `listeners` → `attachment` (which routes a listener serves) → `hosts`
-//! → `build` → `deployment` → `status`. [`istio`] does the same for Istio Gateways. `planner` combines both with `waiting`, and
-//! `backends` resolves the destinations. [`global`] selects the hosts that the cluster publishes.
+//! Reading order: [`contents`] (Secrets and ConfigMaps) → `listeners` → `attachment` (which routes
+//! a listener serves) → `hosts` → `build` → `deployment` → `status`. [`istio`] does the same for
+//! Istio Gateways. `planner` combines both with `waiting`, and `backends` resolves the
+//! destinations. [`global`] selects the hosts that the cluster publishes.
 
 pub(crate) mod admin_interface;
 pub(crate) mod attachment;
@@ -45,7 +47,6 @@ use crate::status::conditions::Cause;
 
 pub use self::deployment::PlannedGateway;
 
-/// Labels of namespaces.
 pub type NamespaceLabels = BTreeMap<Namespace, Arc<BTreeMap<String, String>>>;
 
 /// What the Gateways of a cluster depend on.
@@ -76,7 +77,6 @@ pub struct EnvoyState {
     pub is_ready: bool,
 }
 
-/// An address of a Gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GatewayAddress {
     /// An IP address.
@@ -88,7 +88,6 @@ pub enum GatewayAddress {
 /// What the agent does for the Gateways of a cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Ingresses {
-    /// The Gateways.
     pub gateways: BTreeMap<ObjectKey, PlannedGateway>,
     /// The `status` of GatewayClasses, Gateways and ListenerSets.
     pub statuses: BTreeMap<RouteKey, PlannedStatus>,
@@ -140,6 +139,7 @@ pub(crate) fn owned_gateways(
             .keys()
             .any(|key| *key.name == *class)
     };
+
     objects
         .gateways
         .iter()
@@ -175,6 +175,7 @@ pub(crate) fn only_waypoints(objects: &LocalObjects) -> LocalObjects {
         .gateway_classes
         .iter()
         .filter(|(key, _)| WAYPOINT_CLASSES.contains(&&*key.name));
+
     LocalObjects {
         gateway_classes: classes
             .map(|(key, class)| (key.clone(), Arc::clone(class)))
@@ -198,6 +199,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         exposure,
         global_hosts,
     } = input;
+
     let planner = IngressPlanner {
         grants: Grants(&objects.reference_grants),
         backends: BackendPolicies::new(objects, ports, contents),
@@ -207,8 +209,10 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             .map(|(name, labels)| (name.as_str(), labels))
             .collect(),
     };
+
     let routes = attachment::routes(objects);
     let mut planned = Ingresses::default();
+
     for route in &routes {
         let refs = planner.check_destinations(route);
         planned.routes.insert(
@@ -219,6 +223,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             },
         );
     }
+
     for (key, gateway) in owned_gateways(objects) {
         let sets = planner.listener_sets(objects, (key, gateway));
         let allowed: Vec<(&ObjectKey, &[Listener])> = sets
@@ -226,10 +231,12 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             .filter(|(.., is_allowed)| *is_allowed)
             .map(|(key, set, _)| (*key, set.spec.listeners.as_slice()))
             .collect();
+
         let mut listeners = planner.listeners((key, gateway), &allowed);
         let owners: BTreeSet<_> = std::iter::once(("Gateway", key))
             .chain(sets.iter().map(|(key, ..)| ("ListenerSet", *key)))
             .collect();
+
         for route in &routes {
             for parent in route.parents {
                 let (kind, owner) = attachment::owner(parent, &route.key.1.namespace);
@@ -242,7 +249,9 @@ pub fn plan(input: Input<'_>) -> Ingresses {
                 }
             }
         }
-        // A new leader has not seen the Envoys yet. It must not remove the addresses from the status.
+
+        // A new leader has not seen the Envoys yet. It must not remove the addresses from the
+        // status.
         let state = &states
             .get(key)
             .cloned()
@@ -250,6 +259,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         planned
             .global
             .extend(GlobalGateway::new((key, gateway), &listeners, global_hosts));
+
         let (certificate, refs) = planner.client_certificate((key, gateway));
         let (pods, topology, parameters) =
             deployment::of_gateway((key, gateway), contents, exposure);
@@ -260,6 +270,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             &listeners,
             state,
         ));
+
         let ingress = Ingress {
             topology,
             ..planner.ingress(certificate, &listeners)
@@ -267,11 +278,13 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         let attached = listeners.iter().flat_map(|listener| &listener.routes);
         let services = attached.flat_map(|attached| build::destinations(&attached.route.rules));
         let services: BTreeSet<_> = services.map(|to| to.service.id.clone()).collect();
+
         let policies = planner
             .backends
             .results
             .iter()
             .filter(|(_, policy)| !policy.services.is_disjoint(&services));
+
         let sources = std::iter::once((&Gateway::RESOURCE, key.clone()))
             .chain(
                 allowed
@@ -280,6 +293,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             )
             .chain(policies.map(|(key, _)| (&BackendTlsPolicy::RESOURCE, key.clone())))
             .collect();
+
         let target = GatewayTarget::new(&key.name, pods.labels.clone());
         let mut gateway = PlannedGateway {
             services,
@@ -287,11 +301,14 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             ..PlannedGateway::managed(pods, target)
         }
         .with(ingress);
+
         if parameters.is_err() {
             gateway.pods = None;
         }
+
         planned.gateways.insert(key.clone(), gateway);
     }
+
     for (key, policy) in &objects.backend_tls_policies {
         if let Some(result) = planner.backends.results.get(key) {
             planned.policies.insert(
@@ -300,12 +317,14 @@ pub fn plan(input: Input<'_>) -> Ingresses {
             );
         }
     }
+
     for (key, class) in &objects.gateway_classes {
         planned.statuses.insert(
             (&GatewayClass::RESOURCE, key.clone()),
             status::of_class(class),
         );
     }
+
     global::assign_hosts(&mut planned);
     planned
 }
@@ -321,12 +340,15 @@ impl<'a> IngressPlanner<'a> {
             let (kind, parent) = attachment::owner(&set.spec.parent_ref, &own.namespace);
             kind == "Gateway" && parent == *key
         };
+
         let mut sets: Vec<_> = objects
             .listener_sets
             .iter()
             .filter(is_for_gateway)
             .collect();
+
         sets.sort_by_key(|(key, set)| (&set.state.created, *key));
+
         let namespaces = gateway.spec.allowed_listeners.namespaces.as_ref();
         let is_allowed = |own: &ObjectKey| {
             self.selects(
@@ -336,6 +358,7 @@ impl<'a> IngressPlanner<'a> {
                 &own.namespace,
             )
         };
+
         sets.into_iter()
             .map(|(key, set)| (key, set, is_allowed(key)))
             .collect()

@@ -1,7 +1,9 @@
-//! Translates the resources of a cluster and its imports into the IR, and derives statuses and findings from the result. Pure.
+//! Translates the resources of a cluster and its imports into the IR, and derives statuses and
+//! findings from the result. Pure.
 //!
-//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → `addresses` → `secrets` → [`workloads`] → [`routing`] (precedence and scope of routes) →
-//! [`security`] → `exports` → `catalog` → `backends` → [`ingress`] → [`status`] → [`analysis`].
+//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → `addresses` →
+//! `secrets` → [`workloads`] → [`routing`] (precedence and scope of routes) → [`security`] →
+//! `exports` → `catalog` → `backends` → [`ingress`] → [`status`] → [`analysis`].
 
 mod addresses;
 pub mod analysis;

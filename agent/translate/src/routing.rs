@@ -55,12 +55,14 @@ pub(crate) fn routing(
         .virtual_services
         .iter()
         .filter(|(_, service)| !service.routes.parents.is_empty());
+
     let virtual_services: Vec<_> = for_sidecars
         .map(|(key, service)| {
             let routes = with_delegates(key, service, &objects.virtual_services).into_owned();
             Attached::virtual_service(key, service, settings.semantics.complete_routes(routes))
         })
         .collect();
+
     let mut rules = destination_rules(&objects.destination_rules, settings);
     for stream in virtual_services
         .iter()
@@ -68,6 +70,7 @@ pub(crate) fn routing(
     {
         rules.distinguish(&stream.rule.client.labels);
     }
+
     let mut routing = Routing {
         destination_rules: rules.into(),
         aliases: alias_routes(&virtual_services, hosts, settings),
@@ -75,6 +78,7 @@ pub(crate) fn routing(
         sidecars: service_entries::sidecars(objects, settings),
         ..Routing::default()
     };
+
     let http = objects
         .http_routes
         .iter()
@@ -83,6 +87,7 @@ pub(crate) fn routing(
         .grpc_routes
         .iter()
         .map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
+
     let routes = http.chain(grpc).map(|(kind, key, routes)| Attached {
         key,
         kind,
@@ -91,7 +96,9 @@ pub(crate) fn routing(
         streams: Vec::new(),
         wildcard: None,
     });
+
     let mut by_service: BTreeMap<(Domain, ServiceId), Vec<_>> = BTreeMap::new();
+
     for resource in virtual_services.into_iter().chain(routes) {
         for parent in &resource.routes.parents {
             for domain in domains(&parent.service) {
@@ -106,9 +113,11 @@ pub(crate) fn routing(
                     },
                 );
             }
+
             let Some(wildcard) = parent.service.service_wildcard() else {
                 continue;
             };
+
             for service in hosts.covered.get(&wildcard).into_iter().flatten() {
                 let covering = Attached {
                     wildcard: Some(Reverse(wildcard.as_str().len())),
@@ -118,6 +127,7 @@ pub(crate) fn routing(
             }
         }
     }
+
     for (service, resources) in by_service {
         let owner = service.1.namespace.as_str();
         routing
@@ -128,11 +138,13 @@ pub(crate) fn routing(
             scope::service_streams(&resources, owner, settings),
         );
     }
+
     routing.tcp.retain(|_, rules| !rules.is_empty());
     routing
 }
 
-/// The routes for ExternalName Services. They apply to the same clients as routes of their namespace for the target would.
+/// The routes for ExternalName Services. They apply to the same clients as routes of their
+/// namespace for the target would.
 fn alias_routes(
     virtual_services: &[Attached<'_>],
     hosts: &RouteHosts,
@@ -145,6 +157,7 @@ fn alias_routes(
             let Some((domain, id)) = alias.service() else {
                 continue;
             };
+
             if !names().any(|other| other.id == id && other.domain.is_none_or(|own| own == domain))
             {
                 let of_alias = by_alias.entry(((domain, id), name.id.clone())).or_default();
@@ -158,11 +171,13 @@ fn alias_routes(
             }
         }
     }
+
     let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for ((target, alias), resources) in by_alias {
         let routes = scope::http(&resources, target.1.namespace.as_str(), settings);
         all.entry(target).or_default().insert(alias, routes);
     }
+
     all
 }
 

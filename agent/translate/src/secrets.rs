@@ -1,6 +1,7 @@
 //! Decides each use of a Secret, and of a file in the container of a proxy.
 //!
-//! The namespace of the resource that names it decides, not that of the proxy. Root namespaces are trusted with the keys of others.
+//! The namespace of the resource that names it decides, not that of the proxy. Root namespaces are
+//! trusted with the keys of others.
 
 use agent_objects::{IstioGateway, Kind, ObjectKey};
 
@@ -8,7 +9,8 @@ use crate::MeshSettings;
 use crate::backends::client_tls::Caller;
 use crate::ingress::grants::{Grants, Referrer};
 
-/// A resource that names a Secret. `namespace` is its own, and `proxy` is the namespace of the Envoy that gets the key.
+/// A resource that names a Secret. `namespace` is its own, and `proxy` is the namespace of the
+/// Envoy that gets the key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum SecretUser<'a> {
     /// A Gateway, or a ListenerSet, which names the Gateway that gets the key.
@@ -32,7 +34,10 @@ pub(crate) enum SecretUser<'a> {
 /// Whether the agent may read a Secret for a resource, and send it to the proxy.
 pub(crate) fn may_use_secret(user: SecretUser<'_>, secret: &ObjectKey) -> bool {
     const SECRET: (&str, &str) = ("", "Secret");
-    let (owner, name) = (&*secret.namespace, &*secret.name);
+
+    let owner = &*secret.namespace;
+
+    let name = &*secret.name;
     let (namespace, proxy, settings, is_permitted) = match user {
         SecretUser::GatewayApi { from, grants } => return grants.allow(from, SECRET, owner, name),
         SecretUser::IstioGateway {
@@ -55,18 +60,27 @@ pub(crate) fn may_use_secret(user: SecretUser<'_>, secret: &ObjectKey) -> bool {
             settings,
         } => (namespace, proxy, settings, settings.is_root(namespace)),
     };
+
     if owner == namespace {
-        // A selector or a host can match the proxies of any namespace, whose owners can read the key.
+        // A selector or a host can match the proxies of any namespace, whose owners can read the
+        // key.
         owner == proxy || settings.is_root(proxy)
     } else {
-        owner == proxy && (is_permitted || settings.semantics.is_istio())
+        owner == proxy
+            && (is_permitted
+                || settings
+                    .semantics
+                    .security()
+                    .reads_proxy_secrets_without_grant)
     }
 }
 
-/// Whether a DestinationRule in `namespace` may make a proxy load files. `proxy` is `None` for the proxies of all namespaces.
+/// Whether a DestinationRule in `namespace` may make a proxy load files. `proxy` is `None` for the
+/// proxies of all namespaces.
 ///
-/// A file can be the key of another team, and Envoy rejects a cluster whose file is missing. In Istio, each client of the rule loads
-/// the files. The gateways that the agent runs have none to load.
+/// A file can be the key of another team, and Envoy rejects a cluster whose file is missing. In
+/// Istio, each client of the rule loads the files. The gateways that the agent runs have none to
+/// load.
 pub(crate) fn may_use_files(
     namespace: &str,
     proxy: Option<&str>,
@@ -75,7 +89,8 @@ pub(crate) fn may_use_files(
 ) -> bool {
     proxy == Some(namespace)
         || settings.is_root(namespace)
-        || (settings.semantics.is_istio() && caller != Caller::ManagedGateway)
+        || (settings.semantics.destinations().loads_files_for_any_client
+            && caller != Caller::ManagedGateway)
 }
 
 #[cfg(test)]
@@ -89,7 +104,9 @@ mod tests {
     #[test]
     fn key_stays_in_its_namespace_unless_the_proxy_is_in_a_root_namespace() {
         let grants = Table::new();
-        // The namespaces of the resource, the proxy and the Secret; then a Gateway and a DestinationRule with each semantics.
+
+        // The namespaces of the resource, the proxy and the Secret; then a Gateway and a
+        // DestinationRule with each semantics.
         for (namespace, proxy, owner, expected) in [
             ("team", "team", "team", [true; 4]),
             ("team", "root", "team", [true; 4]),
@@ -105,18 +122,21 @@ mod tests {
                 namespace: owner.into(),
                 name: "tls".into(),
             };
+
             let allowed = [Semantics::Isthmus, Semantics::Istio].map(|semantics| {
                 let settings = &MeshSettings {
                     semantics,
                     root: parse("root"),
                     ..MeshSettings::default()
                 };
+
                 let gateway = SecretUser::IstioGateway {
                     namespace,
                     proxy,
                     grants: Grants(&grants),
                     settings,
                 };
+
                 let rule = SecretUser::DestinationRule {
                     namespace,
                     proxy,
@@ -124,6 +144,7 @@ mod tests {
                 };
                 [gateway, rule].map(|user| may_use_secret(user, &secret))
             });
+
             assert_eq!(allowed.concat(), expected, "{namespace} {proxy} {owner}");
         }
     }

@@ -53,7 +53,8 @@ pub(crate) struct SecurityCache {
 }
 
 impl Translator {
-    /// The local policies with the `shared` ones of other clusters. `own` is the local trust domain.
+    /// The local policies with the `shared` ones of other clusters. `own` is the local trust
+    /// domain.
     pub(crate) fn security_policies(
         &mut self,
         objects: &LocalObjects,
@@ -66,11 +67,13 @@ impl Translator {
             rate_limit_policies: objects.rate_limit_policies.clone(),
             ..LocalObjects::default()
         };
+
         self.security.resources.get(
             (resources, shared.clone(), own.clone()),
             |(resources, ..)| {
                 let mut local = security_policies(resources, &self.settings.root);
                 self.settings.aliases.expand(&mut local.rules, own);
+
                 SecurityPolicies {
                     shared: shared.clone(),
                     authorizers: self.settings.authorizers.clone(),
@@ -84,7 +87,8 @@ impl Translator {
         )
     }
 
-    /// Selects and lowers the policies of each class of workloads and ingress gateways. Also returns the policies over a quota.
+    /// Selects and lowers the policies of each class of workloads and ingress gateways. Also
+    /// returns the policies over a quota.
     pub(crate) fn effective_policies(
         &mut self,
         input: Input<'_>,
@@ -137,7 +141,8 @@ impl Translator {
                 .entry(class.clone())
                 .or_default() += 1;
         }
-        // A JWKS can be much larger than its policy, and an Envoy can connect before its pod is known.
+        // A JWKS can be much larger than its policy, and an Envoy can connect before its pod is
+        // known.
         for namespace in all
             .tokens
             .keys()

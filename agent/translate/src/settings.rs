@@ -48,7 +48,7 @@ pub struct MeshSettings {
 impl MeshSettings {
     /// Whether the ServiceEntries of a namespace apply only to its own clients and routes.
     pub(crate) fn is_local_entry(&self, namespace: &str) -> bool {
-        !self.semantics.is_istio() && !self.root.contains(namespace)
+        !self.semantics.routes().shares_service_entries && !self.root.contains(namespace)
     }
 
     /// Whether the agent reads the Secrets that resources name.

@@ -1,4 +1,5 @@
-//! The status of routes: whether sidecars and Gateways follow them, and whether their backends exist.
+//! The status of routes: whether sidecars and Gateways follow them, and whether their backends
+//! exist.
 
 pub mod conditions;
 mod entry;
@@ -55,11 +56,13 @@ impl<'a> RouteStatuses<'a> {
             rejections: None,
             grpc: BTreeMap::new(),
         };
+
         let mut grpc = BTreeMap::new();
         let routes = mesh
             .routes
             .iter()
             .filter(|((kind, _), _)| **kind == GrpcRoute::RESOURCE);
+
         for ((_, key), route) in routes.filter(|(_, route)| route.problem.is_none()) {
             for (_, parent) in &route.parents {
                 let Some(Parent { service, port }) = parent else {
@@ -70,6 +73,7 @@ impl<'a> RouteStatuses<'a> {
                 }
             }
         }
+
         statuses.grpc = grpc;
         statuses
     }
@@ -83,8 +87,8 @@ impl<'a> RouteStatuses<'a> {
         }
     }
 
-    /// The entries that this controller should have in `status.parents`. `existing` are the ones that it has: they keep the
-    /// times of conditions that have not changed.
+    /// The entries that this controller should have in `status.parents`. `existing` are the ones
+    /// that it has: they keep the times of conditions that have not changed.
     pub fn entries(
         &self,
         key: &RouteKey,
@@ -92,12 +96,14 @@ impl<'a> RouteStatuses<'a> {
         existing: &[Value],
         now: &Time,
     ) -> Vec<Value> {
-        // Backend references of the Gateway API name their domain and port, so only the protocol matters.
+        // Backend references of the Gateway API name their domain and port, so only the protocol
+        // matters.
         let origin = if *key.0 == UdpRoute::RESOURCE {
             Origin::IngressUdp
         } else {
             Origin::Ingress
         };
+
         let resolved = self.resolve_backends(route, origin);
         let of_services = route.parents.iter().map(|(parent, service)| {
             let accepted = self.accept(key, route, service.as_ref());
@@ -108,16 +114,19 @@ impl<'a> RouteStatuses<'a> {
                 route.generation,
             )
         });
+
         let by_gateways = self.ingresses.routes.get(key);
         let refs = by_gateways
             .and_then(|result| result.refs.clone())
             .map_or(Ok(()), Err);
+
         // An unsupported kind is reported first, because no grant allows it.
         let refs = if route.backends.is_err() {
             resolved.clone()
         } else {
             refs.and_then(|()| resolved.clone())
         };
+
         let accepted = by_gateways
             .map(|result| result.accepted.as_slice())
             .unwrap_or_default();
@@ -126,16 +135,20 @@ impl<'a> RouteStatuses<'a> {
             .filter(|(parent, _)| route.gateways.contains(parent));
         let of_gateways = of_gateways.map(|(parent, accepted)| (parent, accepted.clone()));
         let problem = self.problem(key, route);
+
         // The plan has no route that was never valid, or that exceeds its quota.
         let is_unplanned = problem.is_some() && by_gateways.is_none();
+
         let unplanned = if is_unplanned {
             route.gateways.as_slice()
         } else {
             &[]
         };
+
         let unplanned = unplanned
             .iter()
             .filter(|parent| self.is_own(parent, &key.1));
+
         let of_gateways = of_gateways
             .chain(unplanned.map(|parent| (parent, Ok(()))))
             .map(|(parent, accepted)| {
@@ -147,10 +160,12 @@ impl<'a> RouteStatuses<'a> {
                     route.generation,
                 )
             });
+
         let with_rejection = |entry| match self.rejections {
             Some(rejections) => rejections.add_to(entry, key, route.generation),
             None => entry,
         };
+
         let entries: Vec<Value> = of_services.chain(of_gateways).map(with_rejection).collect();
         match with_times(entries.into(), &existing.into(), now) {
             Value::Array(entries) => entries,
@@ -195,8 +210,10 @@ impl<'a> RouteStatuses<'a> {
         let Some(Parent { service, port }) = parent else {
             return Ok(());
         };
+
         let ports = self.ports(service, *port);
         let ports = ports.map_err(|message| Cause::new("NoMatchingParent", message))?;
+
         let is_headless = self
             .catalog
             .get(Domain::Cluster, &service.id)
@@ -208,13 +225,16 @@ impl<'a> RouteStatuses<'a> {
             );
             return Err(Cause::new("NoMatchingParent", message));
         }
+
         let (kind, key) = key;
         if **kind == GrpcRoute::RESOURCE {
             return Ok(());
         }
+
         let others = ports
             .into_iter()
             .map(|port| self.grpc.get(&(&key.namespace, service, port)));
+
         match others.collect::<Option<Vec<_>>>().as_deref() {
             Some([other, ..]) => Err(Cause::new(
                 "Conflicted",
@@ -232,32 +252,35 @@ impl<'a> RouteStatuses<'a> {
                 .err()
                 .or_else(|| self.foreign_entry(route, to))
         });
+
         missing.map_or(Ok(()), |message| {
             Err(Cause::new("BackendNotFound", message))
         })
     }
 
-    /// Why a route cannot use an external host: neither its namespace nor that of a Gateway gets a ServiceEntry for it.
+    /// Why a route cannot use an external host: neither its namespace nor that of a Gateway gets a
+    /// ServiceEntry for it.
     fn foreign_entry(&self, route: &RouteObject, to: &Destination) -> Option<String> {
-        let (id, own) = (
-            self.catalog.resolve(to, Origin::Ingress).ok()?,
-            to.route_namespace.as_ref()?,
-        );
+        let id = self.catalog.resolve(to, Origin::Ingress).ok()?;
+        let own = to.route_namespace.as_ref()?;
         let mut namespaces = route
             .gateways
             .iter()
             .flat_map(|parent| &parent.namespace)
             .chain([own]);
         let is_visible = namespaces.any(|namespace| self.catalog.is_visible(&id, namespace));
-        (!is_visible).then(|| {
-            format!(
-                "the ServiceEntry for {} applies only to another namespace: create one in {own}",
-                to.service
-            )
-        })
+        if is_visible {
+            return None;
+        }
+
+        Some(format!(
+            "the ServiceEntry for {} applies only to another namespace: create one in {own}",
+            to.service
+        ))
     }
 
-    /// The ports of the service that `port` selects; `None` selects all. Errors say what does not exist.
+    /// The ports of the service that `port` selects; `None` selects all. Errors say what does not
+    /// exist.
     fn ports(
         &self,
         service: &ServiceRef,
@@ -280,14 +303,14 @@ impl<'a> RouteStatuses<'a> {
         } else {
             "Service"
         };
-        let (id, protocol) = (
-            &to.service.id,
-            if origin == Origin::IngressUdp {
-                "UDP"
-            } else {
-                "TCP"
-            },
-        );
+
+        let id = &to.service.id;
+        let protocol = if origin == Origin::IngressUdp {
+            "UDP"
+        } else {
+            "TCP"
+        };
+
         match (self.catalog.resolve(to, origin), to.port) {
             (Ok(backend), _) => Ok([backend.port.port].into()),
             (Err(Unresolved::Port(ports)), None) => Ok(ports),

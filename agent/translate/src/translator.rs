@@ -8,7 +8,7 @@ use std::sync::Arc;
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{
     AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir,
-    RouteTable, Routes, Workloads,
+    RevokedIds, RouteTable, Routes, Workloads,
 };
 use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
 use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
@@ -75,8 +75,8 @@ pub struct Translation {
 
 /// Translates successive inputs. Each field caches one step, by the inputs of that step.
 ///
-/// The result depends only on the last input, with one exception: gateways and RequestAuthentications keep their previous version until
-/// a new Secret or JWKS has been read.
+/// The result depends only on the last input, with one exception: gateways and
+/// RequestAuthentications keep their previous version until a new Secret or JWKS has been read.
 #[derive(Debug, Default)]
 pub struct Translator {
     pub(crate) settings: Arc<MeshSettings>,
@@ -118,12 +118,13 @@ type RouteInput = (
     Option<HashKey>,
     Arc<Catalog>,
 );
-type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Workloads>);
+type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Workloads>, RevokedIds);
 
 /// The results of the first steps, which the later ones read.
 pub(crate) struct Context<'a> {
     pub(crate) mesh: &'a Arc<MeshObjects>,
     pub(crate) clusterset: &'a Arc<Clusterset>,
+    pub(crate) revoked: &'a RevokedIds,
     pub(crate) workloads: &'a Arc<Workloads>,
     pub(crate) local_ports: &'a LocalPorts,
     pub(crate) routing: &'a Arc<Routing>,
@@ -150,17 +151,16 @@ impl Translator {
             contents,
             ..
         } = input;
-        let (settings, trust) = (&Arc::clone(&self.settings), &clusterset.trust);
+        let settings = &Arc::clone(&self.settings);
+        let trust = &clusterset.trust;
         let (objects, findings) =
             self.admission
                 .admit(objects, mesh, &clusterset.imports, settings);
-        let (objects, input) = (
-            &*objects,
-            Input {
-                objects: &objects,
-                ..input
-            },
-        );
+        let input = Input {
+            objects: &objects,
+            ..input
+        };
+        let objects = &*objects;
         let hosts = RouteHosts::new(objects, mesh, &clusterset.imports, settings.semantics);
         let key = (routing_resources(objects), hosts);
         let routing = self
@@ -178,6 +178,7 @@ impl Translator {
         let context = Context {
             mesh,
             clusterset,
+            revoked: &RevokedIds::new(trust.bundles.values()),
             workloads: &workloads,
             local_ports: &local_ports,
             routing: &routing,

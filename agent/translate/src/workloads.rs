@@ -11,7 +11,9 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::{ServicePortId, Via};
 use agent_inject::capture::PLAINTEXT_PORTS;
-use agent_ir::{Clusterset, DataPlaneMode, Endpoint, PortEndpoints, Topology, Workload, Workloads};
+use agent_ir::{
+    Clusterset, DataPlaneMode, Endpoint, PortEndpoints, TargetPorts, Topology, Workload, Workloads,
+};
 use agent_objects::ObjectKey;
 use agent_policy::Domain;
 use federation_model::{AppProtocol, ClusterId, ServiceId, TrustDomain};
@@ -45,15 +47,18 @@ pub(crate) fn workloads(
             }
         }
     }
+
     let behind_sidecar = PortSet {
         by_default: true,
         exceptions: PLAINTEXT_PORTS.into(),
     };
+
     let others = mesh
         .pods
         .iter()
         .chain(&mesh.pods_without_sidecar)
         .filter(|(key, _)| !mesh.ambient.contains_key(key));
+
     let workloads = others.chain(&mesh.ambient).filter_map(|(key, pod)| {
         let mut workload = Workload {
             addresses: pod.addresses.clone(),
@@ -69,11 +74,13 @@ pub(crate) fn workloads(
                 &pod.service_account,
             )?
         };
+
         if workload.mode.has_proxy() || workload.mode.is_ambient() {
             policies.apply(&mut workload, &pod.inbound_ports);
             if workload.mode == DataPlaneMode::Sidecar {
                 workload.mtls_accepted = workload.mtls_accepted.and(&behind_sidecar);
             }
+
             for &(id, port, target) in pod
                 .addresses
                 .iter()
@@ -90,8 +97,10 @@ pub(crate) fn workloads(
                 }
             }
         }
+
         Some(workload)
     });
+
     Workloads::new(workloads, last)
 }
 
@@ -109,10 +118,12 @@ fn topology(mesh: &MeshObjects, pod: &MeshPod) -> Vec<Topology> {
     let Some(node) = &pod.node else {
         return Vec::new();
     };
+
     let zone = mesh
         .zones
         .get(node.as_str())
         .map(|zone| Topology::Zone(zone.to_string()));
+
     [Topology::Node(node.clone())]
         .into_iter()
         .chain(zone)
@@ -121,26 +132,35 @@ fn topology(mesh: &MeshObjects, pod: &MeshPod) -> Vec<Topology> {
 
 /// Records that the port `target` of a workload is an endpoint of a Service.
 fn add_service(workload: &mut Workload, id: &ServiceId, port: &MeshPort, target: u16) {
-    workload.services.insert(ServicePortId {
-        service: id.clone(),
-        port: port.port,
-    });
+    workload
+        .services
+        .entry(ServicePortId {
+            service: id.clone(),
+            port: port.port,
+        })
+        .or_default()
+        .insert(target);
+
     // A Service of another namespace must not decide which policies apply.
     if id.namespace != workload.namespace {
         return;
     }
+
     workload
         .port_services
         .entry(target)
         .or_insert_with(|| id.clone());
+
     if port.port.get() == WEB_PORT {
         workload.web_ports.insert(target);
     }
+
     let app = match port.app {
         AppProtocol::Undeclared => return,
         AppProtocol::Tcp => AppProtocol::Tcp,
         AppProtocol::Http | AppProtocol::Http2 => AppProtocol::Http,
     };
+
     let known = workload.protocols.entry(target).or_insert(app);
     if *known != app {
         *known = AppProtocol::Undeclared;
@@ -156,12 +176,14 @@ pub(crate) fn local_ports(
     let mut ports = LocalPorts::new();
     for (id, service) in &mesh.services {
         for port in &service.ports {
-            // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
+            // All sidecars get the same endpoints, so kube-proxy selects those of the node. It
+            // needs the address of the Service.
             let through = if service.node_local {
                 service.addresses.first().copied()
             } else {
                 None
             };
+
             let endpoints = local_port(id, service, port, through, workloads, cluster);
             ports.insert(
                 ServicePortId {
@@ -172,11 +194,12 @@ pub(crate) fn local_ports(
             );
         }
     }
+
     ports
 }
 
-/// Clients use mTLS for endpoints whose proxy accepts it, and accept only the identity of the endpoint's service account. The cluster IP
-/// `through` replaces the endpoints.
+/// Clients use mTLS for endpoints whose proxy accepts it, and accept only the identity of the
+/// endpoint's service account. The cluster IP `through` replaces the endpoints.
 pub(crate) fn local_port(
     id: &ServiceId,
     service: &MeshService,
@@ -198,21 +221,25 @@ pub(crate) fn local_port(
             .as_ref()
             .and_then(|pod| pod.mtls_identity(address.port()))
             .cloned();
+
         let endpoint = Endpoint::new(
             address,
             cluster.clone(),
             Via::sidecar(port.get(), &host, identity),
         );
+
         Endpoint {
             zone: zones.get(&address.ip()).cloned(),
             workload,
             ..endpoint
         }
     };
+
     let endpoints = match through {
         Some(address) => vec![endpoint(SocketAddr::new(address, port.get()))],
         None => endpoints.iter().copied().map(endpoint).collect(),
     };
+
     PortEndpoints {
         vip: service.addresses.clone(),
         sticky: service.sticky,
@@ -224,16 +251,22 @@ pub(crate) fn local_port(
 pub(crate) fn pod_exports(
     mesh: &MeshObjects,
     clusterset: &Clusterset,
-) -> BTreeMap<IpAddr, Vec<ServicePortId>> {
-    let mut exports: BTreeMap<_, Vec<_>> = BTreeMap::new();
+) -> BTreeMap<IpAddr, TargetPorts> {
+    let mut exports: BTreeMap<_, TargetPorts> = BTreeMap::new();
     for (id, export) in clusterset
         .exports
         .iter()
         .filter(|(id, _)| !mesh.services.contains_key(&id.service))
     {
         for endpoint in export.endpoints.iter() {
-            exports.entry(endpoint.ip()).or_default().push(id.clone());
+            exports
+                .entry(endpoint.ip())
+                .or_default()
+                .entry(id.clone())
+                .or_default()
+                .insert(endpoint.port());
         }
     }
+
     exports
 }

@@ -21,7 +21,8 @@ pub enum XdsProtocol {
 pub struct Bootstrap {
     /// The node id. It names the Envoy in the agent's status.
     pub node_id: String,
-    /// The cluster of the agent. Envoy uses it as its zone, so that its statistics name the cluster of each target.
+    /// The cluster of the agent. Envoy uses it as its zone, so that its statistics name the cluster
+    /// of each target.
     pub node_cluster: String,
     /// The settings for the agent.
     pub meta: NodeMeta,
@@ -49,6 +50,7 @@ fn value(bootstrap: &Bootstrap) -> Value {
         LocalAddr::Unix(path) => json!({ "pipe": { "path": path } }),
         LocalAddr::Tcp(address) => socket(*address),
     };
+
     let api = match bootstrap.protocol {
         XdsProtocol::Delta => "DELTA_GRPC",
         XdsProtocol::Sotw => "GRPC",
@@ -56,6 +58,7 @@ fn value(bootstrap: &Bootstrap) -> Value {
     let ads = json!({ "ads": {}, "resource_api_version": "V3" });
     let meta = serde_json::to_value(&bootstrap.meta).unwrap_or_default();
     let endpoint = json!({ "endpoint": { "address": agent } });
+
     json!({
         "node": {
             "id": bootstrap.node_id,
@@ -66,7 +69,8 @@ fn value(bootstrap: &Bootstrap) -> Value {
         "layered_runtime": { "layers": [{
             "name": "limits",
             "static_layer": {
-                // By default, Envoy rejects regular expressions with more than 100 instructions. The agent limits their size.
+                // By default, Envoy rejects regular expressions with more than 100 instructions.
+                // The agent limits their size.
                 "re2.max_program_size.error_level": 100_000,
                 // Policies decide before a TCP connection reaches the application.
                 "envoy.reloadable_features.tcp_proxy_delay_route_selection": true,
@@ -93,7 +97,8 @@ fn value(bootstrap: &Bootstrap) -> Value {
                 "api_type": api,
                 "transport_api_version": "V3",
                 "set_node_on_first_message_only": true,
-                // Envoy reconnects within seconds of an agent's restart. Until then it gets no trust bundle updates.
+                // Envoy reconnects within seconds of an agent's restart. Until then it gets no
+                // trust bundle updates.
                 "grpc_services": [{ "envoy_grpc": {
                     "cluster_name": AGENT_CLUSTER,
                     "retry_policy": { "retry_back_off": { "base_interval": "0.2s", "max_interval": "5s" } },

@@ -6,5 +6,6 @@ pub mod listener;
 pub(crate) mod matcher;
 pub(crate) mod messages;
 pub mod secret;
+mod server_ids;
 mod strict_der;
 pub mod tls;

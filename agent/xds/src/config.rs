@@ -11,7 +11,8 @@ use tokio::sync::watch;
 pub struct PublishedIr {
     /// 1 for the first IR, one more after each change. Starts again with the process.
     pub version: u64,
-    /// Counts the changes of [`Ir::clusterset`] in the same way. A CA rotation waits until all proxies have one of these numbers.
+    /// Counts the changes of [`Ir::clusterset`] in the same way. A CA rotation waits until all
+    /// proxies have one of these numbers.
     pub sequence: u64,
     /// The IR.
     pub ir: Arc<Ir>,
@@ -33,6 +34,7 @@ impl MeshSender {
             let is_new = current
                 .as_ref()
                 .is_none_or(|current| current.sequence != sequence || current.ir != ir);
+
             if is_new {
                 let version = current.as_ref().map_or(1, |current| current.version + 1);
                 *current = Some(PublishedIr {
@@ -42,6 +44,7 @@ impl MeshSender {
                     changed_at,
                 });
             }
+
             is_new
         });
     }
@@ -80,6 +83,7 @@ impl ConfigSender {
             Some(current) => current.sequence + 1,
             None => 1,
         };
+
         self.sender.set(
             Ir::without_mesh(clusterset.into(), &mut backends).into(),
             sequence,

@@ -1,6 +1,8 @@
-//! Measures the demand for spill-over: the calls that the proxies of this replica start to each service with a capacity.
+//! Measures the demand for spill-over: the calls that the proxies of this replica start to each
+//! service with a capacity.
 //!
-//! `proxy_rates` adds up the last report of each proxy, and `average` smooths samples of that sum. Both are pure.
+//! `proxy_rates` adds up the last report of each proxy, and `average` smooths samples of that sum.
+//! Both are pure.
 
 mod average;
 mod proxy_rates;

@@ -21,7 +21,8 @@ use crate::standalone::StandaloneBuilder;
 use crate::telemetry::proxy::{InstrumentedListeners, ProxyTelemetry};
 use crate::waypoint::WaypointBuilder;
 
-/// Shares encoded resources between versions of the IR, and between Envoys. A result depends only on the arguments.
+/// Shares encoded resources between versions of the IR, and between Envoys. A result depends only
+/// on the arguments.
 #[derive(Debug, Default)]
 pub struct Encoder {
     outbound: OutboundBuilder,
@@ -62,17 +63,20 @@ impl Encoder {
 
     /// The resources of an Envoy without its certificate, and before [`EnvoyState::customize`].
     pub fn encode(&mut self, ir: &Arc<Ir>, envoy: &mut EnvoyState) -> Snapshot {
-        let (proxy, meta) = (envoy.node.proxy(ir), &envoy.node.meta);
+        let proxy = envoy.node.proxy(ir);
+        let meta = &envoy.node.meta;
         let ipv6 = meta
             .pod_ips
             .as_ref()
             .is_some_and(|addresses| addresses.contains(':'));
+
         let mut snapshot = match proxy.role {
             Role::Sidecar(pod) => {
                 let topology = pod.map(|pod| pod.topology.as_slice()).unwrap_or_default();
                 let mut snapshot =
                     self.outbound
                         .build(ir, proxy.view(), topology, ipv6, &mut envoy.destinations);
+
                 self.inbound.add(
                     proxy,
                     pod,
@@ -107,9 +111,11 @@ impl Encoder {
                     .build(ir, proxy.view(), meta)
             }
         };
+
         if ir.has_mesh {
             self.security.add(proxy, &mut snapshot);
         }
+
         let bundles = self.trust_bundles.get(Arc::clone(ir.trust()), |trust| {
             let secrets = secret::validation_contexts(trust).into_iter();
             Resources::shared(
@@ -118,6 +124,7 @@ impl Encoder {
                     .collect(),
             )
         });
+
         snapshot.share(ResourceType::Secret, &bundles);
         snapshot.add(ResourceType::Cluster, crate::http::linger::CLUSTERS.clone());
         snapshot
@@ -125,12 +132,11 @@ impl Encoder {
 }
 
 impl EnvoyState {
-    /// Applies telemetry and EnvoyFilters to finished resources. It needs no [`Encoder`], so streams do this in parallel.
+    /// Applies telemetry and EnvoyFilters to finished resources. It needs no [`Encoder`], so
+    /// streams do this in parallel.
     pub fn customize(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
-        let (proxy, plain) = (
-            self.node.proxy(ir),
-            snapshot.resources(ResourceType::Listener).clone(),
-        );
+        let proxy = self.node.proxy(ir);
+        let plain = snapshot.resources(ResourceType::Listener).clone();
         if self.node.has_telemetry {
             self.telemetry.apply(proxy, &self.node, snapshot);
         }
@@ -142,8 +148,8 @@ impl EnvoyState {
         self.node.meta.pod_ips.is_some() && self.destinations.add(names)
     }
 
-    /// Records Envoy's reaction to its listeners, and returns whether they must change. `is_accepted` is unknown while a response is in
-    /// flight.
+    /// Records Envoy's reaction to its listeners, and returns whether they must change.
+    /// `is_accepted` is unknown while a response is in flight.
     pub fn acknowledge_listeners(
         &mut self,
         reaction: &Acknowledgement,
@@ -157,7 +163,10 @@ impl EnvoyState {
         let Some(is_accepted) = is_accepted else {
             return false;
         };
-        self.telemetry.history.acknowledge(is_accepted) | (is_accepted && self.patches.accept())
+
+        let changes_telemetry = self.telemetry.history.acknowledge(is_accepted);
+        let changes_patches = is_accepted && self.patches.accept();
+        changes_telemetry || changes_patches
     }
 
     /// Whether Envoy runs without telemetry settings or a patch that it has rejected.

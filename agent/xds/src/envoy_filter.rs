@@ -34,8 +34,10 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
     let Some((mut listener, patches)) = matching(original, patches) else {
         return original.clone();
     };
+
     insert_listener_filters(&mut listener, &patches);
     apply_settings(&mut listener, &patches);
+
     let is_gateway = context(&listener) == PatchContext::Gateway;
     let for_port = |port| {
         Vec::from_iter(
@@ -45,15 +47,20 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
                 .filter(|it| is_gateway || it.port.is_none() || it.port == port),
         )
     };
+
     // All ports of a sidecar share their chains, so a port with patches gets copies.
     let ports: BTreeSet<_> = if is_gateway {
         BTreeSet::new()
     } else {
         patches.iter().filter_map(|patch| patch.port).collect()
     };
-    let (mut copies, mut by_port) = (Vec::new(), Vec::new());
+
+    let mut copies = Vec::new();
+    let mut by_port = Vec::new();
+
     for port in ports {
         selection::use_matcher(&mut listener);
+
         let mut names = BTreeMap::new();
         for original in &listener.filter_chains {
             let mut copy = chain::patched(original, &for_port(Some(port)));
@@ -63,10 +70,12 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
                 copies.push(copy);
             }
         }
+
         let mut matcher = listener.filter_chain_matcher.clone().unwrap_or_default();
         selection::rename(&mut matcher, &names);
         by_port.push((port.to_string(), nested(matcher)));
     }
+
     for chain in listener
         .filter_chains
         .iter_mut()
@@ -74,6 +83,7 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
     {
         *chain = chain::patched(chain, &for_port(None));
     }
+
     if !copies.is_empty() {
         listener.filter_chains.extend(copies);
         listener.filter_chain_matcher = Some(tree(
@@ -82,6 +92,7 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
             listener.filter_chain_matcher.map(nested),
         ));
     }
+
     // The rest of the version carries the settings of telemetry to the next agent.
     let Resource { version, body } = Resource::new(&listener);
     Resource {
@@ -110,18 +121,24 @@ fn matching<'a>(listener: &Resource, patches: &[&'a Patch]) -> Option<(Listener,
             patch.operation,
             Operation::InsertListenerFilter(..) | Operation::MergeListener(..)
         );
+
         let has_port = patch.port.is_none_or(|port| match own {
             PatchContext::Gateway => {
                 address.port_specifier == Some(PortSpecifier::PortValue(port.get().into()))
             }
             _ => !is_for_listener,
         });
+
         [PatchContext::Any, own].contains(&patch.context)
             && has_port
             && !(is_for_listener && listener.name == external::TLS)
     };
     let patches: Vec<_> = patches.iter().copied().filter(matches).collect();
-    (!patches.is_empty()).then_some((listener, patches))
+    if patches.is_empty() {
+        return None;
+    }
+
+    Some((listener, patches))
 }
 
 fn context(listener: &Listener) -> PatchContext {

@@ -1,7 +1,8 @@
 //! Receives the statistics of the Envoys (`MetricsService`): open connections and traffic.
 //!
-//! The traffic to imported services comes from the statistics of Envoy's clusters (`imports`), which no Telemetry resource can disable.
-//! The standard metrics (`standard`) add the workloads, and the failures that only they show. `offered` reads the demand for spill-over.
+//! The traffic to imported services comes from the statistics of Envoy's clusters (`imports`),
+//! which no Telemetry resource can disable. The standard metrics (`standard`) add the workloads,
+//! and the failures that only they show. `offered` reads the demand for spill-over.
 
 pub(crate) mod imports;
 pub mod offered;
@@ -47,8 +48,10 @@ impl MetricsService for EnvoyStats {
     ) -> Result<Response<StreamMetricsResponse>, Status> {
         let workload = request.extensions().get::<ProxyAccount>().cloned();
         let mut messages = request.into_inner();
-        let (mut node, mut reader, mut flushes) =
-            (None, StandardReader::default(), FlushInterval::default());
+        let mut node = None;
+        let mut reader = StandardReader::default();
+        let mut flushes = FlushInterval::default();
+
         loop {
             let message = tokio::select! {
                 message = messages.message() => message?,
@@ -57,6 +60,7 @@ impl MetricsService for EnvoyStats {
             let Some(message) = message else {
                 return Ok(Response::new(StreamMetricsResponse {}));
             };
+
             // Only the first message has the node.
             if let Some(identifier) = message.identifier {
                 let parsed = NodeInfo::parse(identifier.node.as_ref())
@@ -64,6 +68,7 @@ impl MetricsService for EnvoyStats {
                 let node = node.insert(parsed);
                 workload.iter().for_each(|workload| workload.apply_to(node));
             }
+
             if let Some(node) = &node {
                 self.record(node, &mut reader, &message.envoy_metrics);
                 self.record_demand(node, &mut flushes, &message.envoy_metrics);
@@ -83,12 +88,19 @@ impl EnvoyStats {
         else {
             return;
         };
+
         let local = self.workload(node, &config.trust.cluster);
+
         let mut report = TrafficReport::default();
         for (import, stats) in imports::read(metrics) {
             if imports::is_known(&config, &import) {
                 let needs_edge = !node.has_telemetry && stats.calls() > 0;
-                let edge = needs_edge.then(|| edge_to_import(&local, &import, &stats).into());
+                let edge = if needs_edge {
+                    Some(edge_to_import(&local, &import, &stats).into())
+                } else {
+                    None
+                };
+
                 report.record(
                     &TrafficKey {
                         import: Some(import),
@@ -98,9 +110,11 @@ impl EnvoyStats {
                 );
             }
         }
+
         if node.has_telemetry {
             reader.read(metrics, &local, &config, &mut report);
         }
+
         self.traffic.add_from(local, &report);
     }
 
@@ -111,16 +125,20 @@ impl EnvoyStats {
         metrics: &[MetricFamily],
     ) {
         let interval = flushes.observe(Instant::now());
-        // The node proxies count all connections of a waypoint's clients, including those that bypass it for another cluster.
+
+        // The node proxies count all connections of a waypoint's clients, including those that
+        // bypass it for another cluster.
         let mesh = self.mesh.as_ref().and_then(|mesh| mesh.borrow().clone());
         if mesh.is_some_and(|mesh| matches!(node.proxy(&mesh.ir).role, Role::Waypoint(..))) {
             return;
         }
+
         let namespace = node
             .meta
             .namespace
             .as_ref()
             .map_or("", |namespace| namespace.as_str());
+
         self.traffic.demand().record(
             Reporter {
                 namespace,
@@ -137,16 +155,19 @@ impl EnvoyStats {
             .mesh
             .as_ref()
             .and_then(|mesh| node.proxy(&mesh.borrow().as_ref()?.ir).info());
+
         let account = if node.meta.pod_ips.is_none() {
             node.meta.service_account.as_ref()
         } else {
             None
         };
+
         let name = known
             .as_ref()
             .map(|workload| &workload.name)
             .or(account)
             .map_or("", String::as_str);
+
         WorkloadId::new(
             Some(cluster.clone()),
             node.meta
@@ -164,6 +185,7 @@ fn edge_to_import(source: &WorkloadId, import: &ImportKey, stats: &TrafficStats)
     } else {
         TrafficProtocol::Tcp
     };
+
     Edge {
         security: Security::Unknown,
         ..Edge::to_import(source.clone(), import, protocol)

@@ -1,4 +1,5 @@
-//! Settings of HTTP connections, so that a proxy changes as little as possible of what clients and services send.
+//! Settings of HTTP connections, so that a proxy changes as little as possible of what clients and
+//! services send.
 
 pub(crate) mod linger;
 pub(crate) mod mutation;
@@ -26,13 +27,15 @@ use prost::{Message, Name};
 
 use crate::common::messages::{ads, any, duration, extension, prefix};
 
-/// Maximum size of the headers of a request or response, as in Go's server. Envoy's default is 60 KiB.
+/// Maximum size of the headers of a request or response, as in Go's server. Envoy's default is 60
+/// KiB.
 pub(crate) const MAX_HEADERS_KB: u32 = 1_024;
 /// Maximum number of them. Envoy's default is 100.
 pub(crate) const MAX_HEADERS: u32 = 10_000;
 /// Maximum size of one header in HTTP/2, which is the most that Envoy allows.
 const MAX_FIELD_KB: u32 = 256;
-/// How much Envoy buffers for an HTTP/2 stream whose receiver does not read, in bytes. The default is 16 MiB.
+/// How much Envoy buffers for an HTTP/2 stream whose receiver does not read, in bytes. The default
+/// is 16 MiB.
 const STREAM_WINDOW: u32 = 1024 * 1024;
 /// The largest value of a setting in HTTP/2.
 const UNLIMITED: u32 = i32::MAX.unsigned_abs();
@@ -42,6 +45,7 @@ pub(crate) fn http1_options() -> Http1ProtocolOptions {
     let preserve_case = PreserveCaseFormatterConfig {
         forward_reason_phrase: true,
     };
+
     Http1ProtocolOptions {
         accept_http_10: true,
         // Envoy cannot forward a request without a host.
@@ -60,7 +64,8 @@ pub(crate) fn http1_options() -> Http1ProtocolOptions {
     }
 }
 
-/// HTTP/2 options for clients and for services. They have no pings: gRPC servers close connections that send them.
+/// HTTP/2 options for clients and for services. They have no pings: gRPC servers close connections
+/// that send them.
 pub(crate) fn http2_options() -> Http2ProtocolOptions {
     Http2ProtocolOptions {
         initial_stream_window_size: Some(STREAM_WINDOW),
@@ -73,7 +78,8 @@ pub(crate) fn http2_options() -> Http2ProtocolOptions {
     }
 }
 
-/// A connection manager without routes. `mutations` apply before a route is selected, and `filters` run before the router.
+/// A connection manager without routes. `mutations` apply before a route is selected, and `filters`
+/// run before the router.
 pub(crate) fn manager(
     name: &str,
     mutations: Vec<HeaderMutation>,
@@ -103,9 +109,11 @@ pub(crate) fn manager(
             max_concurrent_streams: Some(UNLIMITED),
             ..http2_options()
         }),
-        // This timer would also discard the end of a response while its client does not read. `linger` replaces it.
+        // This timer would also discard the end of a response while its client does not read.
+        // `linger` replaces it.
         delayed_close_timeout: Some(duration(Duration::ZERO)),
-        // The service decides whether it wants the body. This also forwards other informational responses.
+        // The service decides whether it wants the body. This also forwards other informational
+        // responses.
         proxy_100_continue: true,
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),
         // Only the client and the service know how long a stream may be quiet.
@@ -130,6 +138,7 @@ pub(crate) fn discovered(name: &str, type_urls: Vec<String>) -> hcm::HttpFilter 
         config_source: Some(ads()),
         type_urls,
     };
+
     hcm::HttpFilter {
         name: name.to_owned(),
         config_type: Some(hcm::http_filter::ConfigType::ConfigDiscovery(source)),

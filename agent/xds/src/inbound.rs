@@ -1,7 +1,8 @@
 //! The listener of a sidecar for connections to its application, which are redirected to it.
 //!
-//! Peers with a sidecar or gateway send the name of a service port as SNI, in Istio's format. All other connections, with or
-//! without TLS, belong to the application: they are forwarded as they are, unless the port requires mTLS.
+//! Peers with a sidecar or gateway send the name of a service port as SNI, in Istio's format. All
+//! other connections, with or without TLS, belong to the application: they are forwarded as they
+//! are, unless the port requires mTLS.
 
 mod builder;
 mod chain;
@@ -24,7 +25,7 @@ use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::H
 use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use agent_policy::{HttpSettings, Semantics};
+use agent_policy::{HttpSettings, SecurityBehavior};
 use federation_model::AppProtocol;
 use hcm::http_connection_manager::{
     ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails,
@@ -34,7 +35,9 @@ use rds::route_action::ClusterSpecifier;
 use self::chain::Chain;
 use super::http;
 use super::http::mutation::{self, HeaderAppendAction};
-use crate::common::listener::{REFUSED, any_address, filter, forward_to, listener_filter, refuse};
+use crate::common::listener::{
+    self, REFUSED, any_address, filter, forward_to, listener_filter, refuse,
+};
 use crate::common::messages::{KEEPALIVE, duration};
 use crate::common::{filter_state, tls};
 use crate::http::route;
@@ -50,8 +53,9 @@ pub(crate) const LISTENER: &str = "inbound";
 /// The port to which connections are redirected.
 const INBOUND_PORT: u16 = 15_006;
 
-/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has those chains, the ports with [`grpc_web`], the ports that lead
-/// to other addresses, and whether the pod has IPv6.
+/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has
+/// those chains, the ports with [`grpc_web`], the ports that lead to other addresses, and whether
+/// the pod has IPv6.
 type ListenerInput = (
     PortSet,
     BTreeMap<u16, AppProtocol>,
@@ -61,8 +65,9 @@ type ListenerInput = (
     bool,
 );
 
-/// The listener. Its filter chains depend only on what must close their connections: the first moment at which
-/// all ports require mTLS, and the first port with late detection. [`peers`] and [`security`] have the rules.
+/// The listener. Its filter chains depend only on what must close their connections: the first
+/// moment at which all ports require mTLS, and the first port with late detection. [`peers`] and
+/// [`security`] have the rules.
 fn listener(
     (required, protocols, late, grpc_web, forwards, ipv6): &ListenerInput,
     settings: HttpSettings,
@@ -72,26 +77,31 @@ fn listener(
         filters: vec![refuse()],
         ..lds::FilterChain::default()
     };
+
     let late_chains = if late.is_none() {
         &[][..]
     } else {
         &Chain::LATE
     };
+
     let grpc_web_chains = if grpc_web.is_empty() {
         &[][..]
     } else {
         &Chain::GRPC_WEB
     };
+
     let chains = Chain::USUAL
         .iter()
         .chain(late_chains)
         .chain(grpc_web_chains)
         .copied()
         .filter(|chain| chain.is_mtls() || *required != PortSet::all());
+
     let filter_chains = chains
-        .map(|chain| filter_chain(chain, forwards, settings.semantics))
+        .map(|chain| filter_chain(chain, forwards, settings.behavior))
         .chain([refused])
         .collect();
+
     let listener = lds::Listener {
         name: LISTENER.to_owned(),
         tcp_keepalive: Some(KEEPALIVE),
@@ -114,40 +124,49 @@ fn listener(
         access_log: vec![security::plain_text_log()],
         ..lds::Listener::default()
     };
+
     http::settings::apply(listener, settings)
 }
 
 fn filter_chain(
     chain: Chain,
     forwards: &BTreeMap<u16, SocketAddr>,
-    semantics: Semantics,
+    behavior: SecurityBehavior,
 ) -> lds::FilterChain {
     let cluster = if Chain::LATE.contains(&chain) {
         late_detection::NAME
     } else {
         APPLICATION
     };
+
     let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(cluster, false));
     let mut filters = if chain.is_mtls() {
-        peers::network_filters().into()
+        peers::network_filters()
     } else {
         Vec::new()
     };
-    filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
+
+    if !forwards.is_empty() {
+        filters.push(filter_state::address_by_port(forwards));
+    }
+
     match chain {
         Chain::MtlsHttp | Chain::PlainHttp | Chain::MtlsGrpcWeb | Chain::PlainGrpcWeb => {
             let checks = [peers::http_filter()]
                 .into_iter()
                 .chain(security::http_filters())
                 .collect();
+
             let mut manager = if Chain::GRPC_WEB.contains(&chain) {
                 grpc_web::manager(chain.is_mtls(), checks)
             } else {
                 http_manager(APPLICATION, chain.is_mtls(), checks)
             };
-            if chain.is_mtls() && semantics.is_istio() {
+
+            if chain.is_mtls() && behavior.appends_client_certificate {
                 client_certificate::append(&mut manager);
             }
+
             filters.push(http_proxy(manager));
         }
         Chain::MtlsTcp | Chain::MtlsLate => {
@@ -159,15 +178,16 @@ fn filter_chain(
         }
         Chain::PlainTcp | Chain::PlainLate => filters.extend(tcp_proxy(Stage::Accept)),
     }
-    lds::FilterChain {
-        name: chain.name().to_owned(),
-        filters,
-        transport_socket: chain.is_mtls().then(tls::sidecar),
-        ..lds::FilterChain::default()
+
+    if chain.is_mtls() {
+        listener::tls_chain(chain.name(), tls::sidecar(), filters)
+    } else {
+        listener::chain(chain.name(), filters)
     }
 }
 
-/// Tells the proxy of the client why the application has not responded, so that it can retry as it would without this sidecar.
+/// Tells the proxy of the client why the application has not responded, so that it can retry as it
+/// would without this sidecar.
 fn mark_failures() -> hcm::LocalReplyConfig {
     let mark = |flags: &[&str], name: &str, value: &str| {
         let header = HeaderValue {
@@ -177,6 +197,7 @@ fn mark_failures() -> hcm::LocalReplyConfig {
         let filter = ResponseFlagFilter {
             flags: flags.iter().map(ToString::to_string).collect(),
         };
+
         hcm::ResponseMapper {
             filter: Some(AccessLogFilter {
                 filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(filter)),
@@ -187,6 +208,7 @@ fn mark_failures() -> hcm::LocalReplyConfig {
             }],
         }
     };
+
     // Envoy's flags for failed connections, closed ones and reset streams.
     let mappers = vec![
         mark(&["UF"], UNREACHED_HEADER, "unreachable"),
@@ -199,23 +221,25 @@ fn mark_failures() -> hcm::LocalReplyConfig {
 pub(crate) fn http_proxy(manager: hcm::HttpConnectionManager) -> lds::Filter {
     filter(
         "envoy.filters.network.http_connection_manager",
-        &security::with_logs(manager),
+        &security::with_logs(manager, security::PEER),
     )
 }
 
-/// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
-/// removed, because the client could have written anything.
+/// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the
+/// client; otherwise it is removed, because the client could have written anything.
 pub(crate) fn http_manager(
     cluster: &str,
     is_mtls: bool,
     filters: Vec<hcm::HttpFilter>,
 ) -> hcm::HttpConnectionManager {
     let mutations = vec![
-        // Envoy would write `https` for the mTLS of a gateway, and applications would redirect to that scheme.
+        // Envoy would write `https` for the mTLS of a gateway, and applications would redirect to
+        // that scheme.
         mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent),
         // CGI and WSGI servers read `_` as `-`.
         mutation::remove_matching("x[-_]forwarded[-_]client[-_]cert"),
     ];
+
     let routes = rds::RouteConfiguration {
         name: APPLICATION.to_owned(),
         virtual_hosts: vec![rds::VirtualHost {
@@ -228,11 +252,13 @@ pub(crate) fn http_manager(
         }],
         ..rds::RouteConfiguration::default()
     };
+
     let certificate = if is_mtls {
         ForwardClientCertDetails::SanitizeSet
     } else {
         ForwardClientCertDetails::Sanitize
     };
+
     hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         forward_client_cert_details: certificate.into(),

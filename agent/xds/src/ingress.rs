@@ -1,9 +1,11 @@
 //! The resources of a Gateway's Envoys, from its [`Ingress`].
 //!
-//! Changed weights and rules close no connection, because they are outside of the listeners: for HTTP in routes (RDS), for TCP in
-//! a filter (ECDS), for UDP in the endpoints (EDS). Certificates are secrets (SDS).
+//! Changed weights and rules close no connection, because they are outside of the listeners: for
+//! HTTP in routes (RDS), for TCP in a filter (ECDS), for UDP in the endpoints (EDS). Certificates
+//! are secrets (SDS).
 //!
-//! Reading order: [`clusters`] → [`routes`] → [`http`] and [`tls`] → [`ports`] (listeners) → [`udp`].
+//! Reading order: [`clusters`] → [`routes`] → [`http`] and [`tls`] → [`ports`] (listeners) →
+//! [`udp`].
 
 mod clusters;
 mod http;
@@ -55,6 +57,7 @@ impl IngressBuilder {
             ipv6,
             ir.policies.all.http,
         );
+
         let snapshot = self.listeners.get(input, listeners);
         let mut snapshot = snapshot.as_ref().clone();
         let routed = backends(gateway).map(|(name, backend)| (name, Arc::clone(backend)));
@@ -64,23 +67,27 @@ impl IngressBuilder {
             .filter_map(|id| Some((upstream::name(id), Arc::clone(ir.provider_backend(id)?))));
         let backends: BTreeMap<_, _> = routed.chain(authorizers).collect();
         let shared = RefCell::new(SharedEndpoints::default());
+
         let upstreams = self.upstreams.update(backends, |name, backend| {
             shared
                 .borrow_mut()
                 .upstream(name.clone(), backend, ClientKind::Ingress)
         });
+
         let others: Vec<_> = gateway
             .udp
             .iter()
             .map(udp::upstream)
             .chain([Upstream::without_endpoints(REFUSED)])
             .collect();
+
         let [clusters, endpoints] = upstream::by_type(
             upstreams
                 .iter()
                 .map(|(_, upstream)| upstream.as_ref())
                 .chain(&others),
         );
+
         snapshot.share(ResourceType::Cluster, &Resources::shared(clusters));
         snapshot.share(ResourceType::Endpoint, &Resources::shared(endpoints));
         snapshot
@@ -102,6 +109,7 @@ pub(crate) fn backends(gateway: &IngressGateway) -> impl Iterator<Item = (String
 /// All resources that do not depend on endpoints.
 fn listeners((ingress, clusters, ipv6, mesh): &ListenerInput) -> Snapshot {
     let ports = Ports::new(ingress, clusters);
+
     let mut snapshot = Snapshot::default();
     snapshot.add(
         ResourceType::Listener,
@@ -116,6 +124,7 @@ fn listeners((ingress, clusters, ipv6, mesh): &ListenerInput) -> Snapshot {
             })
             .collect(),
     );
+
     snapshot.add(ResourceType::Extension, ports.extensions.into());
     snapshot.add(ResourceType::Route, ports.routes.into());
     snapshot.add(ResourceType::Secret, tls::certificates(ingress));

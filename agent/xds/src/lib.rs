@@ -1,21 +1,26 @@
-//! The xDS server of the agent. It configures the Envoys of the cluster over ADS with clusters, endpoints, listeners,
-//! routes and secrets.
+//! The xDS server of the agent. It configures the Envoys of the cluster over ADS with clusters,
+//! endpoints, listeners, routes and secrets.
 //!
-//! - It sends nothing before the first configuration, because an empty response deletes what an Envoy still serves.
+//! - It sends nothing before the first configuration, because an empty response deletes what an
+//!   Envoy still serves.
 //! - It sends only changed resources, and never mixes the CA certificates of two trust domains.
-//! - What an Envoy rejects is left out for that Envoy, and all else applies ([`session::Containment`], [`rejection`]).
-//! - With many services, sidecars get the cluster of one when their workload connects to it ([`used_clusters`]), so their memory
-//!   does not depend on the number of services.
+//! - What an Envoy rejects is left out for that Envoy, and all else applies
+//!   ([`session::Containment`], [`rejection`]).
+//! - With many services, sidecars get the cluster of one when their workload connects to it
+//!   ([`used_clusters`]), so their memory does not depend on the number of services.
 //!
 //! Reading order:
-//! 1. [`node`] (Envoy's metadata), [`config`] (the IR arrives) and [`resource`] (names and versions).
-//! 2. [`encoder`], then the path of a request: `outbound`, `inbound`, `ingress`, `waypoint` and `standalone`. These are pure. They share
-//!    `upstream` (clusters), `http` (routes), `security` and [`common`]. `telemetry` and `envoy_filter` change their results.
+//! 1. [`node`] (Envoy's metadata), [`config`] (the IR arrives) and [`resource`] (names and
+//!    versions).
+//! 2. [`encoder`], then the path of a request: `outbound`, `inbound`, `ingress`, `waypoint` and
+//!    `standalone`. These are pure. They share `upstream` (clusters), `http` (routes), `security`
+//!    and [`common`]. `telemetry` and `envoy_filter` change their results.
 //! 3. [`session`] (the protocol; pure), [`server`] (streams), [`status`] and [`bootstrap`].
-//! 4. [`envoy_stats`] receives statistics for [`traffic`], [`demand`] and [`open_connections`], and `plaintext` the connections without mTLS.
+//! 4. [`envoy_stats`] receives statistics for [`traffic`], [`demand`] and [`open_connections`], and
+//!    `plaintext` the connections without mTLS.
 //!
-//! Tests: `standalone/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
-//! `agent/agent/tests` runs the server over gRPC and with a real Envoy.
+//! Tests: `standalone/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the
+//! protocol. `agent/agent/tests` runs the server over gRPC and with a real Envoy.
 
 pub mod bootstrap;
 pub mod common;
@@ -33,6 +38,7 @@ pub mod open_connections;
 mod outbound;
 mod plaintext;
 pub mod rejection;
+pub mod release;
 pub mod resource;
 mod security;
 pub mod server;

@@ -47,8 +47,10 @@ impl XdsMetrics {
             // 100 µs to 105 s.
             settle_seconds: Histogram::new(exponential_buckets(0.000_1, 4.0, 11)),
         };
+
         let help = "xDS responses that Envoys accepted (ACK) or rejected (NACK), by resource type";
         registry.register("isthmus_xds_verdicts", help, metrics.verdicts.clone());
+
         let help =
             "Time from a configuration change until an Envoy has accepted all of its resources";
         registry.register(
@@ -70,6 +72,7 @@ impl XdsMetrics {
             Acknowledgement::Ack { kind, .. } => (kind, Verdict::accepted),
             Acknowledgement::Nack { kind, .. } => (kind, Verdict::rejected),
         };
+
         self.verdicts
             .get_or_create(&Labels {
                 r#type: kind.short_name(),
@@ -89,10 +92,12 @@ impl Collector for ProxyCollector {
             "Connected Envoys. Outdated: they have not accepted their configuration for 30 s";
         let mut family =
             encoder.encode_descriptor("isthmus_xds_proxies", help, None, MetricType::Gauge)?;
+
         let (all, outdated) = self.0.count_outdated(Duration::from_secs(30));
         for (state, count) in [("current", all - outdated), ("outdated", outdated)] {
             ConstGauge::new(count as u64).encode(family.encode_family(&[("state", state)])?)?;
         }
+
         Ok(())
     }
 }

@@ -20,7 +20,8 @@ pub const MAX_NODE_ID: usize = 256;
 pub const MAX_INBOUND: usize = 64;
 /// The key of the settings in the node metadata.
 pub const METADATA_KEY: &str = "isthmus";
-/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where earlier agents would reject it.
+/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where
+/// earlier agents would reject it.
 pub const TELEMETRY_KEY: &str = "isthmus_telemetry";
 
 /// The node of an Envoy.
@@ -40,13 +41,15 @@ pub struct NodeInfo {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NodeMeta {
-    /// The address of the HTTP proxy listener for imported services. `None` creates no such listener.
+    /// The address of the HTTP proxy listener for imported services. `None` creates no such
+    /// listener.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outbound: Option<SocketAddr>,
-    /// Whether the listeners of TCP services bind the VIPs. Otherwise they have no socket, and serve connections that
-    /// are redirected to another listener.
+    /// Whether the listeners of TCP services bind the VIPs. Otherwise they have no socket, and
+    /// serve connections that are redirected to another listener.
     pub bind_vips: bool,
-    /// The addresses of the pod, separated by commas, if all its TCP connections are redirected to this Envoy.
+    /// The addresses of the pod, separated by commas, if all its TCP connections are redirected to
+    /// this Envoy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_ips: Option<String>,
     /// Whether this Envoy belongs to a Gateway. Its service account says to which one.
@@ -55,10 +58,12 @@ pub struct NodeMeta {
     /// The namespace of the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<Namespace>,
-    /// The service account of the workload. Envoy gets a certificate only if the namespace is set as well.
+    /// The service account of the workload. Envoy gets a certificate only if the namespace is set
+    /// as well.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_account: Option<String>,
-    /// The labels of a standalone workload, for selectors. Without them, any policy with a selector denies all its clients.
+    /// The labels of a standalone workload, for selectors. Without them, any policy with a selector
+    /// denies all its clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<Arc<BTreeMap<String, String>>>,
     /// Services for which Envoy terminates mTLS (`EndToEnd` mode).
@@ -69,7 +74,6 @@ pub struct NodeMeta {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Inbound {
-    /// The service.
     pub service: ServiceName,
     /// The namespace of the service.
     pub namespace: Namespace,
@@ -82,7 +86,6 @@ pub struct Inbound {
 }
 
 impl Inbound {
-    /// The service port.
     pub fn service_port(&self) -> ServicePortId {
         let service = ServiceId {
             namespace: self.namespace.clone(),
@@ -115,10 +118,8 @@ pub enum InvalidNode {
 impl NodeInfo {
     /// Finds the Envoy in the IR.
     pub(crate) fn proxy<'a>(&'a self, ir: &'a Ir) -> Proxy<'a> {
-        let (namespace, account) = (
-            self.meta.namespace.as_ref(),
-            self.meta.service_account.as_deref().unwrap_or_default(),
-        );
+        let namespace = self.meta.namespace.as_ref();
+        let account = self.meta.service_account.as_deref().unwrap_or_default();
         let role = if self.meta.pod_ips.is_none() {
             Role::Standalone(self.meta.labels.as_ref())
         } else if self.meta.gateway {
@@ -126,6 +127,7 @@ impl NodeInfo {
         } else {
             ir.sidecar_role(&self.id, account)
         };
+
         Proxy {
             ir,
             namespace,
@@ -142,11 +144,13 @@ impl NodeInfo {
         if node.id.is_empty() || node.id.len() > MAX_NODE_ID {
             return Err(InvalidNode::Id(node.id.len()));
         }
+
         let field = |key| {
             node.metadata
                 .as_ref()
                 .and_then(|metadata| metadata.fields.get(key))
         };
+
         let meta: NodeMeta = match field(METADATA_KEY) {
             None => NodeMeta::default(),
             Some(value) => serde_json::from_value(to_json(value)).map_err(InvalidNode::Metadata)?,
@@ -154,6 +158,7 @@ impl NodeInfo {
         if meta.inbound.len() > MAX_INBOUND {
             return Err(InvalidNode::TooManyInbound(meta.inbound.len()));
         }
+
         let version = match &node.user_agent_version_type {
             Some(UserAgentVersionType::UserAgentBuildVersion(BuildVersion {
                 version: Some(version),
@@ -163,6 +168,7 @@ impl NodeInfo {
             )),
             _ => None,
         };
+
         Ok(Self {
             id: node.id.clone(),
             version,
@@ -192,7 +198,8 @@ fn object_to_json(fields: &Struct) -> serde_json::Value {
         .collect()
 }
 
-/// Protobuf has only floating-point numbers here. Whole numbers become integers, so that integer fields accept them.
+/// Protobuf has only floating-point numbers here. Whole numbers become integers, so that integer
+/// fields accept them.
 fn number_to_json(number: f64) -> serde_json::Value {
     let is_integer = number.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&number);
     if is_integer {
@@ -233,6 +240,7 @@ mod tests {
         else {
             unreachable!("an object is a struct")
         };
+
         Node {
             id: "a".to_owned(),
             metadata: Some(metadata),
@@ -254,9 +262,11 @@ mod tests {
             ("listen", text("127.0.0.1:15006")),
             ("backend", text("127.0.0.1:8080")),
         ]);
+
         let list = prost_types::ListValue {
             values: vec![inbound],
         };
+
         let settings = object([
             ("outbound", text("127.0.0.1:15001")),
             (
@@ -274,16 +284,19 @@ mod tests {
                 },
             ),
         ]);
+
         let parsed = NodeInfo::parse(Some(&node(settings))).unwrap();
         assert_eq!(
             parsed.meta.outbound,
             Some("127.0.0.1:15001".parse().unwrap())
         );
+
         assert!(parsed.meta.bind_vips);
         assert_eq!(
             parsed.meta.inbound[0].service_port().sni(),
             "outbound_.80_._.echo.demo.svc.clusterset.local"
         );
+
         // The bootstrap configuration contains the same settings.
         let json = serde_json::to_value(&parsed.meta).unwrap();
         assert_eq!(
@@ -297,11 +310,13 @@ mod tests {
         let error = |node: Option<&Node>| NodeInfo::parse(node).unwrap_err().to_string();
         assert!(error(None).contains("must carry a node"));
         assert!(error(Some(&Node::default())).contains("0 bytes"));
+
         let long = Node {
             id: "x".repeat(MAX_NODE_ID + 1),
             ..Node::default()
         };
         assert!(error(Some(&long)).contains("257 bytes"));
+
         for invalid in [
             object([("outbond", text("x"))]),
             object([("outbound", text("nowhere"))]),

@@ -1,7 +1,8 @@
 //! Closes the open connections that a changed policy or a revocation denies, and keeps the others.
 //!
-//! Envoy authorizes a connection only once, and can close only all connections of a filter chain. So each Envoy reports the clients
-//! of its open connections with its statistics, and the agent replaces a chain only if one of them is now denied.
+//! Envoy authorizes a connection only once, and can close only all connections of a filter chain.
+//! So each Envoy reports the clients of its open connections with its statistics, and the agent
+//! replaces a chain only if one of them is now denied.
 
 mod generations;
 pub(crate) mod report;
@@ -15,7 +16,8 @@ use self::generations::{ALL_CHAINS, Generations};
 use self::report::{OpenConnection, Report};
 use crate::resource::Version;
 
-/// Number of reports that are checked after a change. A connection that began just before it appears in the second or third.
+/// Number of reports that are checked after a change. A connection that began just before it
+/// appears in the second or third.
 const CHECKED_REPORTS: u8 = 4;
 
 /// Passes the reports of sidecars to their xDS streams, by node id. Clones share them.
@@ -33,6 +35,7 @@ impl OpenConnections {
     pub(crate) fn monitor(&self, node: &str) -> ConnectionMonitor {
         let mut nodes = self.lock();
         nodes.retain(|_, sender| !sender.is_closed());
+
         let reports = nodes.entry(node.to_owned()).or_default().subscribe();
         ConnectionMonitor {
             reports,
@@ -69,21 +72,24 @@ impl ConnectionMonitor {
         self.remaining_reports -= 1;
     }
 
-    /// Advances the generation of each chain with a denied connection. The first rules count as new, because they can have changed
-    /// while the sidecar had no agent.
+    /// Advances the generation of each chain with a denied connection. The first rules count as
+    /// new, because they can have changed while the sidecar had no agent.
     pub(crate) fn check(&mut self, rules: Version, is_denied: impl Fn(&OpenConnection) -> bool) {
         if self.rules != Some(rules) {
             self.has_changed = self.rules.replace(rules).is_some();
             self.remaining_reports = CHECKED_REPORTS + 1;
         }
+
         if self.remaining_reports == 0 {
             self.has_changed = false;
             return;
         }
+
         let report = self.reports.borrow_and_update();
         if report.is_truncated && std::mem::take(&mut self.has_changed) {
             self.generations.advance(ALL_CHAINS);
         }
+
         for open in &report.connections {
             if open.generation == self.generations.get(&open.chain) && is_denied(open) {
                 self.generations.advance(&open.chain);
@@ -104,9 +110,11 @@ mod tests {
             "mtls_tcp|-|false|spiffe://e/ns/a/sa/b|1f|::1|[::2]:80|name",
             "plain_tcp|-|false|||10.0.0.1|10.0.0.2:80|",
         ];
+
         let connections: Vec<_> = connections
             .map(|text| OpenConnection::parse(text).unwrap())
             .into();
+
         all.publish("shop/web", || Report {
             connections,
             is_truncated: false,
@@ -114,6 +122,7 @@ mod tests {
         monitor.check(Version(1), |_| false);
         monitor.check(Version(2), |_| false);
         assert_eq!(monitor.generations, Generations::default());
+
         for _ in 0..2 {
             monitor.check(Version(3), |open| open.chain == "plain_tcp");
             assert_eq!(
@@ -131,6 +140,7 @@ mod tests {
             connections: Vec::new(),
             is_truncated: true,
         });
+
         for (rules, expected) in [(Version(1), 0), (Version(2), 1), (Version(2), 1)] {
             monitor.check(rules, |_| false);
             assert_eq!(monitor.generations.get("mtls_tcp"), expected, "{rules}");

@@ -39,7 +39,8 @@ type ScopeInput = (
     Arc<Timeouts>,
     HttpSettings,
 );
-/// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
+/// The backends, the names of the clusters that every sidecar needs, and the pods that it gets
+/// ahead.
 type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Endpoint>);
 type OwnUpstreams = Cache<Arc<Backends>, Vec<Topology>, [ResourceSet; 2]>;
 
@@ -51,7 +52,8 @@ pub(crate) struct OutboundBuilder {
     shared: Snapshot,
     pod_ranges: Arc<PodRanges>,
     timeouts: Arc<Timeouts>,
-    /// The clusters of mirrors whose ServiceEntry is for one namespace. Others do not get them ahead, or they would wait for its DNS names.
+    /// The clusters of mirrors whose ServiceEntry is for one namespace. Others do not get them
+    /// ahead, or they would wait for its DNS names.
     local_mirrors: BTreeMap<Namespace, BTreeSet<String>>,
     upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
     clusters: Memo<ClusterInput, [Resources; 2]>,
@@ -160,6 +162,7 @@ impl OutboundBuilder {
             .common
             .values()
             .filter_map(|backend| backend.pod());
+
         let with_rules = with_rules.map(|pod| (pod, if pod.is_ipv4() { 32 } else { 128 }));
         self.pod_ranges = Arc::new(
             ir.workloads
@@ -168,12 +171,14 @@ impl OutboundBuilder {
                 .chain(with_rules)
                 .collect(),
         );
+
         self.own.retain(|class, _| {
             ir.for_client(class.client())
                 .layers()
                 .own
                 .is_some_and(|(found, _)| found == class)
         });
+
         self.update_clusters(ir, view);
         self.hosts.update(ir, view, &mut self.shared);
     }
@@ -181,12 +186,14 @@ impl OutboundBuilder {
     fn update_clusters(&mut self, ir: &Ir, view: ClientView<'_>) {
         let backends = view.layers().common;
         let fixed = capture::clusters().map(|cluster| Upstream::inline(&cluster));
+
         // Envoy does not request the clusters of mirrors and authorizers on demand.
         let routes = view.routes().values().chain(
             view.external_ports()
                 .iter()
                 .filter_map(|port| port.routes.as_ref()),
         );
+
         let external = view.external_ports().iter().flat_map(|port| &port.backends);
         let with_files: BTreeSet<_> = external
             .filter(reads_files)
@@ -195,6 +202,7 @@ impl OutboundBuilder {
         let mut eager: BTreeSet<_> = ir.authorizers.values().map(upstream::name).collect();
         eager.extend(fixed.iter().map(|upstream| upstream.name.clone()));
         self.local_mirrors.clear();
+
         for id in routes
             .flat_map(|routes| routes.mirrors())
             .filter(|id| !with_files.contains(id))
@@ -205,12 +213,14 @@ impl OutboundBuilder {
             };
             names.insert(upstream::name(id));
         }
+
         let room =
             MAX_PRELOADED.checked_sub(backends.keys().filter(|id| id.subset.is_none()).count());
         let pods = room.map(|room| {
             pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room)
         });
         let input = (backends.clone(), eager, pods.unwrap_or_default());
+
         let resources = self.clusters.get(input, |(backends, eager, pods)| {
             self.timeouts = Arc::new(timeouts::common(backends));
             self.hinted = Arc::new(
@@ -250,6 +260,7 @@ impl OutboundBuilder {
                 Resources::on_demand(endpoints, BTreeSet::new()),
             ]
         });
+
         let [clusters, endpoints] = resources.as_ref();
         self.shared
             .resources_mut(ResourceType::Cluster)
@@ -266,6 +277,7 @@ impl OutboundBuilder {
                 let Some(place) = backend.relevant_place(client) else {
                     continue;
                 };
+
                 let nearby = self
                     .at_place
                     .get(self.hinted.clone(), (index, place.clone()), |_| {
@@ -273,8 +285,10 @@ impl OutboundBuilder {
                     });
                 endpoints.extend(nearby.as_ref().clone());
             }
+
             endpoints.into()
         });
+
         nearby.as_ref().clone()
     }
 }
@@ -302,6 +316,7 @@ fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ResourceSet; 2] {
     let nearby = backends
         .values()
         .filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));
+
     [
         clusters,
         ByName::clone(&endpoints)

@@ -1,4 +1,5 @@
-//! Which clients send plaintext to pods with a sidecar. They would be denied if the pods required mTLS.
+//! Which clients send plaintext to pods with a sidecar. They would be denied if the pods required
+//! mTLS.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -22,7 +23,8 @@ use crate::ProxyAccount;
 
 /// How long a connection counts.
 const LIFETIME: Duration = Duration::from_secs(3_600);
-/// Maximum number of pairs of a client and a port. Any pod can send invented ones, so each namespace has a fair share.
+/// Maximum number of pairs of a client and a port. Any pod can send invented ones, so each
+/// namespace has a fair share.
 const MAX_PAIRS: usize = 10_000;
 
 /// The clients of the last hour. Clones share them.
@@ -54,6 +56,7 @@ impl Pairs {
         if let Some(previous) = self.ids.insert((owner.clone(), pair), id) {
             self.pool.remove(previous);
         }
+
         if self.pool.total() > MAX_PAIRS
             && let Some(victim) = self.select_victim(now)
             && let Some((owner, (pair, _))) = self.pool.remove(victim)
@@ -83,7 +86,8 @@ impl PlaintextClients {
         }
     }
 
-    /// The clients, the ports of the pods that they connected to, and the time since the last connection.
+    /// The clients, the ports of the pods that they connected to, and the time since the last
+    /// connection.
     pub fn list(&self) -> Vec<(IpAddr, SocketAddr, Duration)> {
         let clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let all = clients
@@ -114,6 +118,7 @@ impl AccessLogService for PlaintextLog {
             .extensions()
             .get::<ProxyAccount>()
             .map(|account| account.namespace.clone());
+
         let mut messages = request.into_inner();
         loop {
             let message = tokio::select! {
@@ -123,6 +128,7 @@ impl AccessLogService for PlaintextLog {
             let Some(message) = message else {
                 return Ok(Response::new(StreamAccessLogsResponse {}));
             };
+
             if let Some(LogEntries::TcpLogs(entries)) = message.log_entries {
                 self.clients.add(
                     &owner,
@@ -151,6 +157,7 @@ fn socket(address: &Address) -> Option<SocketAddr> {
     let Some(PortSpecifier::PortValue(port)) = socket.port_specifier else {
         return None;
     };
+
     Some(SocketAddr::new(
         socket.address.parse().ok()?,
         port.try_into().ok()?,
@@ -188,7 +195,8 @@ mod tests {
 
     #[test]
     fn invented_clients_displace_none_of_other_namespaces() {
-        let (clients, now) = (PlaintextClients::default(), Instant::now());
+        let clients = PlaintextClients::default();
+        let now = Instant::now();
         add(&clients, "early", 0..1, now);
         add(&clients, "many", 0..2 * MAX_PAIRS, now);
         add(&clients, "late", 1..2, now);
@@ -199,7 +207,8 @@ mod tests {
 
     #[test]
     fn expired_clients_are_evicted_first() {
-        let (clients, now) = (PlaintextClients::default(), Instant::now());
+        let clients = PlaintextClients::default();
+        let now = Instant::now();
         add(&clients, "early", 0..1, now);
         add(&clients, "many", 1..MAX_PAIRS + 1, now + LIFETIME);
         assert!(!is_listed(&clients, 0) && is_listed(&clients, 1));

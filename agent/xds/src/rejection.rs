@@ -15,7 +15,6 @@ pub(crate) use self::sources::explain;
 pub struct Rejection {
     /// The type of the resource.
     pub kind: ResourceType,
-    /// Its name.
     pub name: String,
     /// The source of the left-out routes, or the name of the left-out filter chain.
     pub part: Option<String>,
@@ -31,6 +30,7 @@ impl fmt::Display for Rejection {
             part,
             error,
         } = self;
+
         match (kind, part) {
             (ResourceType::Listener, Some(chain)) => {
                 write!(f, "refuses connections to {chain}: {error}")

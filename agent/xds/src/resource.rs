@@ -20,7 +20,8 @@ pub use self::resources::{Resources, Version};
 /// One resource. Clones share the content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
-    /// The hash of the content. Envoy reports it to the next agent, so it must not change between releases.
+    /// The hash of the content. Envoy reports it to the next agent, so it must not change between
+    /// releases.
     pub version: Arc<str>,
     /// The packed message.
     pub body: Body,
@@ -32,7 +33,8 @@ impl Resource {
         Self::pack(message, None)
     }
 
-    /// Packs the message that results from merging `tail` into `head`. Resources with the same tail share its memory.
+    /// Packs the message that results from merging `tail` into `head`. Resources with the same tail
+    /// share its memory.
     pub(crate) fn with_tail<M: Message + Name>(head: &M, tail: &Tail) -> Self {
         Self::pack(head, Some(tail.clone()))
     }
@@ -42,9 +44,11 @@ impl Resource {
         let mut hash = Sha256::new()
             .chain_update(value.len().to_be_bytes())
             .chain_update(&value);
+
         if let Some(tail) = &tail {
             hash.update(tail.digest());
         }
+
         let hash = hash.finalize();
         Self {
             version: format!("{hash:.16x}").into(),
@@ -69,6 +73,7 @@ impl From<ByName> for ResourceSet {
         if by_name.is_empty() {
             return Self::default();
         }
+
         Self {
             hash: hash(
                 by_name

@@ -1,8 +1,10 @@
-//! Compiles the checks of a connection to Envoy's filters: [`peers`] first, then JWT validation, authorization and rate limits.
+//! Compiles the checks of a connection to Envoy's filters: [`certificate`] and [`peers`] first,
+//! then JWT validation, authorization and rate limits.
 //!
-//! Envoy requests their configurations by name (ECDS), so a changed policy closes no connection and applies to the next request on
-//! it.
+//! Envoy requests their configurations by name (ECDS), so a changed policy closes no connection and
+//! applies to the next request on it.
 
+pub(crate) mod certificate;
 mod condition;
 mod ext_authz;
 pub(crate) mod forwarded;
@@ -34,7 +36,7 @@ use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpF
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::memo::Cache;
-use agent_ir::{BackendId, Ir, Proxy, Role};
+use agent_ir::{BackendId, Ir, Proxy, Role, TargetPorts};
 use agent_policy::{EffectivePolicies, ExportScopes, PolicySet, SecurityPolicies};
 use prost::Name;
 
@@ -48,7 +50,8 @@ use crate::upstream;
 pub(crate) use self::log::{audit_log, plain_text_log, with_logs};
 pub(crate) use self::rejected::{deny_all, is_check, sources};
 
-/// The format of the identity of a client whose mTLS this Envoy terminates.
+/// The format of the URI names in the client's certificate. After
+/// [`certificate::require_identity`], that is the client's identity.
 pub(crate) const PEER: &str = "%DOWNSTREAM_PEER_URI_SAN%";
 
 /// The name of a filter, and the types that its configuration can have.
@@ -93,10 +96,12 @@ pub(crate) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
     })
 }
 
-/// Moves the authorizer before JWT validation, as in Istio: a login proxy turns a cookie into the token.
+/// Moves the authorizer before JWT validation, as in Istio: a login proxy turns a cookie into the
+/// token.
 ///
-/// [`AUDIT`] can depend on claims, so it stays, and a new filter marks the requests. [`AUDIT`] marks them too, because a draining filter
-/// chain with the other order uses the same configurations.
+/// [`AUDIT`] can depend on claims, so it stays, and a new filter marks the requests. [`AUDIT`]
+/// marks them too, because a draining filter chain with the other order uses the same
+/// configurations.
 pub(crate) fn ask_first(filters: &mut Vec<hcm::HttpFilter>) {
     // The names in a waypoint end with the UID of a pod.
     let position = |name: &str| {
@@ -107,6 +112,7 @@ pub(crate) fn ask_first(filters: &mut Vec<hcm::HttpFilter>) {
     let (Some(jwt), Some(ask)) = (position(JWT), position(EXT_AUTHZ)) else {
         return;
     };
+
     let ask = filters.remove(ask);
     let mark = http::discovered(
         &ask.name.replacen(EXT_AUTHZ, MARK, 1),
@@ -116,7 +122,8 @@ pub(crate) fn ask_first(filters: &mut Vec<hcm::HttpFilter>) {
     filters.insert(jwt, mark);
 }
 
-/// Those that have no counterpart for TCP, for requests on a connection that the rules for TCP have allowed.
+/// Those that have no counterpart for TCP, for requests on a connection that the rules for TCP have
+/// allowed.
 pub(crate) fn token_and_limit_filters() -> impl Iterator<Item = hcm::HttpFilter> {
     http_filters().filter(|filter| {
         [JWT, LIMITS, GLOBAL_LIMITS, STRICT_LIMITS].contains(&filter.name.as_str())
@@ -149,9 +156,13 @@ pub(crate) fn tcp_filters(stage: Stage) -> impl Iterator<Item = lds::Filter> {
 
 /// The proxy after [`tcp_filters`].
 pub(crate) fn tcp_proxy(stage: Stage, proxy: TcpProxy) -> lds::Filter {
+    let client = match stage {
+        Stage::Accept => PEER,
+        Stage::Handshake => certificate::VERIFIED_CLIENT,
+    };
     filter(
         "envoy.filters.network.tcp_proxy",
-        &after_gate(stage, log::with_tcp_logs(proxy)),
+        &after_gate(stage, log::with_tcp_logs(proxy, client)),
     )
 }
 
@@ -167,20 +178,33 @@ type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 /// Compiles [`ConnectionChecks`] to filters, once for all Envoys with the same checks.
 #[derive(Debug, Default)]
 pub(crate) struct SecurityFilters {
-    peers: Cache<Arc<Trust>, (Arc<ExportScopes>, PortSet), ResourceSet>,
+    peers: Cache<Arc<Trust>, (Arc<ExportScopes>, TargetPorts, PortSet), ResourceSet>,
     policies: Cache<Input, Option<Arc<PolicySet>>, Resources>,
 }
 
 impl SecurityFilters {
     pub(crate) fn add(&mut self, proxy: Proxy<'_>, snapshot: &mut Snapshot) {
-        let (ir, checks) = (proxy.ir, LazyCell::new(|| proxy.checks()));
+        let ir = proxy.ir;
+        let checks = LazyCell::new(|| proxy.checks());
+
         if has_peer_filters(proxy.role) {
-            let key = (Arc::clone(&checks.exports), checks.mtls_required.clone());
-            let filters = self
-                .peers
-                .get(Arc::clone(&checks.trust), key, |_| peers::filters(&checks));
+            let ports = match proxy.role {
+                Role::Sidecar(Some(pod)) => ir.exported_ports(pod),
+                _ => TargetPorts::new(),
+            };
+
+            let key = (
+                Arc::clone(&checks.exports),
+                ports.clone(),
+                checks.mtls_required.clone(),
+            );
+
+            let filters = self.peers.get(Arc::clone(&checks.trust), key, |_| {
+                peers::filters(&checks, &ports)
+            });
             snapshot.add(ResourceType::Extension, ResourceSet::clone(&filters));
         }
+
         // A waypoint has the policies of each of its pods instead.
         if !matches!(proxy.role, Role::Waypoint(..)) {
             let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
@@ -193,7 +217,8 @@ impl SecurityFilters {
     }
 }
 
-/// Whether an Envoy discovers the filters of [`peers`]. A standalone Envoy has these checks in its listeners.
+/// Whether an Envoy discovers the filters of [`peers`]. A standalone Envoy has these checks in its
+/// listeners.
 pub(crate) fn has_peer_filters(role: Role<'_>) -> bool {
     match role {
         Role::Sidecar(_) | Role::Waypoint(..) => true,
@@ -240,21 +265,23 @@ fn http_configs(
         ),
     ];
     let [audit, ..] = rules;
-    let mark = || {
-        extension(
+    let mut mark = None;
+    if ir.policies.all.http.behavior.authorizer_precedes_tokens {
+        mark = Some(extension(
             MARK,
             &HttpFilter {
                 rules: None,
                 ..audit.clone()
             },
-        )
-    };
+        ));
+    }
+
     [AUDIT, DENY, ALLOW, SHARED]
         .into_iter()
         .zip(rules)
         .map(|(name, filter)| extension(name, filter))
         .chain(others)
-        .chain(ir.policies.all.http.semantics.is_istio().then(mark))
+        .chain(mark)
         .collect()
 }
 
@@ -267,16 +294,19 @@ fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
             &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)),
         )
     });
+
     let client = if policies.is_ingress {
         "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
     } else {
         PEER
     };
+
     let http = http_configs(ir, policies, &http, client).into_iter();
     let tcp = TCP
         .into_iter()
         .zip(&tcp)
         .map(|(name, filter)| extension(name, filter));
+
     Resources::shared(
         http.chain(tcp)
             .chain(gates)

@@ -1,7 +1,9 @@
-//! The gRPC service. It drives the protocol sessions, issues the Envoys' certificates, and tracks their status.
+//! The gRPC service. It drives the protocol sessions, issues the Envoys' certificates, and tracks
+//! their status.
 
 pub mod account;
-pub(crate) mod credential;
+pub(crate) mod bundles;
+mod credential;
 
 mod envoy;
 mod grpc;
@@ -62,6 +64,7 @@ impl XdsServer {
     ) -> Self {
         let metrics = XdsMetrics::register(registry);
         registry.register_collector(Box::new(ProxyCollector(status.clone())));
+
         Self {
             config,
             mesh: None,
@@ -87,6 +90,7 @@ impl XdsServer {
             stop,
             ..
         } = self.clone();
+
         EnvoyStats {
             traffic,
             connections,

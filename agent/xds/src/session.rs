@@ -1,8 +1,8 @@
-//! The two variants of the xDS protocol, as state machines for one stream each. Pure: requests and snapshots in,
-//! responses out.
+//! The two variants of the xDS protocol, as state machines for one stream each. Pure: requests and
+//! snapshots in, responses out.
 //!
-//! Both send the endpoints of a modified cluster again, even if they did not change: Envoy replaces the cluster, and
-//! the new one waits for its endpoints.
+//! Both send the endpoints of a modified cluster again, even if they did not change: Envoy replaces
+//! the cluster, and the new one waits for its endpoints.
 
 mod containment;
 pub mod delta;
@@ -25,7 +25,8 @@ pub use sotw::Sotw;
 
 /// Longest stored error message of an Envoy, in bytes. Longer ones are truncated.
 pub const MAX_ERROR_BYTES: usize = 1_024;
-/// Maximum number of resource names that one stream may subscribe to, over all types. Further names are ignored.
+/// Maximum number of resource names that one stream may subscribe to, over all types. Further names
+/// are ignored.
 pub const MAX_NAMES: usize = 100_000;
 
 /// The result of a request.
@@ -102,7 +103,10 @@ pub trait Session: Send + 'static {
 
     /// The clusters that a request subscribes to by name.
     fn requested_clusters(request: &Self::Request) -> &[String];
-    /// The names and versions of the listeners that Envoy has from an earlier stream. Only the delta variant says it.
+    /// The secrets that a request subscribes to.
+    fn requested_secrets(request: &Self::Request) -> &[String];
+    /// The names and versions of the listeners that Envoy has from an earlier stream. Only the
+    /// delta variant says it.
     fn held_listeners(_request: &Self::Request) -> Vec<(&str, &str)> {
         Vec::new()
     }
@@ -120,7 +124,8 @@ pub trait Session: Send + 'static {
     /// Whether Envoy accepted all responses for the current snapshot.
     fn is_accepted(&self) -> bool;
 
-    /// The current resources of a type that Envoy has not accepted. `None` until it has reacted to all responses.
+    /// The current resources of a type that Envoy has not accepted. `None` until it has reacted to
+    /// all responses.
     fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>>;
 
     /// What Envoy rejects. Only [`Containment`] says it.
@@ -133,7 +138,8 @@ pub trait Session: Send + 'static {
         false
     }
 
-    /// Whether Envoy accepted its current listeners. `None` until it has reacted to all responses. Only the delta variant says it.
+    /// Whether Envoy accepted its current listeners. `None` until it has reacted to all responses.
+    /// Only the delta variant says it.
     fn accepts_listeners(&self) -> Option<bool> {
         None
     }

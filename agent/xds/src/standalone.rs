@@ -1,4 +1,5 @@
-//! The resources of an Envoy that users run themselves: an HTTP proxy and TCP listeners for imported services, and inbound listeners.
+//! The resources of an Envoy that users run themselves: an HTTP proxy and TCP listeners for
+//! imported services, and inbound listeners.
 
 pub(crate) mod inbound;
 pub(crate) mod outbound;
@@ -45,12 +46,14 @@ impl StandaloneBuilder {
                 priorities: Arc::clone(&none),
                 ..port.clone()
             };
+
             clusterset
                 .imports
                 .iter()
                 .map(|(id, import)| (id.clone(), without_endpoints(&import.port)))
                 .collect()
         });
+
         let listeners = self
             .tcp_listeners
             .get(Arc::clone(&ports), node.bind_vips, |bind| {
@@ -63,12 +66,14 @@ impl StandaloneBuilder {
                         .collect(),
                 )
             });
+
         let [clusters, endpoints] = self.upstreams(ir, view);
         let mut snapshot = Snapshot::new([
             (ResourceType::Cluster, clusters),
             (ResourceType::Endpoint, endpoints),
         ]);
         snapshot.share(ResourceType::Listener, &listeners);
+
         for served in &node.inbound {
             let service = ir
                 .catalog
@@ -79,6 +84,7 @@ impl StandaloneBuilder {
             } else {
                 None
             };
+
             let listener = inbound::listener(&ir.clusterset, served, app);
             let clusters = inbound::clusters(served, app)
                 .map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
@@ -88,12 +94,14 @@ impl StandaloneBuilder {
             );
             snapshot.add(ResourceType::Cluster, clusters.into());
         }
+
         if let Some(address) = node.outbound {
             let listener = outbound::http_listener(address, ir.has_mesh);
             snapshot.add(
                 ResourceType::Listener,
                 [(OUTBOUND_HTTP.to_owned(), Resource::new(&listener))].into(),
             );
+
             let client = if view.routes().is_empty() {
                 ClientKey::default()
             } else {
@@ -102,6 +110,7 @@ impl StandaloneBuilder {
                     node.labels.clone().unwrap_or_default(),
                 )
             };
+
             let routes = self.routes.get(
                 (Arc::clone(&ports), Arc::clone(view.routes())),
                 client,
@@ -117,18 +126,22 @@ impl StandaloneBuilder {
                     )
                 },
             );
+
             snapshot.share(ResourceType::Route, &routes);
         }
+
         snapshot
     }
 
-    /// The clusters and endpoints of imported services, of the destinations of their routes, and of authorizers.
+    /// The clusters and endpoints of imported services, of the destinations of their routes, and of
+    /// authorizers.
     fn upstreams(&mut self, ir: &Arc<Ir>, view: ClientView<'_>) -> [Resources; 2] {
         let (kind, namespace) = if ir.has_mesh {
             (ClientKind::Standalone, view.client.namespace)
         } else {
             (ClientKind::WithoutMesh, None)
         };
+
         let resources = self.clusters.get(Arc::clone(ir), namespace.cloned(), |_| {
             let imports = view
                 .backends()
@@ -136,6 +149,7 @@ impl StandaloneBuilder {
             let routes = imports
                 .clone()
                 .filter_map(|backend| view.routes().get(&backend.id));
+
             let destinations = routes
                 .flat_map(|routes| routes.destinations.values().flatten())
                 .filter_map(|id| view.backend(id));
@@ -143,15 +157,18 @@ impl StandaloneBuilder {
                 .authorizers
                 .values()
                 .filter_map(|id| Some((view.backend(id)?, true)));
+
             let all = imports
                 .chain(destinations)
                 .map(|backend| (backend, false))
                 .chain(authorizers);
+
             let all: BTreeMap<_, _> = all
                 .map(|(backend, is_authorizer)| {
                     ((backend.id.clone(), is_authorizer), Arc::clone(backend))
                 })
                 .collect();
+
             let upstreams = self.upstreams.update(all, |(id, is_authorizer), backend| {
                 Upstream::new(
                     if *is_authorizer {
@@ -163,9 +180,11 @@ impl StandaloneBuilder {
                     kind,
                 )
             });
+
             upstream::by_type(upstreams.iter().map(|(_, upstream)| upstream.as_ref()))
                 .map(Resources::shared)
         });
+
         resources.as_ref().clone()
     }
 }
@@ -178,6 +197,7 @@ fn name(id: &BackendId) -> String {
         id.subset.as_deref().unwrap_or_default(),
         id.host()
     );
+
     id.entry_namespace
         .iter()
         .fold(name, |name, namespace| format!("{name}@{namespace}"))
@@ -189,10 +209,12 @@ fn routes(ports: &Ports, view: ClientView<'_>, client: Client<'_>, has_mesh: boo
         .iter()
         .map(|(id, routes)| (name(id), (id, routes)))
         .collect();
+
     let mut configuration = outbound::routes(ports);
     if has_mesh {
         configuration.max_direct_response_body_size_bytes = Some(capture::MAX_RESPONSE);
     }
+
     for host in &mut configuration.virtual_hosts {
         if let Some((id, routes)) = by_cluster.get(&host.name)
             && !routes.are_for_others(id, client)
@@ -200,6 +222,7 @@ fn routes(ports: &Ports, view: ClientView<'_>, client: Client<'_>, has_mesh: boo
             host.routes = virtual_host::routes(id, routes, &host.name, name, client);
         }
     }
+
     Resources::shared([(OUTBOUND_HTTP.to_owned(), Resource::new(&configuration))].into())
 }
 

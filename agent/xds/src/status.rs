@@ -9,7 +9,8 @@ use tokio::sync::watch;
 use crate::rejection::RejectedResources;
 use crate::session::Acknowledgement;
 
-/// Maximum number of connected proxies. The streams of Envoys have a lower limit, so they leave room for node proxies.
+/// Maximum number of connected proxies. The streams of Envoys have a lower limit, so they leave
+/// room for node proxies.
 pub const MAX_NODES: usize = 32_768;
 
 /// The status of one Envoy.
@@ -25,7 +26,8 @@ pub struct NodeStatus {
     pub rejecting: BTreeMap<&'static str, String>,
     /// One of the resources that it rejects or runs without, with the error.
     pub rejection: Option<String>,
-    /// The sequence ([`crate::ConfigSender::set`]) of the last configuration of which it accepted all resources.
+    /// The sequence ([`crate::ConfigSender::set`]) of the last configuration of which it accepted
+    /// all resources.
     pub applied_sequence: u64,
     /// The same for its trust bundles and its certificate.
     pub trusted_sequence: u64,
@@ -50,7 +52,8 @@ impl NodeStatus {
     }
 }
 
-/// The sequences of the configuration that a proxy has now accepted, completely and in its trust bundles.
+/// The sequences of the configuration that a proxy has now accepted, completely and in its trust
+/// bundles.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Progress {
     pub(crate) applied: Option<u64>,
@@ -84,7 +87,8 @@ impl Default for XdsStatus {
     }
 }
 
-/// Records the status of one stream. When dropped, it removes the Envoy, unless a newer stream has replaced this one.
+/// Records the status of one stream. When dropped, it removes the Envoy, unless a newer stream has
+/// replaced this one.
 #[derive(Debug)]
 pub struct StreamStatus {
     table: XdsStatus,
@@ -98,7 +102,8 @@ impl XdsStatus {
         copy_nodes(&self.0.borrow())
     }
 
-    /// The number of connected Envoys, and of those whose configuration has been outdated for at least `time`.
+    /// The number of connected Envoys, and of those whose configuration has been outdated for at
+    /// least `time`.
     pub(crate) fn count_outdated(&self, time: Duration) -> (usize, usize) {
         let nodes = &self.0.borrow().nodes;
         let is_outdated = |entry: &&Entry| {
@@ -110,7 +115,8 @@ impl XdsStatus {
         (nodes.len(), nodes.values().filter(is_outdated).count())
     }
 
-    /// The proxies that have not accepted the trust bundles and the certificate of a configuration, or of a later one.
+    /// The proxies that have not accepted the trust bundles and the certificate of a configuration,
+    /// or of a later one.
     pub fn lacking_trust(&self, sequence: u64) -> Vec<String> {
         let nodes = &self.0.borrow().nodes;
         nodes
@@ -144,19 +150,22 @@ impl XdsStatus {
                 .get(node)
                 .is_some_and(|status| status.applied_sequence >= sequence)
         };
+
         self.wait_for(applied)
             .await
             .remove(node)
             .unwrap_or_default()
     }
 
-    /// Adds the stream of an Envoy or a node proxy; `None` if there are already [`MAX_NODES`] others.
+    /// Adds the stream of an Envoy or a node proxy; `None` if there are already [`MAX_NODES`]
+    /// others.
     pub fn add_stream(&self, node: &str, version: Option<String>) -> Option<StreamStatus> {
         let mut added = None;
         self.0.send_modify(|table| {
             if table.nodes.len() >= MAX_NODES && !table.nodes.contains_key(node) {
                 return;
             }
+
             table.streams += 1;
             let connected_at = Some(Instant::now());
             let status = NodeStatus {
@@ -164,6 +173,7 @@ impl XdsStatus {
                 version,
                 ..NodeStatus::default()
             };
+
             let entry = Entry {
                 stream: table.streams,
                 status,
@@ -171,6 +181,7 @@ impl XdsStatus {
             added = Some(entry.stream);
             table.nodes.insert(node.to_owned(), entry);
         });
+
         added.map(|stream| StreamStatus {
             table: self.clone(),
             node: node.to_owned(),
@@ -197,6 +208,7 @@ impl StreamStatus {
                 trusted: applied_sequence,
             },
         );
+
         self.modify(|status| {
             status.rejecting = problem
                 .iter()
@@ -242,6 +254,7 @@ impl StreamStatus {
             status.synced = progress.applied.is_some();
             let since = status.outdated_since;
             status.outdated_since = (!status.synced).then(|| since.unwrap_or_else(Instant::now));
+
             match acknowledgement {
                 Some(Acknowledgement::Ack { kind, version }) => {
                     status.rejecting.remove(kind.short_name());

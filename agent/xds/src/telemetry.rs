@@ -1,10 +1,12 @@
 //! Adds metrics, access logs and traces to finished listeners.
 //!
-//! Envoy closes the connections of a filter chain that changes. So new settings get new chains, and the earlier chains stay in the
-//! listener, where no new connection selects them. Discovering the whole connection manager (ECDS) would be simpler, but Envoy 1.40
-//! crashes if that is updated after its listener was.
+//! Envoy closes the connections of a filter chain that changes. So new settings get new chains, and
+//! the earlier chains stay in the listener, where no new connection selects them. Discovering the
+//! whole connection manager (ECDS) would be simpler, but Envoy 1.40 crashes if that is updated
+//! after its listener was.
 //!
-//! Reading order: [`instrument`] → [`selection`] → [`metrics`] → [`filters`] → [`logs`] → [`tracing`] → [`collector`].
+//! Reading order: [`instrument`] → [`selection`] → [`metrics`] → [`filters`] → [`logs`] →
+//! [`tracing`] → [`collector`].
 
 pub(crate) mod collector;
 pub(crate) mod filters;
@@ -38,18 +40,21 @@ use crate::outbound::external;
 use crate::resource::Resource;
 use crate::{inbound, security};
 
-/// Istio's names of the service for unknown destinations that are allowed, and for those that are blocked.
+/// Istio's names of the service for unknown destinations that are allowed, and for those that are
+/// blocked.
 pub(crate) const PASSTHROUGH: &str = "PassthroughCluster";
 pub(crate) const BLOCKED: &str = "BlackHoleCluster";
 /// How often the bytes of an open outbound connection are reported.
 const TCP_INTERVAL: Duration = Duration::from_secs(15);
 
-/// What the filter chains of an Envoy report. It must hold all that they depend on: an earlier version is encoded again from it.
+/// What the filter chains of an Envoy report. It must hold all that they depend on: an earlier
+/// version is encoded again from it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Settings {
     client: Signals,
     server: Signals,
-    /// The workload and its cluster. Only collectors need them, so other Envoys share their listeners.
+    /// The workload and its cluster. Only collectors need them, so other Envoys share their
+    /// listeners.
     origin: Option<(WorkloadInfo, ClusterId)>,
 }
 
@@ -65,6 +70,7 @@ impl Settings {
             server,
             origin: None,
         };
+
         let origin = settings
             .collectors()
             .next()
@@ -105,8 +111,8 @@ pub(crate) fn service_metadata(service: &str) -> Metadata {
     metadata("service", service)
 }
 
-/// Names the workload of an endpoint, for when no certificate does: it has no sidecar, or the connection failed. The text equals the
-/// subject of its certificate.
+/// Names the workload of an endpoint, for when no certificate does: it has no sidecar, or the
+/// connection failed. The text equals the subject of its certificate.
 pub(crate) fn peer_metadata(workload: Option<&WorkloadInfo>, cluster: &ClusterId) -> Metadata {
     let unknown = WorkloadInfo::default();
     metadata(
@@ -128,6 +134,7 @@ fn metadata(key: &str, value: &str) -> Metadata {
 /// Gives a listener the filter chains of all `versions`. New connections use those of the last one.
 pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resource {
     let decoded = Listener::decode(listener.body.value.as_slice()).ok();
+
     // The inbound listener has already counted the connections of the late detection.
     let counts = |listener: &Listener| {
         !listener.filter_chains.is_empty() && listener.name != inbound::late_detection::NAME
@@ -135,13 +142,17 @@ pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resourc
     let Some(mut listener) = decoded.filter(counts) else {
         return listener.clone();
     };
+
     selection::use_matcher(&mut listener);
     let mode = if listener.name == inbound::LISTENER || listener.name.starts_with(waypoint::POD) {
         Mode::Server
     } else {
         Mode::Client
     };
-    let (mut chains, mut selected) = (BTreeMap::new(), BTreeMap::new());
+
+    let mut chains = BTreeMap::new();
+    let mut selected = BTreeMap::new();
+
     for settings in versions {
         for chain in &listener.filter_chains {
             let instrumented = instrument_chain(chain.clone(), settings, mode);
@@ -149,6 +160,7 @@ pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resourc
             chains.insert(instrumented.name.clone(), instrumented);
         }
     }
+
     listener.filter_chains = chains.into_values().collect();
     listener
         .filter_chain_matcher
@@ -167,12 +179,14 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
         (Mode::Client, _) => (&settings.client, Destination::Upstream),
         (Mode::Server, _) => (&settings.server, Destination::Application),
     };
+
     let is_forwarded = chain.name == waypoint::POD;
     let client = if is_forwarded {
         security::forwarded::CLIENT
     } else {
         security::PEER
     };
+
     let last = chain
         .filters
         .last_mut()
@@ -180,21 +194,25 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
     let Some(lds::filter::ConfigType::TypedConfig(proxy)) = last else {
         return chain;
     };
+
     edit(proxy, |manager: &mut HttpConnectionManager| {
         manager
             .access_log
             .extend(metrics::http(&signals.metrics, destination));
+
         manager.access_log.extend(logs::loggers(
             signals,
             settings,
             client,
             AccessLogType::DownstreamEnd,
         ));
+
         manager.tracing = signals
             .tracing
             .as_ref()
             .map(|tracing| tracing::config(tracing, settings));
     });
+
     edit(proxy, |proxy: &mut TcpProxy| {
         for log in &mut proxy.access_log {
             log.filter = log
@@ -202,8 +220,10 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
                 .take()
                 .map(|filter| both(not_at(&[AccessLogType::TcpUpstreamConnected]), filter));
         }
+
         let options = proxy.access_log_options.get_or_insert_default();
         options.flush_access_log_on_connected = true;
+
         let interval = options
             .access_log_flush_interval
             .get_or_insert_with(|| duration(TCP_INTERVAL));
@@ -211,6 +231,7 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
         proxy
             .access_log
             .extend(metrics::tcp(&signals.metrics, destination, interval));
+
         proxy.access_log.extend(logs::loggers(
             signals,
             settings,
@@ -218,10 +239,12 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
             AccessLogType::TcpConnectionEnd,
         ));
     });
+
     chain.name = format!("{}#{:.8}", chain.name, Resource::new(&proxy.value).version);
     if mode == Mode::Server && !is_forwarded {
         chain.filters.insert(0, filters::describe_connection());
     }
+
     chain
 }
 

@@ -1,4 +1,5 @@
-//! Collects the traffic that the proxies of the cluster report, and detects when it begins or ceases to fail.
+//! Collects the traffic that the proxies of the cluster report, and detects when it begins or
+//! ceases to fail.
 
 mod nodes;
 
@@ -8,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use agent_ir::Ir;
 use federation_model::edge::WorkloadId;
 use federation_model::health::Cause;
-use federation_model::traffic::failure::FAILURE_LIFETIME;
+use federation_model::traffic::failure::{FAILURE_LIFETIME, TrafficFailure};
 use federation_model::traffic::{ImportKey, MAX_IMPORTS, TrafficReport, TrafficStats};
 use federation_model::{ClusterId, ServiceId};
 use tokio::sync::Notify;
@@ -27,19 +28,21 @@ pub struct TrafficCollector {
 #[derive(Debug, Default)]
 struct Collected {
     by_reporter: BTreeMap<WorkloadId, TrafficReport>,
-    /// The imports whose last traffic failed. A key without a cluster stands for all clusters together.
+    /// The imports whose last traffic failed. A key without a cluster stands for all clusters
+    /// together.
     failing: BTreeMap<ImportKey, Failing>,
 }
 
 #[derive(Debug)]
 struct Failing {
-    failure: (Cause, bool),
+    failure: TrafficFailure,
     since: Instant,
     last: Instant,
 }
 
 impl TrafficCollector {
-    /// The demand for spill-over. [`Self::add`] does not count for it, because it does not know the proxy.
+    /// The demand for spill-over. [`Self::add`] does not count for it, because it does not know the
+    /// proxy.
     pub fn demand(&self) -> &DemandMeter {
         &self.demand
     }
@@ -49,9 +52,11 @@ impl TrafficCollector {
         self.add_from(WorkloadId::default(), report);
     }
 
-    /// Adds the part of a report that the node proxy or virtual machine `proxy`, a key of [`Ir::nodes`], can know.
+    /// Adds the part of a report that the node proxy or virtual machine `proxy`, a key of
+    /// [`Ir::nodes`], can know.
     pub fn add_from_node(&self, ir: &Ir, proxy: &str, mut report: TrafficReport) {
         nodes::retain_own(&mut report, ir, proxy);
+
         let (namespace, name) = proxy.split_once('/').unwrap_or(("", proxy));
         self.demand.record_traffic(
             Reporter {
@@ -61,6 +66,7 @@ impl TrafficCollector {
             },
             &report,
         );
+
         self.add_from(WorkloadId::new(None, namespace, name), &report);
     }
 
@@ -68,32 +74,46 @@ impl TrafficCollector {
         if report.is_empty() {
             return;
         }
-        let (mut collected, mut changed) = (self.lock(), false);
+
+        let mut collected = self.lock();
+        let mut changed = false;
+
         collected
             .by_reporter
             .entry(reporter)
             .or_default()
             .add(report);
+
         collected
             .failing
             .retain(|_, failing| failing.last.elapsed() < FAILURE_LIFETIME);
         for (service, stats) in report.by_service() {
             changed |= collected.track((service.clone(), None), &stats, stats.failure());
         }
+
         for (import, stats) in report
             .imports
             .iter()
             .filter(|((_, target), _)| target.is_some())
         {
-            let failure = stats.is_refused().then_some((Cause::ConnectionsFail, true));
+            let failure = if stats.is_refused() {
+                Some(TrafficFailure {
+                    cause: Cause::ConnectionsFail,
+                    is_down: true,
+                })
+            } else {
+                None
+            };
             changed |= collected.track(import.clone(), stats, failure);
         }
+
         if changed {
             self.failures_changed.notify_one();
         }
     }
 
-    /// Removes and returns all traffic. Reporters with few edges come first, so that a pod that invents peers does not displace them.
+    /// Removes and returns all traffic. Reporters with few edges come first, so that a pod that
+    /// invents peers does not displace them.
     pub fn take(&self) -> TrafficReport {
         let mut reports: Vec<_> = std::mem::take(&mut self.lock().by_reporter)
             .into_values()
@@ -111,6 +131,7 @@ impl TrafficCollector {
             .failing
             .iter()
             .filter(|(_, failing)| failing.last.elapsed() < FAILURE_LIFETIME);
+
         let targets = current.filter_map(|((service, target), failing)| {
             let millis = u64::try_from(failing.since.elapsed().as_millis()).unwrap_or(u64::MAX);
             Some(((service.clone(), target.clone()?), millis))
@@ -143,11 +164,12 @@ impl Collected {
         &mut self,
         import: ImportKey,
         stats: &TrafficStats,
-        failure: Option<(Cause, bool)>,
+        failure: Option<TrafficFailure>,
     ) -> bool {
         let Some(failure) = failure else {
             return stats.calls() > 0 && self.failing.remove(&import).is_some();
         };
+
         let now = Instant::now();
         let since = self.failing.get(&import).map_or(now, |before| before.since);
         let before = self.failing.insert(
@@ -158,6 +180,7 @@ impl Collected {
                 last: now,
             },
         );
+
         before.is_none_or(|before| before.failure != failure)
     }
 }
@@ -175,6 +198,7 @@ mod tests {
     #[test]
     fn reporter_with_too_many_edges_displaces_no_other() {
         let collector = TrafficCollector::default();
+
         for (client, hosts) in [("demo/a", MAX_EDGES + 1), ("demo/b", 1)] {
             let edges = (0..hosts).map(|host| {
                 (
@@ -182,12 +206,14 @@ mod tests {
                     TrafficStats::default(),
                 )
             });
+
             let report = TrafficReport {
                 edges: edges.collect(),
                 ..TrafficReport::default()
             };
             collector.add_from(edge(client, "", "").source, &report);
         }
+
         let sum = collector.take();
         assert_eq!((sum.edges.len(), sum.is_truncated), (MAX_EDGES, true));
         assert!(sum.edges.contains_key(&edge("demo/b", "0", "")));
@@ -198,18 +224,21 @@ mod tests {
     async fn change_between_success_and_failure_is_announced_once() {
         let collector = TrafficCollector::default();
         let key = (testing::parse::<ServiceId>("demo/a"), None);
+
         for (failed_connections, expected) in [(0, false), (1, true), (1, false), (0, true)] {
             let stats = TrafficStats {
                 connections: 1,
                 failed_connections,
                 ..TrafficStats::default()
             };
+
             collector.add(&testing::measured_imports([(key.clone(), stats)]).traffic);
             let announced = timeout(Duration::from_millis(1), collector.failures_changed())
                 .await
                 .is_ok();
             assert_eq!(announced, expected);
         }
+
         assert_eq!(collector.take().imports[&key].connections, 4);
         assert!(collector.take().is_empty());
     }
@@ -217,35 +246,40 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn target_fails_until_it_accepts_a_connection() {
         let collector = TrafficCollector::default();
-        let (service, west) = (
-            testing::parse::<ServiceId>("demo/a"),
-            testing::parse::<ClusterId>("west"),
-        );
+        let service = testing::parse::<ServiceId>("demo/a");
+        let west = testing::parse::<ClusterId>("west");
+
         let report = |connections, failed_attempts| {
             let stats = TrafficStats {
                 connections,
                 failed_attempts,
                 ..TrafficStats::default()
             };
+
             collector.add(
                 &testing::measured_imports([((service.clone(), Some(west.clone())), stats)])
                     .traffic,
             );
+
             collector
                 .failing_targets()
                 .into_values()
                 .collect::<Vec<_>>()
         };
+
         assert_eq!(report(3, 0), [0_u64; 0]);
         assert_eq!(report(0, 1), [0]);
+
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(report(0, 1), [2_000]);
         assert_eq!(report(1, 0), [0_u64; 0]);
+
         let errors = TrafficStats {
             requests: 9,
             failed_requests: 9,
             ..TrafficStats::default()
         };
+
         collector.add(
             &testing::measured_imports([((service.clone(), Some(west.clone())), errors)]).traffic,
         );
@@ -254,9 +288,11 @@ mod tests {
             [].into(),
             "requests that fail have reached the target"
         );
+
         report(0, 1);
         collector.recovered(&west);
         assert_eq!(collector.failing_targets(), [].into());
+
         report(0, 1);
         tokio::time::advance(FAILURE_LIFETIME).await;
         assert_eq!(collector.failing_targets(), [].into(), "no calls since");

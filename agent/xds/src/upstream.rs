@@ -29,7 +29,8 @@ pub(crate) enum ClientKind {
     Sidecar,
     Ingress,
     Standalone,
-    /// A standalone Envoy outside of the mesh. It reads no metadata, has no traffic policy, and also ejects local endpoints.
+    /// A standalone Envoy outside of the mesh. It reads no metadata, has no traffic policy, and
+    /// also ejects local endpoints.
     WithoutMesh,
 }
 
@@ -49,6 +50,7 @@ pub(crate) fn name(id: &BackendId) -> String {
         (None, Domain::Cluster) => format!("{port}.{}.{}", service.name, service.namespace),
         (None, _) => format!("{}:{port}", id.host()),
     };
+
     let base = id
         .entry_namespace
         .iter()
@@ -58,7 +60,8 @@ pub(crate) fn name(id: &BackendId) -> String {
         .fold(base, |base, subset| format!("{base}/{subset}"))
 }
 
-/// That name, and one for each other address: a sidecar requests a cluster by the original destination of a connection.
+/// That name, and one for each other address: a sidecar requests a cluster by the original
+/// destination of a connection.
 pub(crate) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = String> {
     let others = port
         .vip
@@ -109,7 +112,9 @@ impl Upstream {
     }
 
     pub(crate) fn new(name: String, backend: &Backend, proxy: ClientKind) -> Self {
-        let (port, cluster) = (&backend.port, of_backend(name.clone(), backend, proxy));
+        let port = &backend.port;
+        let cluster = of_backend(name.clone(), backend, proxy);
+
         let endpoints = match backend.discovery {
             Discovery::Static if proxy == ClientKind::WithoutMesh => {
                 Some(Resource::new(&endpoint::assignment(name.clone(), port)))
@@ -121,6 +126,7 @@ impl Upstream {
             ))),
             _ => None,
         };
+
         Self {
             name,
             cluster: Resource::new(&cluster),
@@ -134,6 +140,7 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
     let Backend {
         id, port, policy, ..
     } = backend;
+
     let alpn = alpn(backend, proxy);
     let path = if backend.spans_clusters {
         Path::of_import(port, backend.has_gateway_target, alpn)
@@ -141,23 +148,37 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
         Path::Direct
     };
     let mut cluster = cluster::service(name, port, path, alpn);
+
+    // While its replacement waits for the bundle of a trust domain, a cluster already gets the new
+    // endpoints, and uses its default socket for them. That socket costs memory, so a cluster with
+    // only local plaintext endpoints keeps plaintext for that moment.
+    if backend.spans_clusters || port.endpoints().next().is_none() {
+        cluster
+            .transport_socket
+            .get_or_insert_with(tls::to_no_server);
+    }
+
     // Envoy ends this name at the first dot.
     cluster.alt_stat_name = match id.domain {
         Domain::Clusterset => id.port.to_string(),
         Domain::Cluster => format!("local/{}", id.port),
         Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
     };
+
     if proxy != ClientKind::WithoutMesh {
         cluster.metadata = Some(telemetry::service_metadata(&id.host()));
         traffic_policy::apply(backend, path, &mut cluster);
     }
+
     cluster.per_connection_buffer_limit_bytes =
         (proxy == ClientKind::Ingress).then_some(ingress::BUFFER_LIMIT);
+
     let origination = match (&backend.tls, &policy.tls) {
         (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
         (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, backend)),
         _ => None,
     };
+
     if origination.is_some() {
         let mut sockets = cluster.transport_socket_matches.iter_mut();
         if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
@@ -172,12 +193,14 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
         cluster.typed_extension_protocol_options =
             cluster::protocol(AppProtocol::Undeclared, path, &limits);
     }
+
     discovery::apply(backend, &mut cluster);
     if let Some(version) = policy.proxy_protocol
         && proxy != ClientKind::WithoutMesh
     {
         traffic_policy::send_proxy_header(version, path, &mut cluster);
     }
+
     cluster
 }
 
@@ -191,7 +214,8 @@ fn alpn(backend: &Backend, proxy: ClientKind) -> &'static [&'static str] {
         (AppProtocol::Http2, _) => &["h2", "istio"],
         // Envoy names the detected version itself.
         (AppProtocol::Undeclared, Domain::Cluster) if !backend.spans_clusters => &[],
-        // East-west gateways require a protocol of the mesh. The filter chain for TCP replaces this list.
+        // East-west gateways require a protocol of the mesh. The filter chain for TCP replaces this
+        // list.
         (AppProtocol::Undeclared, Domain::Cluster | Domain::Clusterset) => &[HTTP_ALPN, "istio"],
         _ => &tls::ALPN_UPSTREAM,
     }

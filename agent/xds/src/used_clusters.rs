@@ -1,12 +1,13 @@
-//! The clusters that the sidecars of each workload have requested. All its sidecars get them ahead, so that they reach these services
-//! while no agent runs.
+//! The clusters that the sidecars of each workload have requested. All its sidecars get them ahead,
+//! so that they reach these services while no agent runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Maximum number of service ports whose clusters a sidecar gets ahead. Envoy needs about 100 KB for each.
+/// Maximum number of service ports whose clusters a sidecar gets ahead. Envoy needs about 100 KB
+/// for each.
 pub const MAX_PRELOADED: usize = 200;
 /// Maximum number of workloads.
 const MAX_WORKLOADS: usize = 10_000;
@@ -54,11 +55,12 @@ impl UsedClusters {
     /// Adds clusters that a sidecar has requested. They replace the oldest ones of a full list.
     pub(crate) fn record(&self, workload: &str, requested: &[String]) {
         self.update(workload, requested, |names| {
-            drop(names.drain(..names.len().saturating_sub(MAX_PRELOADED)))
+            names.drain(..names.len().saturating_sub(MAX_PRELOADED));
         });
     }
 
-    /// Adds clusters from another replica. They replace none, or two full lists would be exchanged forever.
+    /// Adds clusters from another replica. They replace none, or two full lists would be exchanged
+    /// forever.
     pub fn learn(&self, workload: &str, clusters: &[String]) {
         self.update(workload, clusters, |names| names.truncate(MAX_PRELOADED));
     }
@@ -69,11 +71,13 @@ impl UsedClusters {
             let entry = table.entry(workload);
             let known = Arc::clone(&entry.names.borrow());
             let mut names = known.to_vec();
+
             for name in added.iter().take(MAX_PRELOADED) {
                 if !names.contains(name) {
                     names.push(name.clone());
                 }
             }
+
             shorten(&mut names);
             let is_new = *known != names;
             if is_new {
@@ -81,11 +85,13 @@ impl UsedClusters {
                 entry.change = change;
                 table.last_change = change;
             }
+
             is_new
         });
     }
 
-    /// Waits for changes after the one with the number `after`, and replaces that number. Returns at most `max` workloads. Cancel-safe.
+    /// Waits for changes after the one with the number `after`, and replaces that number. Returns
+    /// at most `max` workloads. Cancel-safe.
     pub async fn changes(&self, after: &mut u64, max: usize) -> Vec<(String, ClusterNames)> {
         // Cannot fail: `self` holds the sender.
         let _ = self
@@ -93,16 +99,19 @@ impl UsedClusters {
             .subscribe()
             .wait_for(|table| table.last_change > *after)
             .await;
+
         let table = self.0.borrow();
         let mut changed: Vec<_> = table
             .workloads
             .iter()
             .filter(|(_, entry)| entry.change > *after)
             .collect();
+
         changed.sort_by_key(|(_, entry)| entry.change);
         *after = changed
             .get(max)
             .map_or(table.last_change, |(_, entry)| entry.change - 1);
+
         changed
             .into_iter()
             .take(max)
@@ -124,7 +133,8 @@ mod tests {
     #[test]
     fn only_requests_of_sidecars_replace_clusters_of_a_full_list() {
         let used = UsedClusters::default();
-        let (web, other) = (used.subscribe("shop/web"), used.subscribe("shop/other"));
+        let web = used.subscribe("shop/web");
+        let other = used.subscribe("shop/other");
         used.record("shop/web", &names(0..MAX_PRELOADED));
         used.record("shop/web", &names(MAX_PRELOADED - 1..MAX_PRELOADED + 1));
         used.learn("shop/web", &names(0..1));
@@ -134,10 +144,12 @@ mod tests {
 
     #[test]
     fn each_change_is_read_once() {
-        let (used, mut after) = (UsedClusters::default(), 0);
+        let used = UsedClusters::default();
+        let mut after = 0;
         for workload in ["c", "b", "a", "c"] {
             used.record(workload, &names(0..1));
         }
+
         let mut next = || {
             let changes = used.changes(&mut after, 2).now_or_never();
             changes.map(|changes| {
@@ -148,6 +160,7 @@ mod tests {
                     .join("")
             })
         };
+
         assert_eq!(
             [next(), next(), next()],
             [Some("cb".to_owned()), Some("a".to_owned()), None]

@@ -1,4 +1,5 @@
-//! The resources of a waypoint. It does the work of sidecars for HTTP: `routing` that of a client's, and `pod` that of a server's.
+//! The resources of a waypoint. It does the work of sidecars for HTTP: `routing` that of a
+//! client's, and `pod` that of a server's.
 
 mod pod;
 mod routing;
@@ -16,9 +17,9 @@ use agent_policy::{EffectivePolicies, HttpSettings};
 use federation_model::{Namespace, SpiffeId};
 
 use self::pod::PodResources;
-use crate::common::listener::{any_address, listener_filter};
+use crate::common::listener::{HANDSHAKE_TIMEOUT, any_address, listener_filter};
 use crate::common::matcher::{chain, prefixes, tree};
-use crate::common::messages::KEEPALIVE;
+use crate::common::messages::{KEEPALIVE, duration};
 use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
 use crate::security::forwarded;
 use crate::upstream::{ClientKind, Upstream};
@@ -35,7 +36,8 @@ pub(crate) const TUNNEL: &str = "waypoint_tunnel";
 /// The policies of a pod or a service port, and the backends of authorizers.
 type FilterInput = (Arc<EffectivePolicies>, Arc<BTreeMap<String, BackendId>>);
 
-/// Encodes what has changed for one waypoint. Pods are keyed by their UID, and service ports by their SNI.
+/// Encodes what has changed for one waypoint. Pods are keyed by their UID, and service ports by
+/// their SNI.
 #[derive(Debug, Default)]
 pub(crate) struct WaypointBuilder {
     pods: MemoTable<String, (SpiffeId, HttpSettings), PodResources>,
@@ -108,6 +110,7 @@ impl WaypointBuilder {
             name: LISTENER.to_owned(),
             address: Some(any_address(PORT, ipv6)),
             listener_filters: vec![listener_filter("tls_inspector", &TlsInspector {})],
+            listener_filters_timeout: Some(duration(HANDSHAKE_TIMEOUT)),
             filter_chain_matcher: Some(matcher),
             filter_chains: chains.into_iter().map(|(_, selected)| selected).collect(),
             tcp_keepalive: Some(KEEPALIVE),

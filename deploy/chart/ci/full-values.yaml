@@ -14,6 +14,7 @@ server:
     - {id: 1, api: "192.0.2.1:30400", raft: "192.0.2.1:30401"}
     - {id: 2, api: "192.0.2.2:30400", raft: "192.0.2.2:30401"}
     - {id: 3, api: "192.0.2.3:30400", raft: "192.0.2.3:30401"}
+  service: {externalTrafficPolicy: Local}
   storage: {className: fast}
 agent:
   data: {kind: pvc}
@@ -22,8 +23,10 @@ agent:
   certificateSeconds: 3600
 gateway:
   replicas: 3
-  service: {type: NodePort, nodePort: 31443}
-  limits: {serviceConnections: 500, clusterConnectionsPerSecond: 50}
+  service: {type: NodePort, nodePort: 31443, externalTrafficPolicy: Local}
+  limits: {serviceConnections: 500, clusterConnectionsPerSecond: 50, maxHandshakes: 4096}
   proxyProtocol: true
+  proxyProtocolFrom: [198.51.100.0/24]
+  importsFrom: ["2001:db8::/64"]
   hbone: true
 dns: {coredns: manage, restart: true}

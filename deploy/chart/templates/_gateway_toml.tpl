@@ -7,6 +7,9 @@ listen = "{{ .Values.listenAddress }}:15443"
 internal_listen = "{{ .Values.listenAddress }}:15444"
 {{- if .Values.gateway.proxyProtocol }}
 proxy_protocol = true
+{{- with .Values.gateway.proxyProtocolFrom }}
+proxy_protocol_from = {{ toJson . }}
+{{- end }}
 {{- end }}
 {{- if .Values.gateway.hbone }}
 hbone_listen = "{{ .Values.listenAddress }}:15008"
@@ -17,6 +20,11 @@ standard_metrics = true
 {{- end }}
 {{- if dig "ambient" "machines" false .Values.AsMap }}
 machine_agent = "isthmus-agent.{{ .Release.Namespace }}.svc:15016"
+{{- end }}
+{{- with .Values.gateway.importsFrom }}
+
+[egress]
+allow_from = {{ toJson . }}
 {{- end }}
 
 [limits]

@@ -40,6 +40,9 @@ metadata:
 spec:
   type: {{ $service.type }}
   {{- include "isthmus.ipFamilyPolicy" . }}
+  {{- if and $service.externalTrafficPolicy (ne $service.type "ClusterIP") }}
+  externalTrafficPolicy: {{ $service.externalTrafficPolicy }}
+  {{- end }}
   {{- if eq $service.type "LoadBalancer" }}
   {{- with $service.loadBalancerClass }}
   loadBalancerClass: {{ . }}

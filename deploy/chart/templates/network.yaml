@@ -19,6 +19,15 @@ spec:
     - ports: {{ toJson (index . 2) }}
     {{- if eq $name "isthmus-gateway" }}
     - {from: [{namespaceSelector: {}}], ports: [{port: 15444}]}
+    {{- $range := splitList "-" $root.Values.agent.egressPorts }}
+    {{- $imports := dict "port" (int (first $range)) "endPort" (int (last $range)) }}
+    {{- $nodes := $root.Values.networkPolicy.nodeRanges | default (list "10.0.0.0/8" "172.16.0.0/12" "192.168.0.0/16" "100.64.0.0/10" "fc00::/7") }}
+    - ports: {{ toJson (list $imports (merge (dict "protocol" "UDP") $imports)) }}
+      from:
+        - namespaceSelector: {}
+        {{- range concat $nodes ($root.Values.gateway.importsFrom | default list) }}
+        - ipBlock: {cidr: {{ quote . }}}
+        {{- end }}
     {{- end }}
     - ports: [{port: http}]
       {{- with $root.Values.networkPolicy.adminFrom }}
@@ -41,9 +50,7 @@ spec:
 {{- include "isthmus.networkPolicy" (list . "isthmus-agent" $ports) }}
 {{- end }}
 {{- if .Values.gateway.enabled }}
-{{- $range := splitList "-" .Values.agent.egressPorts }}
-{{- $imports := dict "port" (int (first $range)) "endPort" (int (last $range)) }}
-{{- $ports := list (dict "port" 15443) (dict "port" 15008) $imports (merge (dict "protocol" "UDP") $imports) }}
+{{- $ports := list (dict "port" 15443) (dict "port" 15008) }}
 {{- include "isthmus.networkPolicy" (list . "isthmus-gateway" $ports) }}
 {{- end }}
 {{- if .Values.server.enabled }}

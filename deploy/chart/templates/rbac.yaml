@@ -1,4 +1,4 @@
-{{- /* The agent's permissions. A test compares them with agent/kubernetes/src/permissions.rs. `create` has rules of its own,
+{{- /* The agent's permissions. A test compares them with agent/kubernetes/src/permissions/rules.rs. `create` has rules of its own,
 because it cannot be restricted by object name. */}}
 {{- if .Values.agent.enabled }}
 apiVersion: v1
@@ -17,6 +17,8 @@ metadata:
     {{- include "isthmus.labels" . | nindent 4 }}
 rules:
   - {apiGroups: [""], resources: [namespaces, nodes], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [cilium.io], resources: [ciliumnodes], verbs: [list, watch]}
   - {apiGroups: [""], resources: [services], verbs: [get, list, watch, create, patch, delete]}
   - {apiGroups: [""], resources: [services/status], verbs: [patch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, list, watch, create, patch, delete]}

@@ -72,6 +72,9 @@ metadata:
 spec:
   type: {{ .Values.server.service.type }}
   {{- include "isthmus.ipFamilyPolicy" . }}
+  {{- if and .Values.server.service.externalTrafficPolicy (ne .Values.server.service.type "ClusterIP") }}
+  externalTrafficPolicy: {{ .Values.server.service.externalTrafficPolicy }}
+  {{- end }}
   {{- if eq .Values.server.service.type "LoadBalancer" }}
   {{- with .Values.server.service.loadBalancerClass }}
   loadBalancerClass: {{ . }}

@@ -1,7 +1,7 @@
 //! Connects to the agent: over a local socket, or over TLS with a service-account token.
 //!
-//! The CA file (usually from a ConfigMap) and the token file are read again for each connection, because the kubelet
-//! replaces them.
+//! The CA file (usually from a ConfigMap) and the token file are read again for each connection,
+//! because the kubelet replaces them.
 
 mod address;
 mod token;
@@ -136,7 +136,8 @@ impl AgentEndpoint {
         ))
     }
 
-    /// Prepares a connection. `own` is the bundle of the cluster's own trust domain from the last configuration.
+    /// Prepares a connection. `own` is the bundle of the cluster's own trust domain from the last
+    /// configuration.
     pub async fn open(&self, own: Option<Bundle>) -> Result<AgentConnection, AgentConnectionError> {
         match self {
             Self::Local(address) => Ok(AgentConnection {
@@ -150,6 +151,7 @@ impl AgentEndpoint {
                     channel,
                     TokenInterceptor::file(endpoint.token.clone()),
                 );
+
                 Ok(AgentConnection {
                     channel,
                     ca: Some((Arc::clone(endpoint), pem)),
@@ -160,13 +162,15 @@ impl AgentEndpoint {
 }
 
 impl AgentConnection {
-    /// Waits until the CA file contains other certificates. A missing or unreadable file is ignored.
+    /// Waits until the CA file contains other certificates. A missing or unreadable file is
+    /// ignored.
     pub fn ca_replaced(&self) -> impl Future<Output = ()> + use<> {
         let ca = self.ca.clone();
         async move {
             let Some((endpoint, trusted)) = ca else {
                 return std::future::pending().await;
             };
+
             loop {
                 tokio::time::sleep(CA_CHECK_INTERVAL).await;
                 match endpoint.read_ca().await {
@@ -204,11 +208,13 @@ impl TlsEndpoint {
         };
         let pem = String::from_utf8_lossy(pem);
         let domain_in_file = domain_in_pem(&pem).map_err(invalid)?;
+
         let domain = self
             .domain
             .clone()
             .or(domain_in_file)
             .ok_or_else(|| AgentConnectionError::UnknownTrustDomain(self.ca.clone()))?;
+
         let bundle = bundle_from_pem(&domain, &pem).map_err(invalid)?;
         let (mut bundles, problems) = BundleSet::from_bundles([&bundle]);
         if bundles.get(&domain).is_none_or(<[_]>::is_empty) {
@@ -216,30 +222,35 @@ impl TlsEndpoint {
                 || "the file is empty".to_owned(),
                 |(_, reason)| reason.to_string(),
             );
+
             return Err(AgentConnectionError::NoCaForDomain {
                 path: self.ca.clone(),
                 domain,
                 reason,
             });
         }
-        // A rotation reaches the configuration before the CA file. The bundle of the configuration is only used if it
-        // knows all CAs in the file, so that replacing the file takes effect.
+
+        // A rotation reaches the configuration before the CA file. The bundle of the configuration
+        // is only used if it knows all CAs in the file, so that replacing the file takes effect.
         if let Some(own) = own.filter(|own| own.trust_domain == domain) {
             let (from_config, _) = BundleSet::from_bundles([&own]);
             if !from_config.withdraws_trust_of(&bundles) {
                 bundles = from_config;
             }
         }
+
         let server = ServerAuth::Bundles {
             bundles: SharedBundles::new(bundles),
             authorize: Arc::new(AllowOnly(infra::cluster_agent_id(&domain))),
         };
+
         // The proxy has no certificate yet when it first connects, so the token authenticates it.
         let tls = client_config(ClientTls {
             identity: None,
             server,
             alpn: vec![b"h2".to_vec()],
         });
+
         let tls = tls.map_err(AgentConnectionError::Setup)?;
         Ok(connect_tls_with(
             self.timeouts,

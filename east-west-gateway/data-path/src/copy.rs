@@ -1,7 +1,7 @@
 //! Copies data between two connections.
 //!
-//! Idle connections hold no buffer. All connections of a thread read into one shared buffer, and only data that the other side
-//! cannot accept immediately is copied.
+//! Idle connections hold no buffer. All connections of a thread read into one shared buffer, and
+//! only data that the other side cannot accept immediately is copied.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -17,7 +17,8 @@ use tokio::time::{Sleep, sleep};
 
 /// Maximum number of bytes per read.
 const SHARED_BUFFER: usize = 128 * 1024;
-/// How long data is still read from a side that accepts none. A server can respond and close before it has read the request.
+/// How long data is still read from a side that accepts none. A server can respond and close before
+/// it has read the request.
 const LINGER: Duration = Duration::from_secs(1);
 /// The same while that data waits for the other side, which can be behind a slow link.
 const SLOW_LINGER: Duration = Duration::from_secs(10);
@@ -31,7 +32,6 @@ thread_local! {
 pub enum Direction {
     /// From the client.
     ToServer,
-    /// To the client.
     ToClient,
 }
 
@@ -40,8 +40,9 @@ pub fn reset(stream: &TcpStream) {
     let _disconnected = stream.set_zero_linger();
 }
 
-/// Copies in both directions until both sides have closed. When one side closes, the close is forwarded after all data,
-/// and the other direction continues. `moved` receives the number of bytes of each write. An `async` function would hold its arguments twice.
+/// Copies in both directions until both sides have closed. When one side closes, the close is
+/// forwarded after all data, and the other direction continues. `moved` receives the number of
+/// bytes of each write. An `async` function would hold its arguments twice.
 pub fn copy<'a, C, S, M>(
     client: &'a mut C,
     server: &'a mut S,
@@ -52,8 +53,10 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
     M: Fn(Direction, usize),
 {
-    let (mut up, mut down) = (Transfer::default(), Transfer::default());
+    let mut up = Transfer::default();
+    let mut down = Transfer::default();
     let mut linger: Option<Box<[Pin<Box<Sleep>>; 2]>> = None;
+
     poll_fn(move |cx| {
         let is_up_done = up
             .poll(
@@ -64,6 +67,7 @@ where
                 down.step,
             )?
             .is_ready();
+
         let is_down_done = down
             .poll(
                 cx,
@@ -73,6 +77,7 @@ where
                 up.step,
             )?
             .is_ready();
+
         let is_done = is_up_done && is_down_done;
         if up.step != Step::Broken && down.step != Step::Broken {
             return if is_done {
@@ -81,6 +86,7 @@ where
                 Poll::Pending
             };
         }
+
         if !is_done {
             let start = || Box::new([LINGER, SLOW_LINGER].map(|time| Box::pin(sleep(time))));
             let [short, long] = &mut **linger.get_or_insert_with(start);
@@ -94,6 +100,7 @@ where
                 .poll(cx)
             );
         }
+
         Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()))
     })
 }
@@ -130,7 +137,8 @@ impl Transfer {
         self.step == Step::Copy && !self.rest.is_empty()
     }
 
-    /// Copies until there is no data. Fails if the sender does. `reverse` is the step of the other direction.
+    /// Copies until there is no data. Fails if the sender does. `reverse` is the step of the other
+    /// direction.
     fn poll<F: AsyncRead + Unpin, T: AsyncWrite + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
@@ -144,7 +152,9 @@ impl Transfer {
             Err(Failed::Sender(error)) => return Poll::Ready(Err(error)),
             Err(Failed::Receiver) => self.step = Step::Broken,
         }
-        // The end of a broken connection is not forwarded as a proper close: the data can be truncated.
+
+        // The end of a broken connection is not forwarded as a proper close: the data can be
+        // truncated.
         if self.step == Step::Close && reverse != Step::Broken {
             self.step = match ready!(Pin::new(to).poll_shutdown(cx)) {
                 // With `NotConnected`, the other side has already disconnected.
@@ -152,6 +162,7 @@ impl Transfer {
                 _ => Step::Closed,
             };
         }
+
         Poll::Ready(Ok(()))
     }
 
@@ -168,6 +179,7 @@ impl Transfer {
                 let written = ready!(write(cx, to, &self.rest, moved))?;
                 self.rest.advance(written);
             }
+
             let read = BUFFER.with_borrow_mut(|buffer| {
                 let mut read = ReadBuf::new(buffer);
                 ready!(Pin::new(&mut *from).poll_read(cx, &mut read)).map_err(Failed::Sender)?;
@@ -175,6 +187,7 @@ impl Transfer {
                 if data.is_empty() {
                     self.step = Step::Close;
                 }
+
                 while !data.is_empty() {
                     self.is_unflushed = true;
                     match write(cx, to, data, moved)? {
@@ -185,8 +198,10 @@ impl Transfer {
                         }
                     }
                 }
+
                 Poll::Ready(Ok::<_, Failed>(()))
             });
+
             if read?.is_pending() {
                 if self.is_unflushed {
                     ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| Failed::Receiver)?;
@@ -195,6 +210,7 @@ impl Transfer {
                 return Poll::Pending;
             }
         }
+
         Poll::Ready(Ok(()))
     }
 }

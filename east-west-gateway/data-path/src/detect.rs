@@ -1,5 +1,5 @@
-//! Detects HTTP on ports without a declared protocol, as the sidecar of a client would. The sidecar of the endpoint cannot do it: it
-//! selects its filters before it decrypts the connection.
+//! Detects HTTP on ports without a declared protocol, as the sidecar of a client would. The sidecar
+//! of the endpoint cannot do it: it selects its filters before it decrypts the connection.
 
 use std::io;
 
@@ -20,7 +20,9 @@ pub async fn detect_http(client: &mut TcpStream, buffered: &mut Vec<u8>) -> io::
                 ClientProtocol::NeedMore => {}
             }
         }
+
         Ok(false)
     };
+
     timeout(HTTP_DETECTION, detect).await.unwrap_or(Ok(false))
 }

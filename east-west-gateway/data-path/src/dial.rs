@@ -32,9 +32,11 @@ mod tests;
 pub use self::authorizer::PeerRecorder;
 use crate::link::{PeerPath, PeerStream};
 
-/// ALPN protocols that the gateway offers. Workloads that terminate TLS themselves know the last one.
+/// ALPN protocols that the gateway offers. Workloads that terminate TLS themselves know the last
+/// one.
 const OFFERED_ALPN: [&str; 3] = [TUNNEL_ALPN, PREAMBLE_ALPN, "istio"];
-/// Idle time before a TCP keepalive probe, and between two. Connection tracking forgets a half-closed connection after 60 s.
+/// Idle time before a TCP keepalive probe, and between two. Connection tracking forgets a
+/// half-closed connection after 60 s.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// How often a slow handshake is repeated after a failure.
@@ -58,8 +60,8 @@ pub enum DialError {
     /// The configured server name is not a valid DNS name.
     #[error("server name is invalid")]
     ServerName(#[source] InvalidDnsNameError),
-    /// The gateway has no valid certificate. Checked first, because in TLS 1.3 the client would learn of the rejection
-    /// only after it has sent data.
+    /// The gateway has no valid certificate. Checked first, because in TLS 1.3 the client would
+    /// learn of the rejection only after it has sent data.
     #[error("the gateway has no valid certificate")]
     NoIdentity,
     /// The server was not verified. Cannot happen after a successful handshake.
@@ -119,6 +121,7 @@ pub async fn connect_socket(
         // The first data then also confirms the connection, which saves a packet.
         let _slower = SockRef::from(&socket).set_tcp_quickack(false);
     }
+
     let stream = timeout(limit, socket.connect(address))
         .await
         .map_err(|_elapsed| DialError::TimedOut(limit))?
@@ -127,8 +130,8 @@ pub async fn connect_socket(
     Ok(stream)
 }
 
-/// Disables Nagle's algorithm and enables keep-alive. Connections inherit these options from their listener, and also work without
-/// them.
+/// Disables Nagle's algorithm and enables keep-alive. Connections inherit these options from their
+/// listener, and also work without them.
 pub fn set_socket_options(socket: &impl AsFd) {
     let socket = SockRef::from(socket);
     let _nodelay = socket.set_tcp_nodelay(true);
@@ -181,8 +184,8 @@ pub async fn connect_mtls(
     .await
 }
 
-/// The same if the gateway may forward the connection to a workload. With `is_http`, its sidecar enforces the policies for requests.
-/// `key` is the client, for session affinity.
+/// The same if the gateway may forward the connection to a workload. With `is_http`, its sidecar
+/// enforces the policies for requests. `key` is the client, for session affinity.
 pub async fn connect_workload(
     path: &Arc<PeerPath>,
     target: MtlsTarget<'_>,
@@ -198,13 +201,15 @@ pub async fn connect_workload(
             .into_iter()
             .chain(path.is_proxied().then_some(PROXIED_ALPN)),
     );
+
     path.hedge(|| handshake_with_workload(connect, target, credentials, limit, is_http, &further))
         .await
 }
 
 /// The same on a connection that `connect` opens, with further ALPN protocols.
 ///
-/// A port that allows plaintext passes a late ClientHello to its application. So a handshake that fails after that time is repeated.
+/// A port that allows plaintext passes a late ClientHello to its application. So a handshake that
+/// fails after that time is repeated.
 pub async fn handshake_with_workload<
     S: AsyncRead + AsyncWrite + Unpin,
     F: Future<Output = Result<S, DialError>>,
@@ -219,6 +224,7 @@ pub async fn handshake_with_workload<
     let [_tunnel, mesh @ ..] = OFFERED_ALPN;
     let alpn = [is_http.then_some(HTTP_ALPN).as_slice(), &mesh, further].concat();
     let mut repeats = 0..MAX_REPEATS;
+
     loop {
         let started = Instant::now();
         match handshake(connect(), target, credentials, limit, &alpn).await {
@@ -266,6 +272,7 @@ pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     {
         return Err(DialError::NoIdentity);
     }
+
     let authorizer = Arc::new(PeerRecorder::expecting(target.trust_domain, target.expect));
     let config = client_config(ClientTls {
         identity: Some(credentials.identity.clone()),
@@ -276,8 +283,10 @@ pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
         alpn: alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
     })
     .map_err(DialError::Setup)?;
+
     let name = ServerName::try_from(target.sni.to_owned()).map_err(DialError::ServerName)?;
     let stream = stream.await?;
+
     let stream = timeout(limit, TlsConnector::from(config).connect(name, stream))
         .await
         .map_err(|_elapsed| DialError::HandshakeTimedOut(limit))?
@@ -289,6 +298,7 @@ pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
             }
             _ => DialError::Handshake(error),
         })?;
+
     // A successful handshake has verified the server.
     let server = authorizer.peer().ok_or(DialError::Unverified)?;
     Ok((stream, server.clone()))

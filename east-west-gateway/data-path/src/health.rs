@@ -1,8 +1,8 @@
-//! Ejects targets that fail (passive health checks), so that clients do not wait for the agent to update the
-//! configuration.
+//! Ejects targets that fail (passive health checks), so that clients do not wait for the agent to
+//! update the configuration.
 //!
-//! Only targets with recent failures are stored, and their number is limited. Without failures, a connection only reads
-//! one atomic counter.
+//! Only targets with recent failures are stored, and their number is limited. Without failures, a
+//! connection only reads one atomic counter.
 
 use std::collections::HashMap;
 use std::iter;
@@ -19,12 +19,12 @@ use tokio::time::Instant;
 /// Maximum number of stored targets. A further one replaces the one that failed first.
 const MAX_TARGETS: usize = 4_096;
 
-/// An address, with the cluster that claims it. Any cluster can register any address, and must not get it ejected for the others.
+/// An address, with the cluster that claims it. Any cluster can register any address, and must not
+/// get it ejected for the others.
 #[derive(Debug, Clone, Copy)]
 pub struct TargetAddress<'a> {
     /// `None` for a local endpoint.
     pub cluster: Option<&'a ClusterId>,
-    /// The address.
     pub address: SocketAddr,
 }
 
@@ -45,6 +45,7 @@ impl<'a> From<&'a Target> for TargetAddress<'a> {
         } else {
             Some(&target.cluster)
         };
+
         Self {
             cluster,
             address: target.address,
@@ -58,7 +59,8 @@ pub struct HealthKey {
     cluster: Option<ClusterId>,
     /// Address of the target.
     pub address: SocketAddr,
-    /// The only service port that fails there; `None` for all. A gateway may reach one service and not another.
+    /// The only service port that fails there; `None` for all. A gateway may reach one service and
+    /// not another.
     pub port: Option<ServicePortId>,
 }
 
@@ -108,19 +110,23 @@ impl HealthTracker {
         if self.count.load(Ordering::Relaxed) == 0 {
             return TargetHealth::Healthy;
         }
-        let (now, failed_targets) = (self.now(), self.lock());
+
+        let now = self.now();
+        let failed_targets = self.lock();
         let status = |key| {
             failed_targets
                 .get(&key)
                 .map(|target: &FailedTarget| target.health(now))
         };
+
         keys(port, target.into())
             .filter_map(status)
             .max()
             .unwrap_or(TargetHealth::Healthy)
     }
 
-    /// Whether a connection may use the target. After the back-off, one connection probes a failed target.
+    /// Whether a connection may use the target. After the back-off, one connection probes a failed
+    /// target.
     pub fn may_dial<'a>(
         &self,
         port: Option<&ServicePortId>,
@@ -129,7 +135,9 @@ impl HealthTracker {
         if self.count.load(Ordering::Relaxed) == 0 {
             return true;
         }
-        let (now, mut failed_targets) = (self.now(), self.lock());
+
+        let now = self.now();
+        let mut failed_targets = self.lock();
         keys(port, target.into()).all(|key| match failed_targets.get_mut(&key) {
             None => true,
             Some(target) => match target.health(now) {
@@ -145,7 +153,9 @@ impl HealthTracker {
 
     /// Records a failure. Returns whether the target was healthy before.
     pub fn record_failure(&self, key: HealthKey, failure: Failure) -> bool {
-        let (now, mut failed_targets) = (self.now(), self.lock());
+        let now = self.now();
+
+        let mut failed_targets = self.lock();
         let was_healthy = match failed_targets.get_mut(&key) {
             Some(target) => {
                 let was_healthy = target.failure().is_none();
@@ -161,15 +171,18 @@ impl HealthTracker {
                     let oldest = oldest.map(|(key, _)| key.clone());
                     oldest.and_then(|key| failed_targets.remove(&key));
                 }
+
                 failed_targets.insert(key, FailedTarget::new(failure, now));
                 true
             }
         };
+
         self.count.store(failed_targets.len(), Ordering::Relaxed);
         was_healthy
     }
 
-    /// Records a success of a connection to `port`, or of a probe (`None`), which does not cover services.
+    /// Records a success of a connection to `port`, or of a probe (`None`), which does not cover
+    /// services.
     pub fn record_success<'a>(
         &self,
         port: Option<&ServicePortId>,
@@ -178,7 +191,10 @@ impl HealthTracker {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
         }
-        let (now, mut failed_targets) = (self.now(), self.lock());
+
+        let now = self.now();
+
+        let mut failed_targets = self.lock();
         for key in keys(port, target.into()) {
             if let Some(target) = failed_targets.get_mut(&key) {
                 target.record_success(now);
@@ -187,12 +203,14 @@ impl HealthTracker {
                 }
             }
         }
+
         self.count.store(failed_targets.len(), Ordering::Relaxed);
     }
 
     /// The ejected targets with the type of failure and the time since then.
     pub fn failing(&self) -> Vec<(HealthKey, Failure, Duration)> {
-        let (now, failed_targets) = (self.now(), self.lock());
+        let now = self.now();
+        let failed_targets = self.lock();
         let failing = |(key, target): (&HealthKey, &FailedTarget)| {
             let (failure, since) = target.failure()?;
             Some((key.clone(), failure, now.saturating_sub(since)))
@@ -233,7 +251,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn gateway_can_be_ejected_for_single_service() {
-        let (health, west) = (HealthTracker::default(), at(1));
+        let health = HealthTracker::default();
+        let west = at(1);
         let service_key = HealthKey::new(Some(&port(80)), west);
         assert!(health.record_failure(service_key.clone(), Failure::Refused));
         assert!(
@@ -280,15 +299,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn false_address_of_one_cluster_is_not_ejected_for_its_owner() {
-        let (health, [liar, west]) = (
-            HealthTracker::default(),
-            ["liar", "west"].map(|id| id.parse().unwrap()),
-        );
+        let health = HealthTracker::default();
+        let [liar, west] = ["liar", "west"].map(|id| id.parse().unwrap());
         let of = |cluster| TargetAddress {
             cluster,
             address: at(1),
         };
         health.record_failure(HealthKey::all_ports(of(Some(&liar))), Failure::Refused);
+
         let statuses =
             [Some(&liar), Some(&west), None].map(|cluster| health.status(None, of(cluster)));
         assert_eq!(
@@ -308,6 +326,7 @@ mod tests {
             tokio::time::advance(Duration::from_millis(1)).await;
             health.record_failure(HealthKey::all_ports(at(number)), Failure::Refused);
         }
+
         assert_eq!(health.failing().len(), MAX_TARGETS);
         assert_eq!(
             health.status(Some(&port(80)), at(10)),

@@ -1,8 +1,8 @@
 //! What the east-west gateway and the node proxy share. It knows no routes or policies.
 //!
-//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`dial`] → [`link`] → [`tunnel`], [`preamble`] or
-//! [`machine_tunnel`] → [`copy`] → [`standard_metrics`] and [`traffic`]. [`agent`] and [`renewal`] connect
-//! to the agent and keep certificates valid.
+//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`dial`] → [`link`] →
+//! [`tunnel`], [`preamble`] or [`machine_tunnel`] → [`copy`] → [`standard_metrics`] and
+//! [`traffic`]. [`agent`] and [`renewal`] connect to the agent and keep certificates valid.
 
 pub mod agent;
 pub mod copy;

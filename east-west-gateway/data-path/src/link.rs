@@ -52,7 +52,8 @@ impl PeerPath {
         }
     }
 
-    /// The path to a pod of the local cluster. A slow handshake there means a busy pod, so it is not repeated.
+    /// The path to a pod of the local cluster. A slow handshake there means a busy pod, so it is
+    /// not repeated.
     pub fn local() -> Self {
         Self {
             hedger: Hedger::disabled(),
@@ -88,7 +89,8 @@ impl PeerPath {
         }
     }
 
-    /// Whether silence means anything. A draining gateway closes probes, and still serves other connections.
+    /// Whether silence means anything. A draining gateway closes probes, and still serves other
+    /// connections.
     pub fn is_pinged(&self) -> bool {
         Arc::strong_count(&self.pingers) > 1
     }
@@ -109,7 +111,9 @@ impl PeerPath {
         let Some(proxy) = &self.http_proxy else {
             return connect_tcp(address, FirstData::Ours, limit).await;
         };
+
         let host = address.ip().to_string();
+
         // Boxed, so that direct connections do not pay for its size.
         let connected = timeout(limit, Box::pin(proxy.connect(&host, address.port()))).await;
         let stream = connected
@@ -130,13 +134,16 @@ impl PeerPath {
             self.is_proxied().then(ProxyTunnel::default),
         );
         socket.report_to(Arc::clone(self));
+
         if let Some(counters) = &self.counters {
             socket.count_in(Arc::clone(counters));
         }
+
         Ok(PrefixedIo::new(Vec::new(), socket))
     }
 
-    /// Runs the handshakes of `dial`, and repeats them in parallel while they take longer than usual.
+    /// Runs the handshakes of `dial`, and repeats them in parallel while they take longer than
+    /// usual.
     pub async fn hedge<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         dial: impl Fn() -> F,

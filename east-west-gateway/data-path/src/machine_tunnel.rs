@@ -1,4 +1,5 @@
-//! The header of a tunnel from a virtual machine to an east-west gateway: one byte with a length, then `<key> <endpoint> <is TLS>`.
+//! The header of a tunnel from a virtual machine to an east-west gateway: one byte with a length,
+//! then `<key> <endpoint> <is TLS>`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,7 +14,8 @@ pub struct TunnelRequest {
     pub key: String,
     /// An endpoint in the cluster of the gateway.
     pub endpoint: SocketAddr,
-    /// Whether a ClientHello follows. Otherwise, the machine waits for a [reply](crate::preamble::read_reply).
+    /// Whether a ClientHello follows. Otherwise, the machine waits for a
+    /// [reply](crate::preamble::read_reply).
     pub is_tls: bool,
 }
 
@@ -61,11 +63,13 @@ mod tests {
         ] {
             assert!(TunnelRequest::parse(text.as_bytes()).is_none(), "{text}");
         }
+
         assert!(
             TunnelRequest::read(&mut &b"\xffkey 10.0.0.1:80 true"[..])
                 .await
                 .is_err()
         );
+
         let long = TunnelRequest {
             key: "k".repeat(255),
             endpoint: ([10, 0, 0, 1], 80).into(),

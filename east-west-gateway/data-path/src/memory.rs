@@ -11,8 +11,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// An allocation of this size has pages of its own.
 const LARGE: usize = 8 * 1024 * 1024;
 
-/// Runs until the drain. mimalloc returns memory a second after it was freed, but only when it frees other pages. So an idle gateway
-/// frees some, which it never writes to.
+/// Runs until the drain. mimalloc returns memory a second after it was freed, but only when it
+/// frees other pages. So an idle gateway frees some, which it never writes to.
 pub async fn return_unused(drain: DrainWatcher) {
     loop {
         tokio::select! {

@@ -1,7 +1,9 @@
-//! The protocol `isthmus/2`: the client sends its [`ClientKey`], and the server replies whether it has reached an endpoint.
+//! The protocol `isthmus/2`: the client sends its [`ClientKey`], and the server replies whether it
+//! has reached an endpoint.
 //!
-//! In TLS 1.3, a client is connected before the server has reached an endpoint. After a negative reply, no endpoint has received any data,
-//! so the client can try another target. Sessions between node proxies and the tunnels of machines use the same reply.
+//! In TLS 1.3, a client is connected before the server has reached an endpoint. After a negative
+//! reply, no endpoint has received any data, so the client can try another target. Sessions between
+//! node proxies and the tunnels of machines use the same reply.
 
 use std::io;
 

@@ -61,11 +61,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedIo<S> {
                 this.is_busy = buf.remaining() == 0;
                 return Poll::Ready(Ok(()));
             }
+
             let mut read = Vec::with_capacity(READ_AHEAD);
             this.is_busy =
                 ready!(poll_read_buf(Pin::new(&mut this.inner), cx, &mut read))? >= buf.remaining();
             this.prefix = read.into();
         }
+
         buf.put_slice(&this.prefix.split_to(this.prefix.len().min(buf.remaining())));
         Poll::Ready(Ok(()))
     }
@@ -113,12 +115,14 @@ mod tests {
             let mut stream = PrefixedIo::new(b"hello, ".to_vec(), &b"world"[..]);
             let mut all: Vec<u8> = Vec::new();
             let mut buf = vec![0; size];
+
             loop {
                 match stream.read(&mut buf).await.unwrap() {
                     0 => break,
                     n => all.extend_from_slice(&buf[..n]),
                 }
             }
+
             assert_eq!(all, b"hello, world", "{size}");
         }
     }

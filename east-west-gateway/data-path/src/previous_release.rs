@@ -10,9 +10,9 @@ use agent_data_plane::{HTTP_ALPN, ServicePortId, UNREACHED_HEADER};
 use east_west_gateway_route::decide::{PREAMBLE_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::pick::{self, Choice};
 use east_west_gateway_route::{ClientKey, PROBE_NAME, sni};
-use federation_kit::testing::fixtures::assert_unchanged;
 use federation_model::EndpointId;
 use federation_model::testing::parse;
+use federation_testkit::fixtures::assert_unchanged;
 
 use crate::machine_tunnel::TunnelRequest;
 use crate::preamble;
@@ -38,6 +38,7 @@ fn protocols_keep_their_names() {
         TUNNEL_NAME,
         UNREACHED_HEADER,
     ];
+
     assert_unchanged("names.txt", names.join("\n") + "\n");
 }
 
@@ -60,6 +61,7 @@ fn server_names_keep_their_format() {
         Some(&parse("spiffe://west.lab/ns/demo/sa/web")),
     );
     let mut names = vec![port.sni(), port.subset_sni("v2")];
+
     for selector in [
         any.clone(),
         any.clone().within(labels().iter()),
@@ -76,12 +78,14 @@ fn server_names_keep_their_format() {
         );
         names.push(name);
     }
+
     assert_unchanged("server-names.txt", names.join("\n") + "\n");
 }
 
 #[test]
 fn workload_description_keeps_its_format() {
-    let (workload, cluster) = (WorkloadInfo::new("web", "demo", &labels()), parse("east"));
+    let workload = WorkloadInfo::new("web", "demo", &labels());
+    let cluster = parse("east");
     let description = workload.description(&cluster);
     assert_unchanged("workload-description.txt", format!("{description}\n"));
     assert_eq!(
@@ -92,14 +96,17 @@ fn workload_description_keeps_its_format() {
 
 #[tokio::test]
 async fn preamble_keeps_its_format() {
-    let (exchanges, mut bytes) = ([(Some(client_key()), true), (None, false)], Vec::new());
+    let exchanges = [(Some(client_key()), true), (None, false)];
+    let mut bytes = Vec::new();
     for (key, is_connected) in exchanges {
         preamble::send_key(&mut bytes, key).await.unwrap();
         preamble::send_reply(&mut bytes, is_connected)
             .await
             .unwrap();
     }
+
     assert_unchanged("preamble.bin", &bytes);
+
     let mut rest = bytes.as_slice();
     for (key, is_connected) in exchanges {
         assert_eq!(preamble::read_key(&mut rest).await.unwrap(), key);
@@ -116,12 +123,15 @@ async fn machine_tunnel_keeps_its_format() {
             is_tls,
         }
     });
+
     let mut bytes = Vec::new();
     for request in &requests {
         request.send(&mut bytes).await.unwrap();
     }
+
     assert_unchanged("machine-tunnel.bin", &bytes);
     assert_unchanged("machine-key-hash.txt", machine::hash("sample") + "\n");
+
     let mut rest = bytes.as_slice();
     for request in requests {
         assert!(TunnelRequest::read(&mut rest).await.unwrap() == request);

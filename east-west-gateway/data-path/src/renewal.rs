@@ -18,7 +18,8 @@ const ISSUE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CHAIN: usize = 8;
 /// Minimum and maximum delay after a failed attempt.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(30));
-/// Maximum interval between two checks, because a sleep does not notice changes of the system clock.
+/// Maximum interval between two checks, because a sleep does not notice changes of the system
+/// clock.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Why the certificate could not be renewed.
@@ -97,6 +98,7 @@ impl RenewalSchedule {
         let Some(identity) = identity.filter(|identity| identity.id() == id) else {
             return Duration::ZERO;
         };
+
         let half = identity
             .not_after()
             .duration_since(identity.renew_at())
@@ -112,7 +114,8 @@ impl Default for RenewalSchedule {
     }
 }
 
-/// Generates a key, which never leaves the process. `sign` exchanges its certificate request for a chain.
+/// Generates a key, which never leaves the process. `sign` exchanges its certificate request for a
+/// chain.
 pub async fn issue<F: Future<Output = Result<Vec<Vec<u8>>, tonic::Status>>>(
     id: &SpiffeId,
     bundles: &SharedBundles,
@@ -124,6 +127,7 @@ pub async fn issue<F: Future<Output = Result<Vec<Vec<u8>>, tonic::Status>>>(
             "the agent did not respond in time",
         ))
     };
+
     let chain = tokio::time::timeout(ISSUE_TIMEOUT, sign(key.csr()?.0)).await;
     let chain = chain
         .unwrap_or_else(timed_out)
@@ -131,11 +135,15 @@ pub async fn issue<F: Future<Output = Result<Vec<Vec<u8>>, tonic::Status>>>(
     if chain.len() > MAX_CHAIN {
         return Err(RenewalError::TooMany(chain.len()));
     }
+
     let identity = Identity::new(chain.into_iter().map(CertificateDer::from).collect(), &key)?;
     if identity.id() != id {
         return Err(RenewalError::WrongId(identity.id().clone(), id.clone()));
     }
-    let (bundles, domain) = (bundles.load(), id.trust_domain());
+
+    let bundles = bundles.load();
+    let domain = id.trust_domain();
+
     // A new cluster may have a gateway before its own bundle is distributed.
     if bundles.get(domain).is_some() {
         let ca_id = signer(&identity, &bundles).map_err(RenewalError::NotTrusted)?;
@@ -143,10 +151,12 @@ pub async fn issue<F: Future<Output = Result<Vec<Vec<u8>>, tonic::Status>>>(
             return Err(RenewalError::ReplacedCa);
         }
     }
+
     Ok(identity)
 }
 
-/// Whether a certificate can stay in use. One of a CA that no longer signs must be replaced at once.
+/// Whether a certificate can stay in use. One of a CA that no longer signs must be replaced at
+/// once.
 pub fn is_current(identity: &Identity, bundles: &BundleSet) -> bool {
     let domain = identity.id().trust_domain();
     bundles.get(domain).is_none()
@@ -163,8 +173,8 @@ pub fn signer(identity: &Identity, bundles: &BundleSet) -> Result<CaId, PeerErro
         .map(|peer| peer.ca_id)
 }
 
-/// Whether this CA currently signs for the trust domain. Certificates of other trusted CAs must be replaced, because
-/// their CA is being rotated out.
+/// Whether this CA currently signs for the trust domain. Certificates of other trusted CAs must be
+/// replaced, because their CA is being rotated out.
 fn is_signing_ca(ca_id: CaId, bundles: &BundleSet, domain: &TrustDomain) -> bool {
     bundles
         .get(domain)
@@ -200,6 +210,7 @@ mod tests {
                 jitter,
                 ..RenewalSchedule::new()
             };
+
             let wait = |id, after: f64| {
                 schedule.wait(
                     id,
@@ -207,11 +218,14 @@ mod tests {
                     started + LIFETIME.mul_f64(after),
                 )
             };
+
             assert!(!wait(Some(&identity), 0.0).is_zero());
             assert!(!wait(Some(&identity), 0.49).is_zero(), "renewed too early");
+
             // The jitter is at most a tenth of half the lifetime.
             assert!(wait(Some(&identity), 0.551).is_zero(), "renewed too late");
             assert!(wait(None, 0.0).is_zero());
+
             let other_domain = "west.lab".parse().unwrap();
             assert!(
                 schedule

@@ -1,5 +1,5 @@
-//! Istio's standard TCP metrics for pods without a sidecar. The proxy is the reporter `source` for local clients, and `destination`
-//! for local endpoints whose mTLS it terminates.
+//! Istio's standard TCP metrics for pods without a sidecar. The proxy is the reporter `source` for
+//! local clients, and `destination` for local endpoints whose mTLS it terminates.
 
 mod labels;
 
@@ -62,22 +62,26 @@ impl StandardMetrics {
             help,
             metrics.dropped.clone(),
         );
+
         registry.register_collector(Box::new(metrics.clone()));
         metrics
     }
 
-    /// Counts a connection. As in Istio, a failed one counts only as closed. `None` if there are too many series.
+    /// Counts a connection. As in Istio, a failed one counts only as closed. `None` if there are
+    /// too many series.
     pub fn count(
         &self,
         key: SeriesKey,
         local: &ClusterId,
         clusters: &BTreeMap<TrustDomain, ClusterId>,
     ) -> Option<CountedConnection> {
-        let (mut all, now) = (self.lock(), Instant::now());
+        let mut all = self.lock();
+        let now = Instant::now();
         if all.len() >= MAX_SERIES && !all.contains_key(&key) {
             self.dropped.inc();
             return None;
         }
+
         let is_open = key.failure.is_none();
         let series = all.entry(key).or_insert_with_key(|key| Series {
             counters: Counters {
@@ -87,6 +91,7 @@ impl StandardMetrics {
             .into(),
             last_used: now,
         });
+
         series.last_used = now;
         series.counters.opened.fetch_add(is_open.into(), Relaxed);
         Some(CountedConnection(Arc::clone(&series.counters)))
@@ -94,13 +99,15 @@ impl StandardMetrics {
 
     /// Removes the expired series, and returns the others.
     fn current(&self) -> Vec<Arc<Counters>> {
-        let (mut all, now) = (self.lock(), Instant::now());
+        let mut all = self.lock();
+        let now = Instant::now();
         all.retain(|_, series| {
             if Arc::strong_count(&series.counters) > 1 {
                 series.last_used = now;
             }
             now - series.last_used < EXPIRY
         });
+
         all.values()
             .map(|series| Arc::clone(&series.counters))
             .collect()
@@ -121,16 +128,19 @@ impl Collector for StandardMetrics {
                     .encode(family.encode_family(&series.labels)?)
             })
         };
+
         encode(
             "istio_tcp_connections_opened",
             "Established connections",
             |series| &series.opened,
         )?;
+
         encode(
             "istio_tcp_connections_closed",
             "Closed and failed connections",
             |series| &series.closed,
         )?;
+
         encode("istio_tcp_sent_bytes", "Bytes to clients", |series| {
             &series.sent
         })?;

@@ -33,7 +33,8 @@ struct Counters {
 pub struct RecordedConnection {
     counters: Arc<Counters>,
     accepted_at: Instant,
-    /// When the client sent its first data, in microseconds since `accepted_at`, plus one. Zero before that.
+    /// When the client sent its first data, in microseconds since `accepted_at`, plus one. Zero
+    /// before that.
     sent_at: AtomicU64,
     answered: AtomicBool,
 }
@@ -56,7 +57,8 @@ impl TrafficRecorder {
         counters.failed_connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Records that the endpoints in `cluster` did not accept a connection, so that another target is tried.
+    /// Records that the endpoints in `cluster` did not accept a connection, so that another target
+    /// is tried.
     pub fn attempt_failed(&self, service: &ServiceId, cluster: &ClusterId) {
         let key = TrafficKey {
             import: Some((service.clone(), Some(cluster.clone()))),
@@ -79,6 +81,7 @@ impl TrafficRecorder {
         counters
             .bytes_sent
             .fetch_add(sent as u64, Ordering::Relaxed);
+
         RecordedConnection {
             counters,
             accepted_at,
@@ -102,6 +105,7 @@ impl TrafficRecorder {
                 // Open connections continue to use their counters.
                 !is_idle || Arc::strong_count(counters) > 1
             });
+
         report
     }
 }
@@ -112,6 +116,7 @@ impl Counters {
             .latencies
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+
         TrafficStats {
             connections: self.connections.swap(0, Ordering::Relaxed),
             failed_connections: self.failed_connections.swap(0, Ordering::Relaxed),
@@ -128,6 +133,7 @@ impl RecordedConnection {
     /// Records transferred bytes. The first response determines the latency of the connection.
     pub fn moved(&self, direction: Direction, bytes: usize) {
         let elapsed = || u64::try_from(self.accepted_at.elapsed().as_micros()).unwrap_or(u64::MAX);
+
         match direction {
             Direction::ToServer => {
                 self.counters
@@ -142,12 +148,14 @@ impl RecordedConnection {
                 self.counters
                     .bytes_received
                     .fetch_add(bytes as u64, Ordering::Relaxed);
+
                 if !self.answered.load(Ordering::Relaxed)
                     && !self.answered.swap(true, Ordering::Relaxed)
                 {
                     let sent_at = self.sent_at.load(Ordering::Relaxed).saturating_sub(1);
                     let latency =
                         u32::try_from(elapsed().saturating_sub(sent_at)).unwrap_or(u32::MAX);
+
                     let mut latencies = self
                         .counters
                         .latencies
@@ -177,6 +185,7 @@ mod tests {
     fn idle_counters_are_removed_after_their_last_connection() {
         let recorder = TrafficRecorder::default();
         let connection = recorder.connected(key(), Instant::now(), 0);
+
         let take = || {
             (
                 recorder.take().imports.len(),
@@ -184,6 +193,7 @@ mod tests {
             )
         };
         assert_eq!([take(), take()], [(1, 1), (0, 1)]);
+
         connection.moved(Direction::ToClient, 5);
         drop(connection);
         assert_eq!([take(), take()], [(1, 1), (0, 0)]);
@@ -198,8 +208,10 @@ mod tests {
         tokio::time::advance(Duration::from_millis(80)).await;
         connection.moved(Direction::ToClient, 20);
         recorder.failed(key());
+
         let report = recorder.take();
         assert!(report.imports.values().eq(report.edges.values()));
+
         let stats = report.imports.values().next().unwrap();
         assert_eq!(
             (
@@ -210,6 +222,7 @@ mod tests {
             ),
             (2, 1, 10, 20)
         );
+
         assert!(
             stats.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000,
             "{stats:?}"

@@ -1,7 +1,8 @@
 //! Connections as streams of an HTTP/2 session.
 //!
-//! Applications can reset any number of connections. So the limits of h2 for resets are lifted: they would end all other connections of the
-//! session too. Only authenticated peers have a session.
+//! Applications can reset any number of connections. So the limits of h2 for resets are lifted:
+//! they would end all other connections of the session too. Only authenticated peers have a
+//! session.
 
 mod batched;
 mod load;
@@ -21,8 +22,9 @@ pub use self::movable::{MovableStream, Mover};
 pub use self::stream::TunnelStream;
 pub use self::window::WindowBudget;
 
-/// How much a receiver buffers for all connections of a session: the maximum of HTTP/2. Connections whose data is not read hold their part of it, so a
-/// smaller window would let them stall all others.
+/// How much a receiver buffers for all connections of a session: the maximum of HTTP/2. Connections
+/// whose data is not read hold their part of it, so a smaller window would let them stall all
+/// others.
 const SESSION_WINDOW: u32 = i32::MAX.unsigned_abs();
 
 /// The settings of the side that opens connections.

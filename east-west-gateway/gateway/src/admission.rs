@@ -1,23 +1,28 @@
-//! Limits for connections from other clusters, for each service port, each calling cluster and each relayed cluster. So a single service
-//! or cluster cannot use up the gateway.
+//! Limits for connections from other clusters, for each service port, each calling cluster and each
+//! relayed cluster. So a single service or cluster cannot use up the gateway.
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use agent_data_plane::ServicePortId;
 use east_west_gateway_route::RefusalReason;
 use federation_model::ClusterId;
 
 use crate::config::Limits;
+use crate::unverified::Source;
 
 /// The limits with their use.
 #[derive(Debug)]
 pub struct Admission {
     services: Limit<ServicePortId>,
     clusters: Limit<ClusterId>,
-    relayed: Limit<ClusterId>,
+    /// The limits of services again, so that clients that the gateway cannot verify take nothing
+    /// from the others.
+    passthrough: Limit<ServicePortId>,
+    relayed: Limit<(Source, ClusterId)>,
+    relayed_hellos: Limit<(Source, ClusterId)>,
 }
 
 /// An admitted connection. It counts until this is dropped.
@@ -39,14 +44,16 @@ impl Admission {
                 limits.cluster_connections,
                 limits.cluster_connections_per_second,
             ),
-            relayed: Limit::new(
-                Some(limits.relay_connections),
-                Some(limits.relay_connections_per_second),
+            passthrough: Limit::new(
+                limits.service_connections,
+                limits.service_connections_per_second,
             ),
+            relayed: Limit::new(Some(limits.relay_connections), None),
+            relayed_hellos: Limit::new(None, Some(limits.relay_connections_per_second)),
         }
     }
 
-    /// Admits a connection to a service port. The calling cluster is unknown if its TLS is not terminated.
+    /// Admits a connection of a verified client to a service port.
     ///
     /// # Errors
     /// If a limit is reached.
@@ -56,7 +63,9 @@ impl Admission {
         cluster: Option<&ClusterId>,
     ) -> Result<Admitted, RefusalReason> {
         let now = Instant::now();
-        // First the cluster, so that one cluster cannot use up the allowance of a service with refused connections.
+
+        // First the cluster, so that one cluster cannot use up the allowance of a service with
+        // refused connections.
         let _cluster = match cluster {
             Some(cluster) => self
                 .clusters
@@ -64,6 +73,7 @@ impl Admission {
                 .map_err(|_full| RefusalReason::ClusterLimit)?,
             None => None,
         };
+
         let _service = self
             .services
             .enter(service, now)
@@ -71,15 +81,58 @@ impl Admission {
         Ok(Admitted { _service, _cluster })
     }
 
-    /// Admits a connection that this cluster relays to `cluster`.
-    ///
-    /// # Errors
-    /// If a limit is reached.
-    pub fn admit_relayed(&self, cluster: &ClusterId) -> Result<Admitted, RefusalReason> {
+    /// Fails if [`Self::admit_passthrough`] would fail now.
+    pub(crate) fn check_passthrough(&self, service: &ServicePortId) -> Result<(), RefusalReason> {
+        self.passthrough
+            .check(service, Instant::now())
+            .map_err(|_full| RefusalReason::ServiceLimit)
+    }
+
+    /// Admits a connection whose TLS an endpoint terminates.
+    pub(crate) fn admit_passthrough(
+        &self,
+        service: &ServicePortId,
+    ) -> Result<Admitted, RefusalReason> {
+        let _service = self
+            .passthrough
+            .enter(service, Instant::now())
+            .map_err(|_full| RefusalReason::ServiceLimit)?;
+        Ok(Admitted {
+            _service,
+            _cluster: None,
+        })
+    }
+
+    /// Counts a ClientHello for `cluster`. Also fails if [`Self::admit_relayed`] would fail now.
+    pub(crate) fn begin_relayed(
+        &self,
+        source: Source,
+        cluster: &ClusterId,
+    ) -> Result<(), RefusalReason> {
+        let key = (source, cluster.clone());
+        let now = Instant::now();
+        self.relayed
+            .check(&key, now)
+            .map_err(|_full| RefusalReason::RelayLimit)?;
+
+        self.relayed_hellos
+            .enter(&key, now)
+            .map(drop)
+            .map_err(|_full| RefusalReason::RelayLimit)
+    }
+
+    /// Admits a relayed connection that `cluster` has accepted.
+    pub(crate) fn admit_relayed(
+        &self,
+        source: Source,
+        cluster: &ClusterId,
+    ) -> Result<Admitted, RefusalReason> {
+        let key = (source, cluster.clone());
         let _cluster = self
             .relayed
-            .enter(cluster, Instant::now())
+            .enter(&key, Instant::now())
             .map_err(|_full| RefusalReason::RelayLimit)?;
+
         Ok(Admitted {
             _service: None,
             _cluster,
@@ -95,7 +148,6 @@ struct Full;
 struct Limit<K> {
     open: Option<usize>,
     per_second: Option<u32>,
-    /// Entries remain. There are only those of exported services and of members.
     used: Mutex<HashMap<K, Arc<Mutex<Usage>>>>,
 }
 
@@ -121,9 +173,21 @@ impl<K: Hash + Eq + Clone> Limit<K> {
         if self.open.is_none() && self.per_second.is_none() {
             return Ok(None);
         }
+
         let full = f64::from(self.per_second.unwrap_or_default());
         let shared = {
-            let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut used = lock(&self.used);
+            if used.len() == used.capacity() {
+                // After a second, the allowance is full again.
+                let is_recent = |usage: &Usage| {
+                    now.saturating_duration_since(usage.updated) < Duration::from_secs(1)
+                };
+                used.retain(|_, usage| Arc::strong_count(usage) > 1 || is_recent(&lock(usage)));
+                // Room for as many again, so that sweeps are rare.
+                let kept = used.len();
+                used.reserve(kept);
+            }
+
             let unused = || {
                 Arc::new(Mutex::new(Usage {
                     open: 0,
@@ -133,19 +197,37 @@ impl<K: Hash + Eq + Clone> Limit<K> {
             };
             Arc::clone(used.entry(key.clone()).or_insert_with(unused))
         };
-        let mut usage = shared.lock().unwrap_or_else(PoisonError::into_inner);
-        let passed = now.saturating_duration_since(usage.updated).as_secs_f64();
-        usage.allowance = (usage.allowance + passed * full).min(full);
-        usage.updated = now;
-        let is_full = self.open.is_some_and(|open| usage.open >= open);
-        if is_full || (self.per_second.is_some() && usage.allowance < 1.0) {
-            return Err(Full);
-        }
+
+        let mut usage = lock(&shared);
+        self.refill_and_check(&mut usage, now)?;
         usage.open += 1;
         usage.allowance -= 1.0;
         drop(usage);
         Ok(Some(Counted(shared)))
     }
+
+    fn check(&self, key: &K, now: Instant) -> Result<(), Full> {
+        lock(&self.used)
+            .get(key)
+            .map_or(Ok(()), |usage| self.refill_and_check(&mut lock(usage), now))
+    }
+
+    fn refill_and_check(&self, usage: &mut Usage, now: Instant) -> Result<(), Full> {
+        let full = f64::from(self.per_second.unwrap_or_default());
+        let passed = now.saturating_duration_since(usage.updated).as_secs_f64();
+        usage.allowance = (usage.allowance + passed * full).min(full);
+        usage.updated = now;
+
+        let is_full = self.open.is_some_and(|open| usage.open >= open);
+        if is_full || (self.per_second.is_some() && usage.allowance < 1.0) {
+            return Err(Full);
+        }
+        Ok(())
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Counts a connection until it is dropped.
@@ -154,33 +236,48 @@ struct Counted(Arc<Mutex<Usage>>);
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).open -= 1;
+        lock(&self.0).open -= 1;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
     fn open_connections_are_limited_for_each_key() {
-        let (limit, now) = (Limit::new(Some(2), None), Instant::now());
-        let (first, _second) = (
-            limit.enter(&"a", now).unwrap(),
-            limit.enter(&"a", now).unwrap(),
-        );
+        let limit = Limit::new(Some(2), None);
+        let now = Instant::now();
+        let first = limit.enter(&"a", now).unwrap();
+        let _second = limit.enter(&"a", now).unwrap();
         assert_eq!(limit.enter(&"a", now).unwrap_err(), Full);
         assert!(limit.enter(&"b", now).is_ok());
+
         drop(first);
         assert!(limit.enter(&"a", now).is_ok());
         assert!(Limit::new(None, None).enter(&"a", now).unwrap().is_none());
     }
 
     #[test]
+    fn unused_keys_are_forgotten() {
+        let limit = Limit::new(Some(1), Some(1));
+        let start = Instant::now();
+        let _open = limit.enter(&0, start).unwrap();
+        for key in 1..1_000 {
+            limit.enter(&key, start + Duration::from_secs(key)).unwrap();
+        }
+
+        assert!(lock(&limit.used).len() < 20);
+        assert_eq!(
+            limit.check(&0, start + Duration::from_secs(1_000)),
+            Err(Full)
+        );
+    }
+
+    #[test]
     fn new_connections_are_limited_by_time() {
-        let (limit, start) = (Limit::new(None, Some(10)), Instant::now());
+        let limit = Limit::new(None, Some(10));
+        let start = Instant::now();
         let admitted = |at: u64| {
             let at = start + Duration::from_millis(at);
             std::iter::from_fn(|| limit.enter(&"a", at).ok()).count()

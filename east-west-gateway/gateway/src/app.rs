@@ -67,25 +67,39 @@ impl Gateway {
     pub async fn bind(config: &Config, process: &Process) -> Result<Self, Failure> {
         let store = Store::open(&config.data_dir)?;
         let ingress = Listeners::bind(config.listen, InboundProtocol::Mesh)?;
+
         let bind = |address: Option<_>, protocol| {
             address
                 .map(|address| Listeners::bind(address, protocol))
                 .transpose()
         };
+
         let hbone = bind(config.hbone_listen, InboundProtocol::Hbone)?;
         let internal = bind(config.internal_listen, InboundProtocol::Internal)?;
         let admin = AdminServer::bind(config.http_listen, process.readiness.clone()).await?;
+
         let addresses = Addresses {
             ingress: ingress.address(),
             hbone: hbone.as_ref().map(Listeners::address),
             internal: internal.as_ref().map(Listeners::address),
             admin: admin.local_addr(),
         };
+
         let mut registry = Registry::default();
         build_info::register(&mut registry, process.name);
+
         let mut proxy = ProxyState::new(config.limits, Metrics::new(&mut registry));
         proxy.machines = config.machine_agent.clone().map(MachineAccess::new);
         proxy.expects_proxy_header = config.proxy_protocol;
+        proxy
+            .proxy_header_senders
+            .clone_from(&config.proxy_protocol_from);
+
+        proxy
+            .local_clients
+            .configured
+            .clone_from(&config.egress.allow_from);
+
         proxy.internal_port = addresses.internal.map(|address| address.port());
         proxy.peers.http_proxy = HttpProxy::from_env().unwrap_or_else(|error| {
             tracing::warn!(error = %chain(&error), "ignoring the HTTP proxy");
@@ -94,24 +108,29 @@ impl Gateway {
         proxy.standard_metrics = config
             .standard_metrics
             .then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));
+
         let proxy = Arc::new(proxy);
         let identity = proxy.identity.clone();
         let expires_at = move || identity.get().map(|identity| identity.not_after());
         ExpiryMetrics::default()
             .certificate("gateway", expires_at)
             .register(&mut registry);
+
         let listen = match config.egress.listen.as_slice() {
             [] => socket::default_addresses(),
             given => given.to_vec(),
         };
+
         let options = EgressOptions {
             enabled: config.egress.enabled,
             listen,
             // The other half is for connections.
             max_listeners: usize::try_from(raise_file_limit() / 2).unwrap_or(usize::MAX),
         };
+
         let listeners_bound = process.readiness.register("the egress listeners");
         let egress = Egress::new(Arc::clone(&proxy), options, Some(listeners_bound));
+
         let source = ConfigSource::start(ConfigSourceParts {
             name: config.name.clone(),
             agent: AgentEndpoint::new(
@@ -129,17 +148,20 @@ impl Gateway {
                 identity: Some(process.readiness.register("a certificate from the agent")),
             },
         });
+
         let page = StatusPage {
             name: config.name.clone(),
             proxy: Arc::clone(&proxy),
             egress: egress.subscribe(),
             agent_status: source.agent_status(),
         };
+
         let config_text = toml::to_string(config).or_exit(Exit::Internal)?;
         let admin = admin
             .metrics(registry)
             .config(config_text)
             .json("/status", move || page.render());
+
         Ok(Self {
             proxy,
             ingress,
@@ -179,12 +201,14 @@ impl Gateway {
             source,
             addresses,
         } = self;
+
         tracing::info!(ingress = %addresses.ingress, http = %addresses.admin, "gateway listening");
         let drain = || process.drain.clone();
         process.tasks.spawn("admin endpoint", admin.run(drain()));
         process
             .tasks
             .spawn("configuration source", source.run(drain()));
+
         process.tasks.spawn("egress listeners", egress.run(drain()));
         process
             .tasks
@@ -192,6 +216,7 @@ impl Gateway {
         process
             .tasks
             .spawn("probes", probe::run(Arc::clone(&proxy), drain()));
+
         process.tasks.spawn(
             "reverse sessions",
             reverse::client::run(Arc::clone(&proxy), drain()),
@@ -200,20 +225,24 @@ impl Gateway {
             "traffic rates",
             proxy.metrics.peer_traffic.clone().measure_rates(drain()),
         );
-        let (finished, (open, closed)) = (CancellationToken::new(), mpsc::channel(1));
+
+        let finished = CancellationToken::new();
+        let (open, closed) = mpsc::channel(1);
+
         for listeners in std::iter::once(ingress).chain(hbone).chain(internal) {
             let serving =
                 listeners.run(Arc::clone(&proxy), drain(), open.clone(), finished.clone());
             process.tasks.spawn_fallible("ingress listeners", serving);
         }
+
         drop(open);
         let draining = drain_connections(proxy, drain(), closed, finished.drop_guard());
         process.tasks.spawn("open connections", draining);
     }
 }
 
-/// Delays the end of the drain while connections are open, and closes the remaining ones at the deadline. Then the threads that serve
-/// them can end.
+/// Delays the end of the drain while connections are open, and closes the remaining ones at the
+/// deadline. Then the threads that serve them can end.
 async fn drain_connections(
     proxy: Arc<ProxyState>,
     drain: DrainWatcher,
@@ -221,13 +250,16 @@ async fn drain_connections(
     _finished: DropGuard,
 ) {
     drain.wait().await;
+
     // Until they are closed, there can be new connections.
     let _closed = listeners.recv().await;
     proxy.draining.cancel();
+
     tokio::select! {
         _drained = proxy.connections.stop(NO_TIMEOUT) => return,
         () = drain.forced() => {}
     }
+
     proxy.tracker.close_all(CloseReason::Draining);
     let closed = proxy.connections.stop(CLOSE_TIMEOUT).await;
     tracing::warn!(

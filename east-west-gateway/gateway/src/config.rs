@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use federation_kit::config::{self, ConfigError};
 use federation_model::trust_domain::TrustDomain;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 pub use east_west_gateway_data_path::agent::AgentAddress;
@@ -19,12 +20,14 @@ const MAX_LISTEN: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// Name of this gateway in the agent's status. Defaults to the host name, which is the pod's name.
+    /// Name of this gateway in the agent's status. Defaults to the host name, which is the pod's
+    /// name.
     #[serde(default = "hostname")]
     pub name: String,
     /// Address of the agent: `unix:/path`, a loopback address and port, or `https://host:port`.
     pub agent: AgentAddress,
-    /// PEM file with the CA of an `https` agent. The gateway waits for the file, and reconnects when it changes.
+    /// PEM file with the CA of an `https` agent. The gateway waits for the file, and reconnects
+    /// when it changes.
     #[serde(default = "default_agent_ca")]
     pub agent_ca: PathBuf,
     /// Trust domain of the cluster. Defaults to the one that the certificates in `agent_ca` name.
@@ -38,19 +41,24 @@ pub struct Config {
     /// Listen address for mTLS connections from other clusters.
     #[serde(default = "default_listen")]
     pub listen: SocketAddr,
-    /// Whether a load balancer puts a PROXY protocol header (version 2) before each connection from other clusters. Others are then
-    /// refused.
+    /// Whether a load balancer puts a PROXY protocol header (version 1 or 2) before each connection
+    /// from other clusters. Others are then refused.
     #[serde(default)]
     pub proxy_protocol: bool,
-    /// Listen address for HBONE: HTTP/2 with mTLS, in which each `CONNECT` request opens a connection to a service. Gateways use
-    /// `listen` for that.
+    /// With `proxy_protocol`, the address ranges of the load balancers. Other peers are refused.
+    /// Empty: any peer can name any client.
+    #[serde(default)]
+    pub proxy_protocol_from: Vec<IpNet>,
+    /// Listen address for HBONE: HTTP/2 with mTLS, in which each `CONNECT` request opens a
+    /// connection to a service. Gateways use `listen` for that.
     #[serde(default)]
     pub hbone_listen: Option<SocketAddr>,
-    /// Listen address for the proxies and the other gateways of this cluster, which need it for clusters behind NAT, for relaying and with
-    /// an HTTP proxy. Other clusters must not reach it.
+    /// Listen address for the proxies and the other gateways of this cluster, which need it for
+    /// clusters behind NAT, for relaying and with an HTTP proxy. Other clusters must not reach it.
     #[serde(default)]
     pub internal_listen: Option<SocketAddr>,
-    /// Listen address of the admin endpoint: `/livez`, `/readyz`, `/metrics`, `/config` and `/status`.
+    /// Listen address of the admin endpoint: `/livez`, `/readyz`, `/metrics`, `/config` and
+    /// `/status`.
     #[serde(default = "default_http_listen")]
     pub http_listen: SocketAddr,
     /// Whether `/metrics` has Istio's standard TCP metrics for pods without a sidecar.
@@ -76,6 +84,9 @@ pub struct Egress {
     /// Own addresses for listeners on a port that the agent assigns. Empty means all addresses.
     #[serde(deserialize_with = "one_or_more")]
     pub listen: Vec<IpAddr>,
+    /// Address ranges that may use imports, besides the pods and nodes that an agent on Kubernetes
+    /// lists. With other agents, all may.
+    pub allow_from: Vec<IpNet>,
 }
 
 impl Default for Egress {
@@ -83,6 +94,7 @@ impl Default for Egress {
         Self {
             enabled: true,
             listen: Vec::new(),
+            allow_from: Vec::new(),
         }
     }
 }
@@ -91,31 +103,40 @@ impl Default for Egress {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Maximum number of connections in each direction, including handshakes. Also the maximum number of
-    /// UDP sessions, and of the connections that a relay forwards.
+    /// Maximum number of connections in each direction. It applies separately to UDP sessions, to
+    /// end-to-end mTLS, and to the connections that a relay forwards.
     pub max_connections: usize,
-    /// Maximum number of connections from other clusters to each service port; absent means unlimited.
+    /// Maximum number of TLS handshakes at the public listeners, and again at the internal
+    /// listener. A new one evicts an old one.
+    pub max_handshakes: usize,
+    /// Maximum number of connections from other clusters to each service port, separately for
+    /// end-to-end mTLS; absent means unlimited.
     pub service_connections: Option<usize>,
     /// Maximum number of new ones in a second.
     pub service_connections_per_second: Option<u32>,
-    /// Maximum number of connections from each other cluster, except those that are forwarded without terminating TLS.
+    /// Maximum number of connections from each other cluster, except those that are forwarded
+    /// without terminating TLS.
     pub cluster_connections: Option<usize>,
     /// Maximum number of new ones in a second.
     pub cluster_connections_per_second: Option<u32>,
-    /// Maximum number of connections that a relay forwards to each cluster.
+    /// Maximum number of connections that a relay forwards from each source address to each
+    /// cluster.
     pub relay_connections: usize,
     /// Maximum number of new ones in a second.
     pub relay_connections_per_second: u32,
     /// Maximum time for a client to send its ClientHello, in seconds.
     pub hello_seconds: u64,
-    /// Maximum time for the rest of the TLS handshake, in seconds.
+    /// Maximum time for the rest of the TLS handshake, in seconds. The client of an import waits as
+    /// long for the agent to list its address.
     pub handshake_seconds: u64,
-    /// Maximum time to connect to an upstream, and again for the TLS handshake with it, in seconds. Sidecars get three times as long, and
-    /// eight round trips are added for other clusters.
+    /// Maximum time to connect to an upstream, and again for the TLS handshake with it, in seconds.
+    /// Sidecars get three times as long, and eight round trips are added for other clusters.
     pub dial_seconds: u64,
-    /// Idle timeout of a connection, in seconds; absent means unlimited. TCP keepalive detects dead peers.
+    /// Idle timeout of a connection, in seconds; absent means unlimited. TCP keepalive detects dead
+    /// peers.
     pub idle_seconds: Option<u64>,
-    /// How long a client of a UDP service keeps its session without sending or receiving anything, in seconds.
+    /// How long a client of a UDP service keeps its session without sending or receiving anything,
+    /// in seconds.
     pub udp_idle_seconds: u64,
     /// Maximum lifetime of a connection, in seconds; absent means unlimited.
     pub lifetime_seconds: Option<u64>,
@@ -127,6 +148,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             max_connections: 10_000,
+            max_handshakes: 2_048,
             service_connections: None,
             service_connections_per_second: None,
             cluster_connections: None,
@@ -170,6 +192,7 @@ impl Config {
                 format!("must have 1 to {MAX_NAME} bytes"),
             ));
         }
+
         let listen = &self.egress.listen;
         if listen.len() > MAX_LISTEN {
             return Err(ConfigError::invalid(
@@ -178,6 +201,7 @@ impl Config {
                 format!("at most {MAX_LISTEN} addresses"),
             ));
         }
+
         if let Some((_, twice)) = listen
             .iter()
             .enumerate()
@@ -189,6 +213,7 @@ impl Config {
                 format!("{twice} is listed twice"),
             ));
         }
+
         for (key, file) in [
             ("agent_ca", &self.agent_ca),
             ("agent_token_file", &self.agent_token_file),
@@ -201,9 +226,11 @@ impl Config {
                 ));
             }
         }
+
         let limits = &self.limits;
         let numbers = [
             ("limits.max_connections", limits.max_connections as u64),
+            ("limits.max_handshakes", limits.max_handshakes as u64),
             (
                 "limits.service_connections",
                 limits.service_connections.unwrap_or(1) as u64,
@@ -236,6 +263,7 @@ impl Config {
             ),
             ("limits.probe_seconds", limits.probe_seconds),
         ];
+
         // Ten years at most, so that adding a duration never overflows a clock.
         match numbers
             .into_iter()
@@ -278,6 +306,7 @@ fn one_or_more<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<IpAddr>,
         One(IpAddr),
         More(Vec<IpAddr>),
     }
+
     Ok(match Listen::deserialize(from)? {
         Listen::One(ip) => vec![ip],
         Listen::More(all) => all,
@@ -313,21 +342,26 @@ mod tests {
         assert!(config.egress.enabled);
         assert!(config.egress.listen.is_empty());
         assert_eq!(config.limits, Limits::default());
+
         let config = read(&LEAST.replace("name = \"gw\"\n", "")).unwrap();
         assert!(!config.name.is_empty(), "the host has a name");
+
         for listen in ["\"::\"", "[\"0.0.0.0\", \"::\"]"] {
             read(&format!("{LEAST}[egress]\nlisten = {listen}\n")).unwrap();
         }
+
         let pod = read(&LEAST.replace(
             "unix:/run/a.sock",
             "https://isthmus-agent.isthmus-system.svc:15012",
         ));
+
         let pod = pod.unwrap();
         assert_eq!(pod.agent_ca, Path::new("/etc/isthmus/ca/ca.pem"));
         assert_eq!(
             pod.agent_token_file,
             Path::new("/var/run/secrets/tokens/isthmus-agent")
         );
+
         // The output of `/config` is a valid configuration file.
         assert_eq!(read(&toml::to_string(&pod).unwrap()).unwrap(), pod);
     }
@@ -378,6 +412,7 @@ mod tests {
                 "twice",
             ),
         ];
+
         for (text, named) in cases {
             let error = read(&text).unwrap_err();
             assert!(error.contains(named), "{named}: {error}");

@@ -1,7 +1,7 @@
 //! Receives the configuration and the certificate from the agent.
 //!
-//! Each configuration is validated, written to disk, and then applied. The last good one stays active while the agent
-//! is unavailable, also after a restart of the gateway.
+//! Each configuration is validated, written to disk, and then applied. The last good one stays
+//! active while the agent is unavailable, also after a restart of the gateway.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +22,12 @@ use federation_kit::readiness::ReadinessGate;
 use federation_model::drain::DrainScope;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 pub mod agent_status;
 mod apply;
 mod certificate;
+mod local_addresses;
 mod probe_reporter;
 pub mod store;
 pub mod validate;
@@ -113,6 +115,7 @@ impl ConfigSource {
             links,
             gates,
         } = parts;
+
         let mut source = Self {
             name,
             agent,
@@ -126,6 +129,8 @@ impl ConfigSource {
             last_result: None,
             drained_connections: BTreeMap::new(),
         };
+
+        local_addresses::restore(&source.proxy, &source.store);
         source.restore_identity();
         source.restore_configuration();
         source
@@ -145,6 +150,7 @@ impl ConfigSource {
                 outcome = self.session(&mut backoff) => outcome,
             };
             self.log_disconnect(&error);
+
             tokio::select! {
                 () = drain.wait() => return,
                 () = backoff.wait() => {}
@@ -158,6 +164,7 @@ impl ConfigSource {
             connected: false,
             problem: Some(error.text()),
         };
+
         let before = self.agent_status.send_replace(now.clone());
         if before != now {
             tracing::warn!(
@@ -191,13 +198,17 @@ impl ConfigSource {
             .proxy
             .current()
             .and_then(|applied| applied.own_bundle().cloned());
+
         let connection = self.agent.open(own).await?;
         let mut client = AgentClient::new(connection.channel.clone())
             .max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
         let ca_replaced = connection.ca_replaced();
         tokio::pin!(ca_replaced);
-        let (gateway, version) = (self.name.clone(), build_info::version().to_owned());
+
+        let gateway = self.name.clone();
+        let version = build_info::version().to_owned();
         let keeps_connections = self.proxy.relay_limits.idle > GATEWAY_CONNECTION_DURATION;
+
         let request = wire::WatchRequest {
             gateway,
             version,
@@ -206,29 +217,44 @@ impl ConfigSource {
             keeps_connections,
             knows_paths: true,
         };
+
         let mut stream = client
             .watch(request)
             .await
             .map_err(SessionError::Watch)?
             .into_inner();
+
+        // A task, so that new pods do not wait for the calls below.
+        let local_clients = local_addresses::follow(
+            Arc::clone(&self.proxy),
+            connection.channel.clone(),
+            self.store.clone(),
+        );
+
+        let _local_clients = AbortOnDropHandle::new(tokio::spawn(local_clients));
+        let mut denial = None;
         let mut machines = Box::pin(crate::machines::follow(
             Arc::clone(&self.proxy),
             connection.channel,
         ));
         let mut reported = None;
+
         let mut probe_reporter = ProbeReporter::new(
             &self.name,
             &self.links,
             self.proxy.metrics.peer_traffic.clone(),
         );
+
         let mut traffic_reports = interval(REPORT_INTERVAL);
         traffic_reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             let domain = self
                 .proxy
                 .current()
                 .map(|applied| applied.config.trust.trust_domain.clone());
             let renewal_due = self.renewal_due(domain.as_ref());
+
             tokio::select! {
                 message = stream.message() => {
                     let message = message.map_err(SessionError::Watch)?.ok_or(SessionError::StreamClosed)?;
@@ -245,11 +271,13 @@ impl ConfigSource {
                 () = probe_reporter.changed() => probe_reporter.report(&mut client).await,
                 _ = traffic_reports.tick() => {
                     report_traffic(&self.proxy, &mut client).await;
-                    if !self.count_drained_connections() {
+                    let previous_denial = std::mem::replace(&mut denial, self.proxy.local_clients.problem());
+                    if !self.count_drained_connections() && denial == previous_denial {
                         continue;
                     }
                 }
             }
+
             self.renew_if_due(&mut client).await;
             self.report(&mut client, &mut reported).await?;
         }
@@ -264,8 +292,8 @@ impl ConfigSource {
         std::mem::replace(&mut self.drained_connections, counts) != self.drained_connections
     }
 
-    /// Reports the result of the last configuration after the egress listeners have been updated, and again when the
-    /// result, the signing CA or the number of drained connections changes.
+    /// Reports the result of the last configuration after the egress listeners have been updated,
+    /// and again when the result, the signing CA or the number of drained connections changes.
     async fn report(
         &self,
         client: &mut AgentClient,
@@ -279,6 +307,7 @@ impl ConfigSource {
         else {
             return Ok(());
         };
+
         let mut problems = problems;
         {
             let egress = self.egress.borrow();
@@ -287,6 +316,9 @@ impl ConfigSource {
             }
             problems.extend(egress.problems());
         }
+
+        problems.extend(self.proxy.local_clients.problem());
+
         let request = wire::ReportRequest {
             gateway: self.name.clone(),
             version,
@@ -297,11 +329,13 @@ impl ConfigSource {
         if reported.as_ref() == Some(&request) {
             return Ok(());
         }
+
         // Limited in time, so that a slow agent does not delay the next configuration.
         let timed_out = |_| tonic::Status::deadline_exceeded("the agent did not respond in time");
         let response = timeout(CALL_TIMEOUT, client.report(request.clone()))
             .await
             .map_err(timed_out);
+
         response
             .and_then(|response| response)
             .map_err(SessionError::Report)?;

@@ -1,10 +1,12 @@
 //! UDP between clusters.
 //!
-//! Datagrams of the same client to the same service port are a session: they go to one endpoint, and its answers come back to the
-//! client. A session ends when it is idle, and when a new configuration no longer lists its endpoint or target.
+//! Datagrams of the same client to the same service port are a session: they go to one endpoint,
+//! and its answers come back to the client. A session ends when it is idle, and when a new
+//! configuration no longer lists its endpoint or target.
 //!
-//! Between gateways, each session is a stream that carries the datagrams as capsules (RFC 9298). A datagram that a receiver cannot
-//! accept immediately is dropped, because for most programs a late one is worth less than a lost one.
+//! Between gateways, each session is a stream that carries the datagrams as capsules (RFC 9298). A
+//! datagram that a receiver cannot accept immediately is dropped, because for most programs a late
+//! one is worth less than a lost one.
 
 mod capsule;
 pub mod egress;
@@ -38,6 +40,7 @@ async fn relay(
     let bytes = proxy.metrics.bytes(direction);
     let _open = proxy.metrics.connection_opened(direction, Mode::Datagrams);
     let activity = Activity::new(&mut tracked);
+
     let outcome = {
         let dropped = &proxy.metrics.datagrams_dropped;
         let mut copy = pin!(copy(
@@ -46,12 +49,14 @@ async fn relay(
             relay::flows(&activity, &bytes),
             dropped
         ));
+
         let until_idle = async {
             let longest = proxy.limits.udp_idle();
             let mut limits = RelayLimits {
                 idle: SHORT_IDLE.min(longest),
                 lifetime: None,
             };
+
             loop {
                 match relay::run_with_limits(copy.as_mut(), &activity, &limits, &mut tracked).await
                 {
@@ -64,12 +69,14 @@ async fn relay(
                 }
             }
         };
+
         tokio::select! {
             outcome = until_idle => outcome,
             // Clients do not notice that another gateway takes over.
             () = proxy.draining.cancelled() => RelayOutcome::Closed(CloseReason::Draining),
         }
     };
+
     if let Link::Endpoint(socket) = &server
         && let Ok(address) = socket.peer_addr()
     {
@@ -82,6 +89,7 @@ async fn relay(
             _ => proxy.health.record_success(None, address),
         }
     }
+
     client.close().await;
     server.close().await;
     proxy.metrics.connection_closed(outcome.label());
@@ -102,6 +110,7 @@ async fn copy(
         let Some(datagram) = datagram else {
             return Ok(());
         };
+
         if to.send(&datagram)? {
             flow.moved(datagram.len());
         } else {

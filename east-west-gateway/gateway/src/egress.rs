@@ -1,8 +1,10 @@
-//! Listeners for local clients of imported services. They are bound to the VIPs of the imports, or to ports on the
-//! gateway's own addresses. On Kubernetes, kube-proxy forwards the VIPs to these ports.
+//! Listeners for local clients of imported services. They are bound to the VIPs of the imports, or
+//! to ports on the gateway's own addresses. On Kubernetes, kube-proxy forwards the VIPs to these
+//! ports.
 //!
-//! A listener that cannot be bound is reported and retried, and does not affect the others. A listener that is no
-//! longer needed is closed immediately. Its open connections remain and are checked by the connection tracker.
+//! A listener that cannot be bound is reported and retried, and does not affect the others. A
+//! listener that is no longer needed is closed immediately. Its open connections remain and are
+//! checked by the connection tracker.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,6 +15,7 @@ use federation_kit::drain::DrainWatcher;
 use federation_kit::readiness::ReadinessGate;
 use tokio::sync::watch;
 
+pub(crate) mod clients;
 mod connection;
 mod listener_slot;
 pub(crate) mod peer_watchdog;
@@ -62,7 +65,8 @@ struct DesiredListener<'a> {
 }
 
 impl Egress {
-    /// Creates the manager without listeners. `first` is released after the first attempt to bind listeners.
+    /// Creates the manager without listeners. `first` is released after the first attempt to bind
+    /// listeners.
     pub fn new(
         proxy: Arc<ProxyState>,
         options: EgressOptions,
@@ -83,7 +87,8 @@ impl Egress {
         self.state.subscribe()
     }
 
-    /// Keeps the listeners in sync with the configuration until the drain begins, which closes them.
+    /// Keeps the listeners in sync with the configuration until the drain begins, which closes
+    /// them.
     pub async fn run(mut self, drain: DrainWatcher) {
         let mut changes = self.proxy.subscribe();
         loop {
@@ -92,6 +97,7 @@ impl Egress {
                 self.reconcile(applied).await;
                 self.first = None;
             }
+
             let retry_at = self.slots.values().filter_map(ListenerSlot::retry_at).min();
             let retry = async {
                 match retry_at {
@@ -99,6 +105,7 @@ impl Egress {
                     None => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 () = drain.wait() => return,
                 changed = changes.changed() => if changed.is_err() { return },
@@ -110,12 +117,15 @@ impl Egress {
     async fn reconcile(&mut self, applied: &AppliedConfig) {
         let (desired, conflicts) = desired(applied, &self.options);
         self.close_unwanted(&desired).await;
+
         let mut listening = self
             .slots
             .values()
             .filter(|slot| slot.is_listening())
             .count();
+
         let max_listeners = self.options.max_listeners;
+
         for (address, DesiredListener { target, mode }) in &desired {
             let slot = self
                 .slots
@@ -123,6 +133,7 @@ impl Egress {
                 .or_insert_with(|| ListenerSlot::new((*target).clone(), *mode));
             let before = slot.is_listening();
             let limit_error = || too_many_listeners(desired.len(), max_listeners);
+
             slot.advance(
                 *address,
                 &self.proxy,
@@ -132,22 +143,26 @@ impl Egress {
             .await;
             listening += usize::from(!before && slot.is_listening());
         }
+
         self.publish(applied, conflicts);
     }
 
-    /// Closes listeners that are not needed, or that serve another service. Runs first, to free their addresses.
+    /// Closes listeners that are not needed, or that serve another service. Runs first, to free
+    /// their addresses.
     async fn close_unwanted(&mut self, desired: &BTreeMap<Address, DesiredListener<'_>>) {
         let is_desired = |address: &Address, slot: &mut ListenerSlot| {
             desired
                 .get(address)
                 .is_some_and(|desired| desired.target == &slot.target)
         };
+
         let unwanted = self
             .slots
             .extract_if(.., |address, slot| !is_desired(address, slot));
         let closing: Vec<_> = unwanted
             .filter_map(|(address, slot)| Some((address, slot.close()?)))
             .collect();
+
         for ((transport, address), accepting) in closing {
             // Already aborted. Waiting ensures that the address is free afterwards.
             let _aborted = accepting.await;
@@ -165,6 +180,7 @@ impl Egress {
         self.proxy
             .metrics
             .set_listeners(state.listening(), state.listeners.len());
+
         self.state.send_if_modified(|before| {
             let changed = *before != state;
             *before = state;
@@ -173,30 +189,36 @@ impl Egress {
     }
 }
 
-/// Returns the desired listener for each address, and the failed listeners whose address is assigned twice.
+/// Returns the desired listener for each address, and the failed listeners whose address is
+/// assigned twice.
 fn desired<'a>(
     applied: &'a AppliedConfig,
     options: &EgressOptions,
 ) -> (BTreeMap<Address, DesiredListener<'a>>, Vec<ListenerStatus>) {
-    let (mut desired, mut conflicts) = (BTreeMap::new(), Vec::new());
+    let mut desired = BTreeMap::new();
+    let mut conflicts = Vec::new();
     if !options.enabled {
         return (desired, conflicts);
     }
+
     let tcp = applied
         .config
         .egress
         .iter()
         .map(|port| (Transport::Tcp, port));
+
     let udp = applied
         .config
         .udp_egress
         .iter()
         .map(|port| (Transport::Udp, port));
+
     for (transport, (target, port)) in tcp.chain(udp) {
         for (listen, mode) in listen_addresses(target, port, options) {
             let existing = desired
                 .entry((transport, listen))
                 .or_insert(DesiredListener { target, mode });
+
             if existing.target != target {
                 let existing = existing.target;
                 let error = format!(
@@ -204,6 +226,7 @@ fn desired<'a>(
                     existing.service, existing.port
                 );
                 let state = ListenerState::Failed(error);
+
                 conflicts.push(ListenerStatus {
                     transport,
                     listen,
@@ -213,6 +236,7 @@ fn desired<'a>(
             }
         }
     }
+
     (desired, conflicts)
 }
 

@@ -1,10 +1,14 @@
-//! `isthmus-gateway`: carries traffic between clusters over mTLS, for workloads without a proxy of their own.
+//! `isthmus-gateway`: carries traffic between clusters over mTLS, for workloads without a proxy of
+//! their own.
 //!
-//! The gateway accepts connections from other clusters (ingress) and from local clients of imported services (egress).
-//! It keeps running with its last good configuration while the agent is unavailable.
+//! The gateway accepts connections from other clusters (ingress) and from local clients of imported
+//! services (egress). It keeps running with its last good configuration while the agent is
+//! unavailable.
 //!
-//! Start with [`app`]. An ingress connection passes through [`listen`], [`mod@tls`], `dial` of the data path and [`relay`], and
-//! [`tracker`] closes it if a later configuration forbids it, or a drain asks for that. [`reverse`] serves clusters behind NAT, and relays.
+//! Start with [`app`]. An ingress connection passes through [`listen`], [`mod@tls`], `dial` of the
+//! data path and [`relay`], and [`tracker`] closes it if a later configuration forbids it, or a
+//! drain asks for that. [`reverse`] serves clusters behind NAT, and relays. [`unverified`] and
+//! `forwarded` limit clients until they are verified, and [`permits`] and [`admission`] afterwards.
 //! The tests in `tests/it/` run complete gateways in one process with a simulated agent.
 
 pub mod admission;
@@ -14,6 +18,7 @@ pub mod config;
 pub mod config_source;
 pub mod datagrams;
 pub mod egress;
+mod forwarded;
 pub mod listen;
 mod machines;
 pub mod metrics;
@@ -29,3 +34,4 @@ pub mod tls;
 pub mod tracker;
 pub mod transport;
 pub mod tunnel;
+pub mod unverified;

@@ -1,13 +1,14 @@
 //! Accepts connections from other clusters, reads their ClientHello, and routes them by SNI.
 
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::machine::{AGENT_NAME, TUNNEL_NAME};
 use east_west_gateway_route::decide::offers_session;
 use east_west_gateway_route::forward::{Arrival, Destination, destination};
+use east_west_gateway_route::forwarded_handshake::is_lone_hello;
 use east_west_gateway_route::{Decision, RefusalReason, decide};
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;
@@ -25,10 +26,10 @@ pub use lingering_close::lingering_close;
 use self::first_bytes::Opening;
 use self::ingress::Relayed;
 use crate::applied_config::AppliedConfig;
-use crate::permits::{Permit, Permits};
 use crate::proxy_state::ProxyState;
 use crate::reverse::{self, forward};
 use crate::tls::InboundConnection;
+use crate::unverified::{Reservation, Step};
 
 /// Pause after an error that does not concern a single client, such as too many open files.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -38,7 +39,6 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub enum InboundProtocol {
     /// mTLS with the service as its SNI.
     Mesh,
-    /// HBONE.
     Hbone,
     /// TLS of local clients for other clusters, and what other replicas hand over.
     Internal,
@@ -51,51 +51,41 @@ pub struct Accepted {
     pub stream: TcpStream,
     /// The address of its client.
     pub client: SocketAddr,
-    /// Its part of the connection limit.
-    pub permit: Permit,
 }
 
-/// Accepts connections until the drain begins. Then the listener closes, and open connections continue.
+/// Accepts connections until the drain begins. Then the listener closes, and open connections
+/// continue.
 pub async fn serve(
     listener: TcpListener,
     protocol: InboundProtocol,
     proxy: Arc<ProxyState>,
     drain: DrainWatcher,
 ) {
-    let next = || accept(&listener, &proxy, &proxy.ingress_permits);
+    let next = || accept(&listener, &proxy);
     let spawn = |accepted| {
         let handled = handle(Arc::clone(&proxy), protocol, accepted);
         proxy.connections.spawn("ingress connection", handled);
     };
+
     loop {
         tokio::select! {
             accepted = next() => spawn(accepted),
             () = drain.wait() => break,
         }
     }
+
     // The kernel would reset the connections that still wait.
     while let Some(accepted) = next().now_or_never() {
         spawn(accepted);
     }
 }
 
-/// Accepts the next connection within the connection limit. Connections above the limit are closed immediately, so that
-/// their clients can try another gateway.
-pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Permits) -> Accepted {
+/// Accepts the next connection. Its task must count it against a limit before it waits for
+/// anything.
+pub async fn accept(listener: &TcpListener, proxy: &ProxyState) -> Accepted {
     loop {
         match listener.accept().await {
-            Ok((stream, client)) => match permits.try_acquire(client.ip()) {
-                Some(permit) => {
-                    return Accepted {
-                        stream,
-                        client,
-                        permit,
-                    };
-                }
-                None => proxy
-                    .metrics
-                    .connection_refused(RefusalReason::TooManyConnections),
-            },
+            Ok((stream, client)) => return Accepted { stream, client },
             Err(error) => {
                 proxy.metrics.accept_failures.inc();
                 tracing::warn!(%error, "cannot accept connections, retrying");
@@ -116,13 +106,20 @@ fn handle(
     )
 }
 
-/// A relayed connection remains, so it should not need the memory of what came before. That is why `connecting` is in a box.
-pub(crate) async fn run_relayed(
+/// A relayed connection remains, so it should not need the memory of what came before. That is why
+/// `connecting` is in a box.
+#[allow(
+    clippy::manual_async_fn,
+    reason = "an `async` function holds its arguments twice"
+)]
+pub(crate) fn run_relayed(
     proxy: Arc<ProxyState>,
     connecting: Pin<Box<impl Future<Output = Option<Box<Relayed>>>>>,
-) {
-    if let Some(mut relayed) = connecting.await {
-        relayed.run(&proxy).await;
+) -> impl Future<Output = ()> {
+    async move {
+        if let Some(mut relayed) = connecting.await {
+            relayed.run(&proxy).await;
+        }
     }
 }
 
@@ -131,24 +128,33 @@ async fn connect(
     protocol: InboundProtocol,
     accepted: Accepted,
 ) -> Option<Box<Relayed>> {
-    let Accepted {
+    let Accepted { stream, client } = accepted;
+    let step = if protocol == InboundProtocol::Internal {
+        Step::Internal
+    } else {
+        Step::FirstBytes
+    };
+    let reservation = Reservation::default();
+    reservation.enter(&proxy.unverified, step, client);
+
+    let connection = pin!(ingress(
+        &proxy,
+        protocol,
         stream,
         client,
-        mut permit,
-    } = accepted;
-    let result = ingress(&proxy, protocol, stream, client, &mut permit).await;
-    finish_connecting(&proxy, client, result, permit)
+        reservation.clone()
+    ));
+    finish_connecting(&proxy, client, reservation.run(connection).await)
 }
 
-/// Counts a refusal, or gives a relayed connection its permit.
+/// Counts a refusal.
 pub(crate) fn finish_connecting(
     proxy: &ProxyState,
     client: SocketAddr,
     result: Result<Option<Box<Relayed>>, RefusalReason>,
-    permit: Permit,
 ) -> Option<Box<Relayed>> {
     match result {
-        Ok(relayed) => relayed.map(|relayed| relayed.with_permit(permit)),
+        Ok(relayed) => relayed,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
             tracing::debug!(peer = %client, reason = reason.label(), "connection refused");
@@ -157,56 +163,56 @@ pub(crate) fn finish_connecting(
     }
 }
 
-/// Handles a connection. If it must be relayed, it is only connected. Rare steps are boxed, so that other connections do not pay for them.
+/// Handles a connection. If it must be relayed, it is only connected. Rare steps are boxed, so that
+/// other connections do not pay for them.
 async fn ingress(
     proxy: &Arc<ProxyState>,
     protocol: InboundProtocol,
     stream: TcpStream,
     client: SocketAddr,
-    permit: &mut Permit,
+    reservation: Reservation,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let arrival = if protocol == InboundProtocol::Internal {
         Arrival::Internal
     } else {
         Arrival::Public
     };
-    let inbound = match first_bytes::read(proxy, arrival, stream, client).await? {
+
+    let inbound = match first_bytes::read(proxy, arrival, stream, client, reservation).await? {
         Opening::HealthCheck => return Ok(None),
         Opening::Reverse(connection) => {
-            return Box::pin(reverse::accept::accept(proxy, arrival, connection, permit)).await;
+            return Box::pin(reverse::accept::accept(proxy, arrival, connection)).await;
         }
         Opening::Tls(inbound) => inbound,
     };
+
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
     if proxy.identity.get().is_none() {
         return Err(RefusalReason::NotReady);
     }
+
     if protocol == InboundProtocol::Hbone {
-        return ingress::serve_session(proxy, applied, inbound, &proxy.draining, permit)
+        return ingress::serve_session(proxy, applied, inbound, &proxy.draining)
             .await
             .map(|()| None);
     }
+
     match destination(&applied.config, &inbound.hello, arrival)? {
         Destination::Local => {}
         Destination::Reverse(cluster) => {
             return Box::pin(forward::to_reverse_session(
-                proxy, cluster, arrival, inbound, permit,
+                proxy, cluster, arrival, inbound,
             ))
             .await
             .map(Some);
         }
         Destination::Outbound(tag) => {
-            return Box::pin(forward::to_target(
-                proxy,
-                &applied.config,
-                tag,
-                inbound,
-                permit,
-            ))
-            .await
-            .map(Some);
+            return Box::pin(forward::to_target(proxy, &applied.config, tag, inbound))
+                .await
+                .map(Some);
         }
     }
+
     match (&proxy.machines, inbound.hello.server_name.as_deref()) {
         (Some(machines), Some(AGENT_NAME)) => machines
             .forward_to_agent(proxy, inbound)
@@ -216,19 +222,29 @@ async fn ingress(
             .tunnel(proxy, applied, inbound)
             .await
             .map(|()| None),
-        _ => route(proxy, applied, inbound, &proxy.draining, permit).await,
+        _ => route(proxy, applied, inbound, &proxy.draining).await,
     }
 }
 
-/// Handles a connection to this cluster. If it is a session, it takes no new connections after `retired`.
+/// Handles a connection to this cluster. If it is a session, it takes no new connections after
+/// `retired`.
 pub(crate) async fn route(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
     retired: &CancellationToken,
-    permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     match decide(&applied.config, &inbound.hello, rand::random()) {
+        // A sidecar treats what it cannot inspect as plaintext for its application.
+        Decision::Relay { .. } if !is_lone_hello(&inbound.bytes) => {
+            ingress::refuse(
+                proxy,
+                Arc::clone(&applied),
+                RefusalReason::MalformedHello,
+                inbound,
+            )
+            .await?;
+        }
         Decision::Relay { target, endpoints } => {
             return ingress::relay(proxy, target, &endpoints, inbound)
                 .await
@@ -241,7 +257,7 @@ pub(crate) async fn route(
         }
         // In a session, the name matters only for each connection.
         Decision::Terminate { .. } | Decision::Refuse(_) if offers_session(&inbound.hello) => {
-            ingress::serve_session(proxy, applied, inbound, retired, permit).await?;
+            ingress::serve_session(proxy, applied, inbound, retired).await?;
         }
         Decision::Terminate { target, subset } => {
             ingress::terminate(proxy, Arc::clone(&applied), (target, subset), inbound).await?;
@@ -251,6 +267,7 @@ pub(crate) async fn route(
             ingress::refuse(proxy, Arc::clone(&applied), reason, inbound).await?
         }
     }
+
     Ok(None)
 }
 
@@ -258,7 +275,8 @@ pub(crate) async fn route(
 mod tests {
     use super::*;
 
-    /// Thousands of idle connections are common. The allocator has blocks of 640 bytes, and the task adds 8 to this future.
+    /// Thousands of idle connections are common. The allocator has blocks of 640 bytes, and the
+    /// task adds 8 to this future.
     #[test]
     fn open_connections_need_little_memory() {
         fn size<A, B, C, F>(_: fn(A, B, C) -> F) -> usize {

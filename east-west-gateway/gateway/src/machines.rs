@@ -1,4 +1,5 @@
-//! Connects the virtual machines of this cluster to the agent, and to the endpoints of Services, to which they have no route.
+//! Connects the virtual machines of this cluster to the agent, and to the endpoints of Services, to
+//! which they have no route.
 
 mod agent_connections;
 
@@ -14,9 +15,9 @@ use east_west_gateway_data_path::agent::AgentChannel;
 use east_west_gateway_data_path::dial::{FirstData, set_socket_options};
 use east_west_gateway_data_path::machine_tunnel::TunnelRequest;
 use east_west_gateway_data_path::preamble;
-use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::RefusalReason;
-use tokio::io::AsyncWriteExt;
+use east_west_gateway_route::forwarded_handshake::{ForwardedHandshake, Phase};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -24,12 +25,13 @@ use tokio::time::{sleep, timeout};
 use self::agent_connections::AgentConnections;
 use crate::applied_config::AppliedConfig;
 use crate::listen::hello;
-use crate::listen::ingress::refusal;
+use crate::listen::ingress::{self, refusal};
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
 use crate::relay;
-use crate::tls::{self, InboundConnection, RequestedAccess};
+use crate::tls::{InboundConnection, RequestedAccess};
 use crate::tracker::ConnectionKind;
+use crate::unverified::Step;
 
 const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 
@@ -45,6 +47,7 @@ pub(crate) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) -> Inf
     let Some(access) = &proxy.machines else {
         return std::future::pending().await;
     };
+
     let mut client =
         MachineDirectoryClient::new(channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
     loop {
@@ -56,6 +59,7 @@ pub(crate) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) -> Inf
             }
             Err(status) => tracing::warn!(%status, "cannot get the list of machines, retrying"),
         }
+
         sleep(RECONNECT_DELAY).await;
     }
 }
@@ -75,16 +79,35 @@ impl MachineAccess {
         proxy: &ProxyState,
         inbound: InboundConnection,
     ) -> Result<(), RefusalReason> {
-        let evicted = self
-            .connections
-            .admit(inbound.client)
-            .ok_or(RefusalReason::TooManyConnections)?;
-        let Ok(Ok(agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await
+        let InboundConnection {
+            stream: mut machine,
+            client,
+            bytes,
+            reservation,
+            ..
+        } = inbound;
+        reservation.enter(&proxy.unverified, Step::Passthrough, client);
+        let Ok(Ok(mut agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await
         else {
             return Err(RefusalReason::Unreachable);
         };
         set_socket_options(&agent);
-        let machine = PrefixedIo::new(inbound.bytes, inbound.stream);
+
+        let limit = Duration::from_secs(proxy.limits.handshake_seconds);
+        let handshake = timeout(
+            limit,
+            Box::pin(forward_handshake(&mut machine, &mut agent, bytes)),
+        );
+        handshake
+            .await
+            .map_err(|_| RefusalReason::SlowHandshake)?
+            .ok_or(RefusalReason::HandshakeFailed)?;
+
+        let evicted = self
+            .connections
+            .admit(client)
+            .ok_or(RefusalReason::TooManyConnections)?;
+        reservation.release();
         tokio::select! {
             // Boxed, so that other connections do not pay for its size.
             _ended = Box::pin(agent_connections::forward(machine, agent)) => Ok(()),
@@ -93,7 +116,8 @@ impl MachineAccess {
         }
     }
 
-    /// Relays one connection, until the WorkloadEntry is deleted. The certificate names only a service account, so the key names the machine.
+    /// Relays one connection, until the WorkloadEntry is deleted. The certificate names only a
+    /// service account, so the key names the machine.
     pub(crate) async fn tunnel(
         &self,
         proxy: &ProxyState,
@@ -101,14 +125,8 @@ impl MachineAccess {
         inbound: InboundConnection,
     ) -> Result<(), RefusalReason> {
         let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-        let (mut client, caller) = tls::accept(
-            inbound,
-            applied,
-            RequestedAccess::Session,
-            proxy.credentials(),
-            limit,
-        )
-        .await?;
+        let (mut client, caller) =
+            ingress::verify(proxy, applied, RequestedAccess::Session, inbound).await?;
         let Ok(Ok(TunnelRequest {
             key,
             endpoint,
@@ -117,8 +135,10 @@ impl MachineAccess {
         else {
             return Err(RefusalReason::HandshakeFailed);
         };
-        let (key_hash, address) = (hash(&key), endpoint.to_string());
-        let (id, mut directory) = (caller.id.to_string(), self.directory.subscribe());
+        let key_hash = hash(&key);
+        let address = endpoint.to_string();
+        let id = caller.id.to_string();
+        let mut directory = self.directory.subscribe();
         let is_denied = |all: &Machines| {
             all.machines
                 .get(&key_hash)
@@ -139,7 +159,8 @@ impl MachineAccess {
             .tracker
             .register(ConnectionKind::Machine(caller.into()))
             .map_err(refusal)?;
-        // A pod waits only briefly for the ClientHello of a peer, so the gateway connects when it has that.
+        // A pod waits only briefly for the ClientHello of a peer, so the gateway connects when it
+        // has that.
         let first = if is_tls {
             timeout(limit, hello::read(&mut client))
                 .await
@@ -180,4 +201,35 @@ impl MachineAccess {
         proxy.metrics.connection_closed(outcome);
         Ok(())
     }
+}
+
+/// Forwards TLS until the machine has sent its second flight. `None` if a side closes or is no TLS
+/// peer.
+async fn forward_handshake(
+    machine: &mut TcpStream,
+    agent: &mut TcpStream,
+    hello: Vec<u8>,
+) -> Option<()> {
+    agent.write_all(&hello).await.ok()?;
+    drop(hello);
+
+    let mut handshake = ForwardedHandshake::default();
+    let mut request = [0; 2_048];
+    let mut response = [0; 2_048];
+    let mut phase = Phase::Started;
+    while phase == Phase::Started {
+        tokio::select! {
+            read = machine.read(&mut request) => {
+                let data = request.get(..read.ok()?).filter(|data| !data.is_empty())?;
+                phase = handshake.client_sent(data).ok()?;
+                agent.write_all(data).await.ok()?;
+            }
+            read = agent.read(&mut response) => {
+                let data = response.get(..read.ok()?).filter(|data| !data.is_empty())?;
+                phase = handshake.server_sent(data).ok()?;
+                machine.write_all(data).await.ok()?;
+            }
+        }
+    }
+    Some(())
 }

@@ -6,7 +6,8 @@ use east_west_gateway_gateway::app::Gateway;
 use east_west_gateway_gateway::config::Config;
 use federation_kit::daemon::{Daemon, Process};
 
-/// The allocator of glibc keeps the memory of closed connections. This one returns it; see [`memory`].
+/// The allocator of glibc keeps the memory of closed connections. This one returns it; see
+/// [`memory`].
 ///
 /// [`memory`]: east_west_gateway_data_path::memory
 #[global_allocator]

@@ -93,7 +93,8 @@ struct StateLabel {
     state: &'static str,
 }
 
-/// The remote cluster. The label `cluster` is reserved for the gateway's own cluster, which Prometheus adds.
+/// The remote cluster. The label `cluster` is reserved for the gateway's own cluster, which
+/// Prometheus adds.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct PeerLabel {
     peer: String,
@@ -135,6 +136,8 @@ pub struct Metrics {
     connections: Family<ConnectionLabels, Counter>,
     active: Family<DirectionLabel, Gauge>,
     limit: Gauge,
+    /// 1 while the gateway has the list of the pods and nodes.
+    pub imports_restricted: Gauge,
     closed: Family<ReasonLabel, Counter>,
     bytes: Family<FlowLabels, Counter>,
     forwarded_bytes: Family<PeerFlowLabels, Counter>,
@@ -164,6 +167,7 @@ impl Metrics {
             connections: Family::default(),
             active: Family::default(),
             limit: Gauge::default(),
+            imports_restricted: Gauge::default(),
             closed: Family::default(),
             bytes: Family::default(),
             forwarded_bytes: Family::default(),
@@ -178,72 +182,94 @@ impl Metrics {
             probes: Family::default(),
             round_trips: Family::new_with_constructor(round_trips),
         };
+
         let gateway = registry.sub_registry_with_prefix("isthmus_gateway");
         gateway.register(
             "refused",
             "Refused connections, by reason",
             metrics.refused.clone(),
         );
+
         gateway.register(
             "connections",
             "Accepted connections",
             metrics.connections.clone(),
         );
+
         gateway.register(
             "connections_active",
             "Open connections",
             metrics.active.clone(),
         );
+
         let limit = "Maximum number of open connections in each direction";
         gateway.register("connections_limit", limit, metrics.limit.clone());
+
+        let help = "1 if only the pods and nodes of the cluster may use imports, 0 without a list from the agent";
+        gateway.register(
+            "imports_restricted",
+            help,
+            metrics.imports_restricted.clone(),
+        );
+
         gateway.register(
             "ended",
             "Closed connections, by reason",
             metrics.closed.clone(),
         );
+
         gateway.register(
             "bytes",
             "Bytes transferred, without TLS overhead",
             metrics.bytes.clone(),
         );
+
         let help = "Bytes of TLS forwarded to a cluster behind NAT, as its relay, or through an HTTP proxy";
         gateway.register("forwarded_bytes", help, metrics.forwarded_bytes.clone());
+
         let configurations = metrics.configurations.clone();
         gateway.register(
             "configurations",
             "Received configurations, by outcome",
             configurations,
         );
+
         gateway.register(
             "dial_failures",
             "Failed connection attempts to endpoints and gateways",
             metrics.dial_failures.clone(),
         );
+
         gateway.register(
             "datagrams_dropped",
             "Datagrams that were dropped because the receiver or its connection was busy",
             metrics.datagrams_dropped.clone(),
         );
+
         gateway.register(
             "bind_failures",
             "Failed attempts to bind egress listeners",
             metrics.bind_failures.clone(),
         );
+
         gateway.register(
             "egress_listeners",
             "Egress listeners, by state",
             metrics.listeners.clone(),
         );
+
         gateway.register(
             "accept_failures",
             "Failed attempts to accept connections",
             metrics.accept_failures.clone(),
         );
+
         gateway.register(
             "probes",
             "Probes of other clusters' gateways, by outcome",
             metrics.probes.clone(),
         );
+
         let help = "Round-trip time to gateways of other clusters";
         gateway.register_with_unit(
             "round_trip",
@@ -251,20 +277,24 @@ impl Metrics {
             Unit::Seconds,
             metrics.round_trips.clone(),
         );
+
         let help = "Sessions with other gateways that were closed because they stopped responding";
         gateway.register("dead_sessions", help, metrics.dead_sessions.clone());
         gateway.register_collector(Box::new(metrics.peer_traffic.clone()));
+
         // Start all reasons at zero, because rates and alerts need the first increase.
         for reason in RefusalReason::ALL {
             drop(metrics.refused.get_or_create(&ReasonLabel {
                 reason: reason.label(),
             }));
         }
+
         for direction in [Direction::Ingress, Direction::Egress] {
             drop(metrics.active.get_or_create(&DirectionLabel {
                 direction: direction.label(),
             }));
         }
+
         metrics
     }
 
@@ -294,6 +324,7 @@ impl Metrics {
                 mode: mode.label(),
             })
             .inc();
+
         let active = self.active.get_or_create_owned(&DirectionLabel {
             direction: direction.label(),
         });
@@ -320,6 +351,7 @@ impl Metrics {
                 flow,
             })
         };
+
         Bytes {
             from_client: flow("from_client"),
             to_client: flow("to_client"),
@@ -334,6 +366,7 @@ impl Metrics {
                 flow,
             })
         };
+
         Bytes {
             from_client: flow("from_client"),
             to_client: flow("to_client"),
@@ -357,6 +390,7 @@ impl Metrics {
         } else {
             "failed"
         };
+
         for outcome in OUTCOMES {
             // Start both outcomes at zero, because the failure rate is a quotient.
             let count = self.probes.get_or_create_owned(&ProbeLabels {
@@ -365,6 +399,7 @@ impl Metrics {
             });
             count.inc_by(u64::from(outcome == result));
         }
+
         if let Some(answer) = answer {
             self.round_trips
                 .get_or_create(&PeerLabel { peer })

@@ -51,18 +51,21 @@ impl Peers {
             uses_http_proxy,
             internal_addresses,
         } = &mut *self.lock();
+
         let create = || {
             let is_proxied = |proxy: &HttpProxy| {
                 *uses_http_proxy
                     && !internal_addresses.contains(&peer.address)
-                    && proxy.applies_to(&peer.address.ip().to_string())
+                    && proxy.applies_to(&peer.address.ip().to_string(), peer.address.port())
             };
+
             let path = PeerPath::new(
                 self.traffic.counters(&peer.cluster),
                 self.http_proxy.clone().filter(is_proxied),
             );
             Arc::new(Pool::new(peer.address, path, Arc::clone(&self.context)))
         };
+
         Arc::clone(pools.entry(peer.clone()).or_insert_with(create))
     }
 
@@ -88,15 +91,18 @@ impl Peers {
         {
             state.pools.clear();
         }
+
         state
             .internal_addresses
             .clone_from(&config.paths.internal_addresses);
+
         state.pools.retain(|peer, _| {
             config
                 .peers
                 .get(&peer.cluster)
                 .is_some_and(|all| all.contains(&peer.address))
         });
+
         self.traffic.retain(|cluster| {
             config
                 .trust

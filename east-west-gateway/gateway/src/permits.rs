@@ -1,7 +1,7 @@
 //! A limit of connections that no single owner can use up.
 //!
-//! The gateway does not end a connection to make room for another. Instead, the last tenth of the limit is only for owners that
-//! have fewer connections than there are free permits.
+//! The gateway does not end a connection to make room for another. Instead, the last tenth of the
+//! limit is only for owners that have fewer connections than there are free permits.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
@@ -36,20 +36,27 @@ impl Permits {
         })))
     }
 
-    /// `None` if there is no permit for `owner`, which is a source address or the trust domain of a cluster.
+    /// `None` if there is no permit for `owner`, which is a source address or the trust domain of a
+    /// cluster.
     pub fn try_acquire(&self, owner: impl Hash) -> Option<Permit> {
         let mut usage = self.lock();
         let owner = usage.held.hasher().hash_one(owner);
-        let held = usage.held.get(&owner).copied().unwrap_or_default();
-        if usage.available <= usage.reserved.min(held) {
+        if !usage.has_room(owner) {
             return None;
         }
+
         usage.available -= 1;
-        usage.held.insert(owner, held + 1);
+        *usage.held.entry(owner).or_default() += 1;
         Some(Permit {
             permits: self.clone(),
             owner,
         })
+    }
+
+    /// Whether `owner` would get a permit now.
+    pub fn has_room(&self, owner: impl Hash) -> bool {
+        let usage = self.lock();
+        usage.has_room(usage.held.hasher().hash_one(owner))
     }
 
     /// The number of free permits.
@@ -59,6 +66,15 @@ impl Permits {
 
     fn lock(&self) -> MutexGuard<'_, Usage> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Usage {
+    fn has_room(&self, owner: u64) -> bool {
+        self.available
+            > self
+                .reserved
+                .min(self.held.get(&owner).copied().unwrap_or_default())
     }
 }
 
@@ -84,6 +100,7 @@ mod tests {
             |owner| std::iter::from_fn(|| permits.try_acquire(owner)).collect::<Vec<_>>();
         let held = ["a", "b", "c", "a"].map(take_all);
         assert_eq!(held.each_ref().map(Vec::len), [900, 50, 25, 0]);
+
         drop(held);
         assert_eq!(
             (permits.available_permits(), permits.lock().held.len()),

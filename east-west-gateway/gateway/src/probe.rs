@@ -1,7 +1,8 @@
 //! Active health checks: probes the gateways of other clusters and measures the round-trip time.
 //!
-//! Each probe opens a new connection to a gateway, like a call, but reaches no workload. The connection stays open until
-//! the next probe, with two messages per second. After a failure the next probe follows quickly, with increasing delays.
+//! Each probe opens a new connection to a gateway, like a call, but reaches no workload. The
+//! connection stays open until the next probe, with two messages per second. After a failure the
+//! next probe follows quickly, with increasing delays.
 
 pub mod link;
 pub mod ping;
@@ -25,12 +26,11 @@ use crate::proxy_state::ProxyState;
 
 pub use self::link::Link;
 
-/// An address that leads to the gateways of another cluster. That of a relay leads to several clusters.
+/// An address that leads to the gateways of another cluster. That of a relay leads to several
+/// clusters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RemoteGateway {
-    /// Its cluster.
     pub cluster: ClusterId,
-    /// Its address.
     pub address: SocketAddr,
 }
 
@@ -62,7 +62,8 @@ impl PeerLinks {
         self.all.subscribe()
     }
 
-    /// Whether a probe has ever met a gateway of the cluster at this address. A cluster can publish any address.
+    /// Whether a probe has ever met a gateway of the cluster at this address. A cluster can publish
+    /// any address.
     pub fn is_verified(&self, peer: &RemoteGateway) -> bool {
         self.all
             .borrow()
@@ -80,11 +81,14 @@ impl PeerLinks {
     }
 }
 
-/// Probes all gateways of other clusters periodically until the drain begins. A change of one gateway interrupts no other probe.
+/// Probes all gateways of other clusters periodically until the drain begins. A change of one
+/// gateway interrupts no other probe.
 pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
-    let (proxy, mut current) = (&*proxy, proxy.subscribe());
+    let proxy = &*proxy;
+    let mut current = proxy.subscribe();
     let mut running: BTreeMap<(RemoteGateway, TrustDomain), AbortHandle> = BTreeMap::new();
     let mut probes = FuturesUnordered::new();
+
     loop {
         current.mark_unchanged();
         let peers = peers(proxy);
@@ -93,7 +97,9 @@ pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
         {
             probe.abort();
         }
+
         remove_old_peers(proxy, &peers);
+
         for (peer, domain) in peers.clone() {
             running
                 .entry((peer.clone(), domain.clone()))
@@ -104,13 +110,16 @@ pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
                     handle
                 });
         }
+
         let peers_changed =
             async { while current.changed().await.is_ok() && self::peers(proxy) == peers {} };
+
         let probing = async {
             // Only aborted probes end.
             while probes.next().await.is_some() {}
             std::future::pending().await
         };
+
         tokio::select! {
             () = probing => {}
             () = peers_changed => {}
@@ -123,9 +132,11 @@ fn peers(proxy: &ProxyState) -> BTreeMap<RemoteGateway, TrustDomain> {
     let Some(applied) = proxy.current() else {
         return BTreeMap::new();
     };
+
     let config = &applied.config;
     let of = |(domain, cluster): (&TrustDomain, &ClusterId)| {
         let gateways = config.peers.get(cluster).into_iter().flatten();
+
         let peer = |address: &SocketAddr| {
             (
                 RemoteGateway {
@@ -135,8 +146,10 @@ fn peers(proxy: &ProxyState) -> BTreeMap<RemoteGateway, TrustDomain> {
                 domain.clone(),
             )
         };
+
         gateways.map(peer).collect::<Vec<_>>()
     };
+
     config.trust.cluster_domains.iter().flat_map(of).collect()
 }
 

@@ -21,6 +21,7 @@ use federation_model::edge::{Edge, TrafficProtocol, WorkloadId};
 use federation_model::traffic::TrafficKey;
 use federation_model::{ClusterId, ServiceId};
 use federation_trust::{BundleSet, SharedBundles, SharedIdentity};
+use ipnet::IpNet;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -28,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::admission::Admission;
 use crate::applied_config::AppliedConfig;
 use crate::config::Limits;
+use crate::egress::clients::LocalClients;
 use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
@@ -40,6 +42,7 @@ use crate::tracker::ConnectionTracker;
 use crate::tracker::peer_activity::PeerActivities;
 use crate::tunnel::client::PoolContext;
 use crate::tunnel::moves::Moves;
+use crate::unverified::Unverified;
 
 /// Maximum number of sessions that the gateway opens only for speed.
 const MAX_SPARE_SESSIONS: usize = 1_024;
@@ -74,19 +77,27 @@ pub struct ProxyState {
     pub replicas: Replicas,
     /// The traffic of local clients.
     pub traffic: TrafficRecorder,
-    /// Metrics.
     pub metrics: Metrics,
     /// Istio's standard metrics, if they are enabled.
     pub standard_metrics: Option<StandardMetrics>,
     /// One task for each connection. A panic is logged and affects only that connection.
     pub connections: Tasks,
-    /// Limits ingress connections.
+    /// Limits connections until their clients are verified.
+    pub(crate) unverified: Unverified,
+    /// The addresses that may use imports.
+    pub(crate) local_clients: LocalClients,
+    /// Limits the connections whose TLS a local endpoint has accepted.
+    pub passthrough_permits: Permits,
+    /// Limits the ingress connections whose clients the gateway has verified.
     pub ingress_permits: Permits,
-    /// Replaces that limit for sessions of other gateways, so that their spares do not displace connections.
+    /// Replaces that limit for sessions of other gateways, so that their spares do not displace
+    /// connections.
     pub session_permits: Permits,
-    /// Limits egress connections. Separate, so that connections from other clusters cannot block local clients.
+    /// Limits egress connections. Separate, so that connections from other clusters cannot block
+    /// local clients.
     pub egress_permits: Permits,
-    /// Limits the connections that a relay forwards, and those that are handed over. Separate, so that they cannot block the services of this one.
+    /// Limits the connections that a relay forwards, and those that are handed over. Separate, so
+    /// that they cannot block the services of this one.
     pub forward_permits: Permits,
     /// Limits sessions of datagrams. Separate, because programs such as DNS clients open many.
     pub udp_permits: Permits,
@@ -98,6 +109,8 @@ pub struct ProxyState {
     pub relay_limits: RelayLimits,
     /// Whether connections from other clusters start with a PROXY protocol header.
     pub expects_proxy_header: bool,
+    /// The peers that may send that header. Empty: all.
+    pub proxy_header_senders: Vec<IpNet>,
     /// The port of the internal listener.
     pub internal_port: Option<u16>,
     /// Set if the gateway serves virtual machines.
@@ -111,7 +124,9 @@ impl ProxyState {
     pub fn new(limits: Limits, metrics: Metrics) -> Self {
         let max_connections = limits.max_connections;
         metrics.set_connection_limit(max_connections);
+
         let permits = || Permits::new(max_connections);
+
         let pools = PoolContext {
             identity: SharedIdentity::empty(),
             bundles: SharedBundles::default(),
@@ -121,6 +136,7 @@ impl ProxyState {
             dead_sessions: metrics.dead_sessions.clone(),
             tasks: Tasks::new(),
         };
+
         Self {
             current: watch::Sender::new(None),
             identity: pools.identity.clone(),
@@ -138,6 +154,9 @@ impl ProxyState {
             metrics,
             standard_metrics: None,
             connections: Tasks::new(),
+            unverified: Unverified::new(&limits),
+            local_clients: LocalClients::default(),
+            passthrough_permits: permits(),
             ingress_permits: permits(),
             session_permits: Permits::new(UNCOUNTED_SESSIONS),
             egress_permits: permits(),
@@ -152,14 +171,16 @@ impl ProxyState {
             },
             limits,
             expects_proxy_header: false,
+            proxy_header_senders: Vec::new(),
             internal_port: None,
             machines: None,
             draining: CancellationToken::new(),
         }
     }
 
-    /// Applies a validated configuration. The bundles come first, so that revoked trust is never used with the new
-    /// configuration. Then open connections are checked, and then new ones use it.
+    /// Applies a validated configuration. The bundles come first, so that revoked trust is never
+    /// used with the new configuration. Then open connections are checked, and then new ones use
+    /// it.
     pub fn apply(&self, applied: Arc<AppliedConfig>, bundles: BundleSet) {
         self.bundles.set(bundles);
         let closed = self
@@ -169,6 +190,7 @@ impl ProxyState {
         self.replicas
             .update(&applied.config.paths.internal_addresses);
         tracing::info!(version = applied.version, closed, "configuration applied");
+
         // Last, so that clients that reconnect at once do not get a drained endpoint again.
         if let Some(previous) = self.current.send_replace(Some(Arc::clone(&applied))) {
             self.tracker
@@ -214,7 +236,8 @@ impl ProxyState {
 
     /// Counts a connection in the standard metrics, if they are enabled.
     pub fn count(&self, key: impl FnOnce() -> SeriesKey) -> Option<CountedConnection> {
-        let (metrics, applied) = (self.standard_metrics.as_ref()?, self.current()?);
+        let metrics = self.standard_metrics.as_ref()?;
+        let applied = self.current()?;
         metrics.count(
             key(),
             &applied.config.trust.cluster,
@@ -236,13 +259,16 @@ impl ProxyState {
         if endpoints.is_empty() {
             return Err(RefusalReason::NoEndpoint);
         }
+
         let mut order = endpoints.to_vec();
         order.sort_by_key(|endpoint| self.health.status(None, *endpoint));
+
         let mut order = order.into_iter();
         let next = || {
             let endpoint = order.find(|endpoint| self.health.may_dial(None, *endpoint))?;
             Some((endpoint, MIN_ATTEMPT_DELAY))
         };
+
         let record = |endpoint, outcome| match outcome {
             DialOutcome::Connected => self.health.record_success(None, endpoint),
             DialOutcome::Slow => {
@@ -257,6 +283,7 @@ impl ProxyState {
                 tracing::debug!(%endpoint, error = %chain(&error), "endpoint unreachable");
             }
         };
+
         let dial = |endpoint| dial::connect_tcp(endpoint, first, self.limits.dial());
         race(next, dial, record)
             .await

@@ -59,8 +59,9 @@ impl RelayOutcome {
     }
 }
 
-/// Relays between two connections. Unless both sides closed properly, `reset` resets them, so that truncated data does not look
-/// complete. For a connection with TLS, it is enough that it gets no `close_notify`.
+/// Relays between two connections. Unless both sides closed properly, `reset` resets them, so that
+/// truncated data does not look complete. For a connection with TLS, it is enough that it gets no
+/// `close_notify`.
 pub async fn relay<C, S>(
     client: &mut C,
     server: &mut S,
@@ -86,9 +87,11 @@ where
         ));
         run_with_limits(copy, &activity, limits, tracked).await
     };
+
     if !matches!(outcome, RelayOutcome::Finished) {
         reset(client, server);
     }
+
     outcome
 }
 
@@ -99,13 +102,15 @@ pub(crate) fn flows<'a>(activity: &'a Activity, bytes: &'a Bytes) -> (Flow<'a>, 
         bytes,
         direction,
     };
+
     (
         flow(&bytes.from_client, Direction::ToServer),
         flow(&bytes.to_client, Direction::ToClient),
     )
 }
 
-/// Runs `copy` until it ends or a limit is reached. It is a reference, because each function that owns a future adds its size once more.
+/// Runs `copy` until it ends or a limit is reached. It is a reference, because each function that
+/// owns a future adds its size once more.
 pub(crate) async fn run_with_limits(
     copy: Pin<&mut impl Future<Output = io::Result<()>>>,
     activity: &Activity,

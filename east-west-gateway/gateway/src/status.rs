@@ -38,6 +38,7 @@ impl StatusPage {
         let config = applied.as_ref().map(|applied| &applied.config);
         let agent_status = self.agent_status.borrow().clone();
         let identity = self.proxy.identity.get();
+
         json!({
             "gateway": self.name,
             "cluster": config.map(|config| config.trust.cluster.to_string()),
@@ -67,6 +68,7 @@ fn ingress(config: &GatewayConfig) -> Vec<Value> {
         .ingress
         .iter()
         .map(|port| route(Transport::Tcp, port));
+
     tcp.chain(
         config
             .udp_ingress
@@ -81,6 +83,7 @@ fn route(transport: Transport, (target, route): (&ServicePortId, &ExportedPort))
         ExportScope::All => json!("all"),
         ExportScope::Clusters(named) => json!(named),
     };
+
     json!({
         "service": target.service.to_string(),
         "port": target.port,
@@ -96,6 +99,7 @@ fn listener(listener: &ListenerStatus) -> Value {
         ListenerState::Listening => ("listening", None),
         ListenerState::Failed(error) => ("failed", Some(error)),
     };
+
     json!({
         "listen": listener.listen.to_string(),
         "service": listener.target.service.to_string(),

@@ -1,7 +1,8 @@
 //! Terminates the mTLS of clients from other clusters.
 //!
-//! Up to the client's certificate, the handshake is identical for every server name. Clients therefore cannot find out
-//! which services exist. Only the client's TLS versions and ALPN protocols influence it.
+//! Up to the client's certificate, the handshake is identical for every server name. Clients
+//! therefore cannot find out which services exist. Only the client's TLS versions and ALPN
+//! protocols influence it.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,6 +30,7 @@ use east_west_gateway_data_path::prefixed::PrefixedIo;
 
 use crate::applied_config::AppliedConfig;
 use crate::listen::lingering_close;
+use crate::unverified::Reservation;
 
 /// The ALPN protocols of sessions: between gateways, and of HBONE.
 const SESSION_ALPN: [&str; 2] = [TUNNEL_ALPN, "h2"];
@@ -49,10 +51,11 @@ pub struct InboundConnection {
     pub hello: ClientHello,
     /// Whether the connection goes through an HTTP proxy.
     pub is_proxied: bool,
+    pub(crate) reservation: Reservation,
 }
 
-/// Completes the TLS handshake if `access` allows the client. Otherwise the client gets an alert, and the connection is
-/// closed.
+/// Completes the TLS handshake if `access` allows the client. Otherwise the client gets an alert,
+/// and the connection is closed.
 pub async fn accept(
     inbound: InboundConnection,
     applied: Arc<AppliedConfig>,
@@ -62,10 +65,12 @@ pub async fn accept(
 ) -> Result<(ClientTlsStream, VerifiedPeer), RefusalReason> {
     let alpn = match &access {
         RequestedAccess::Session => &SESSION_ALPN[..],
-        // Without a common protocol, rustls would send a different alert before it asks for the certificate.
+        // Without a common protocol, rustls would send a different alert before it asks for the
+        // certificate.
         _ if !offers_mesh_alpn(&inbound.hello) => &[],
         _ => &MESH_ALPN,
     };
+
     let authorizer = Arc::new(ClientAuthorizer::new(applied, access));
     let config = server_config(ServerTls {
         identity: credentials.identity.clone(),
@@ -75,15 +80,20 @@ pub async fn accept(
         alpn: alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
     })
     .map_err(|_| RefusalReason::NotReady)?;
-    let tunnel = inbound
-        .is_proxied
-        .then(|| ProxyTunnel::after(&inbound.bytes, &[]));
+
+    let tunnel = if inbound.is_proxied {
+        Some(ProxyTunnel::after(&inbound.bytes, &[]))
+    } else {
+        None
+    };
+
     let handshake = TlsAcceptor::from(config)
         .accept(PrefixedIo::new(
             inbound.bytes,
             LinkSocket::new(inbound.stream, tunnel),
         ))
         .into_fallible();
+
     match timeout(limit, handshake).await {
         Err(_elapsed) => Err(RefusalReason::SlowHandshake),
         Ok(Err((error, mut stream))) => {
@@ -108,6 +118,7 @@ fn reason(error: &io::Error) -> RefusalReason {
     let inner = error
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<rustls::Error>());
+
     match inner.and_then(PeerError::reason_of_tls) {
         Some("no_certificate") => RefusalReason::NoCertificate,
         Some("unknown_issuer") => RefusalReason::UnknownIssuer,

@@ -1,7 +1,7 @@
 //! Tracks open connections and checks them again whenever the configuration changes.
 //!
-//! Registration and configuration changes use the same lock. A connection is therefore always checked against the
-//! configuration at its registration and against every later one.
+//! Registration and configuration changes use the same lock. A connection is therefore always
+//! checked against the configuration at its registration and against every later one.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -61,8 +61,10 @@ impl ConnectionTracker {
         if let Some((applied, bundles)) = &inner.current {
             kind.check(applied, bundles)?;
         }
+
         let key = inner.next;
         inner.next = inner.next.wrapping_add(1);
+
         let (close, closed) = oneshot::channel();
         inner.tracked.insert(
             key,
@@ -72,6 +74,7 @@ impl ConnectionTracker {
                 close: Some(close),
             },
         );
+
         Ok(TrackedConnection {
             key,
             closed,
@@ -84,8 +87,8 @@ impl ConnectionTracker {
 
     /// Applies a configuration: closes all connections that it forbids and returns their number.
     ///
-    /// The clients of relayed TLS connections are unknown. If any peer is no longer trusted, all relayed connections
-    /// are closed, and clients that are still trusted can reconnect.
+    /// The clients of relayed TLS connections are unknown. If any peer is no longer trusted, all
+    /// relayed connections are closed, and clients that are still trusted can reconnect.
     pub fn apply(&self, applied: Arc<AppliedConfig>, bundles: Arc<BundleSet>) -> usize {
         let mut inner = self.lock();
         let mut closed_count = 0_usize;
@@ -93,6 +96,7 @@ impl ConnectionTracker {
             .current
             .as_ref()
             .is_some_and(|(_, before)| bundles.withdraws_trust_of(before));
+
         for entry in inner.tracked.values_mut() {
             let result = match &entry.kind {
                 ConnectionKind::Relayed { .. } if withdrawn => Err(CloseReason::TrustWithdrawn),
@@ -102,6 +106,7 @@ impl ConnectionTracker {
                 closed_count += usize::from(entry.close(reason));
             }
         }
+
         inner.current = Some((applied, bundles));
         closed_count
     }
@@ -166,7 +171,8 @@ impl TrackedConnection {
         self.peer.as_ref().map(|peer| &peer.peer_activity)
     }
 
-    /// Waits until the connection must be closed. Cancel-safe. Waits forever after it has returned once.
+    /// Waits until the connection must be closed. Cancel-safe. Waits forever after it has returned
+    /// once.
     pub async fn closed(&mut self) -> CloseReason {
         let Self { closed, peer, .. } = self;
         let unreachable = async {
@@ -176,6 +182,7 @@ impl TrackedConnection {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             // The sender is dropped only with this value.
             Ok(reason) = closed => reason,

@@ -1,4 +1,5 @@
-//! Receives the configuration and the certificates from the agent. The last ones stay in use while it is unavailable.
+//! Receives the configuration and the certificates from the agent. The last ones stay in use while
+//! it is unavailable.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -58,7 +59,8 @@ struct Session<'a> {
     configured: watch::Sender<bool>,
 }
 
-/// Runs forever. `configured` is true once all pods have had a certificate, and is sent after each update.
+/// Runs forever. `configured` is true once all pods have had a certificate, and is sent after each
+/// update.
 pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch::Sender<bool>) {
     let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
     let mut session = Session {
@@ -67,7 +69,9 @@ pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch
         backoff,
         configured,
     };
+
     let mut logged = String::new();
+
     for agent in agents.iter().cycle() {
         let Err(error) = session.follow(agent).await;
         let is_rejected = matches!(&error, SessionError::Call(status) if status.code() == tonic::Code::Unauthenticated);
@@ -81,6 +85,7 @@ pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch
                 "the agent no longer accepts this machine, so its connections are refused; to remove the rules: isthmus-node leave"
             );
         }
+
         node.report(|report| report.sequence = None);
         if std::mem::replace(&mut logged, chain(&error).to_string()) != logged {
             tracing::warn!(
@@ -88,6 +93,7 @@ pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch
                 "agent unavailable, keeping the last configuration"
             );
         }
+
         session.backoff.wait().await;
     }
 }
@@ -100,6 +106,7 @@ impl Session<'_> {
         let mut ca_replaced = pin!(connection.ca_replaced());
         let mut client =
             Client::new(connection.channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
+
         // The call stays open as long as its requests do, even without a receiver for the updates.
         let (_following, ended) = oneshot::channel::<Infallible>();
         let reports = WatchStream::new(self.node.report.subscribe()).take_until(ended);
@@ -107,9 +114,12 @@ impl Session<'_> {
         request
             .metadata_mut()
             .insert(NODE_PROTOCOL, PROTOCOL_VERSION.into());
+
         let mut updates = client.watch(request).await?.into_inner();
         let mut reporting = pin!(traffic::report(&self.node.traffic, client.clone()));
-        let (mut sequence, mut renew_at) = (None, None);
+        let mut sequence = None;
+        let mut renew_at = None;
+
         loop {
             tokio::select! {
                 update = updates.message() => {
@@ -127,6 +137,7 @@ impl Session<'_> {
                 never = &mut reporting => match never {},
                 () = &mut ca_replaced => return Err(SessionError::CaReplaced),
             }
+
             renew_at = self.renew(&mut client).await;
             let is_complete = self
                 .certificates
@@ -143,6 +154,7 @@ impl Session<'_> {
         self.node.config.send_modify(|config| {
             let last = config.federation.clone();
             changes.apply(config);
+
             if let Some(next) = config
                 .federation
                 .as_ref()
@@ -155,18 +167,22 @@ impl Session<'_> {
                 self.node.bundles.set(bundles);
                 self.certificates.clear();
             }
+
             self.certificates
                 .retain(|uid, _| config.pods.get(uid).is_some_and(|pod| pod.member.is_some()));
             for (uid, _) in config.pods.iter().filter(|(_, pod)| pod.member.is_some()) {
                 self.certificates.entry(uid.clone()).or_default();
             }
         });
+
         self.node.update_pods();
     }
 
     /// Requests the certificates that are due, and returns the time of the next one.
     async fn renew(&mut self, client: &mut Client) -> Option<Instant> {
-        let (bundles, mut next) = (&self.node.bundles, Vec::new());
+        let bundles = &self.node.bundles;
+
+        let mut next = Vec::new();
         for (
             uid,
             Certificate {
@@ -179,13 +195,16 @@ impl Session<'_> {
             let Some(pod) = self.node.pods.borrow().get(uid).cloned() else {
                 continue;
             };
+
             let id = pod.access.borrow().member.id.clone();
             *is_current = pod
                 .identity
                 .get()
                 .is_some_and(|it| *is_current || renewal::is_current(&it, &bundles.load()));
+
             let current_identity =
                 |is_current: bool| if is_current { pod.identity.get() } else { None };
+
             if schedule.is_due(current_identity(*is_current).as_deref(), &id) {
                 let client = &mut *client;
                 let sign = |csr| async move {
@@ -198,6 +217,7 @@ impl Session<'_> {
                         .into_inner()
                         .chain)
                 };
+
                 match renewal::issue(&id, bundles, sign).await {
                     Ok(identity) => {
                         pod.identity.set(identity);
@@ -211,8 +231,10 @@ impl Session<'_> {
                     }
                 }
             }
+
             next.push(schedule.next(current_identity(*is_current).as_deref(), &id));
         }
+
         next.into_iter().min()
     }
 }

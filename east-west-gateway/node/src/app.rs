@@ -28,7 +28,8 @@ use crate::machine::{self, Tunnels};
 use crate::reconciler::Reconciler;
 use crate::state::Node;
 
-/// Minimum drain time. A TCP handshake that began before the next process took over still arrives here.
+/// Minimum drain time. A TCP handshake that began before the next process took over still arrives
+/// here.
 const MIN_DRAIN: Duration = Duration::from_secs(5);
 
 pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Failure> {
@@ -62,7 +63,8 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         connections: Tasks::new(),
         budgets: Default::default(),
     });
-    let (drain, page) = (process.drain.clone(), Arc::clone(&node));
+    let drain = process.drain.clone();
+    let page = Arc::clone(&node);
     let (configured, is_configured) = watch::channel(false);
     let ready = process.readiness.register("the rules of the ambient pods");
     let (agents, rules) = match &node.settings.host {
@@ -95,7 +97,8 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
     process
         .tasks
         .spawn("unused memory", memory::return_unused(drain.clone()));
-    // Both continue during the drain, so that policies and revocations apply to the remaining connections.
+    // Both continue during the drain, so that policies and revocations apply to the remaining
+    // connections.
     process.tasks.spawn_fallible("pods", async move {
         tokio::select! {
             () = agent::run(&node, &agents, configured) => Ok(()),
@@ -122,6 +125,7 @@ fn status(node: &Node) -> Value {
         let is_redirected = report.redirected.get(uid) == Some(&true);
         Some(json!({ "name": pod.name, "identity": pod.member.as_ref()?.id, "redirected": is_redirected }))
     });
+
     json!({
         "pods": pods.collect::<Vec<_>>(),
         "service_ports": config.routes.len(),

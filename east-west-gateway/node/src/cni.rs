@@ -1,7 +1,8 @@
-//! Holds the pods that joined while they were running, when a reboot gives them a network namespace without rules. They lack the init container,
-//! so a CNI plugin does its work.
+//! Holds the pods that joined while they were running, when a reboot gives them a network namespace
+//! without rules. They lack the init container, so a CNI plugin does its work.
 //!
-//! A chained plugin that fails stops all new pods of the node. So it is chained only while the node has such a pod, and while it passes its test.
+//! A chained plugin that fails stops all new pods of the node. So it is chained only while the node
+//! has such a pod, and while it passes its test.
 
 mod binary;
 mod chain;
@@ -25,7 +26,8 @@ use serde::Deserialize;
 use self::chain::{CONF_DIR, COPY, PLUGIN, PODS};
 pub(crate) use self::containerd::Containerd;
 
-/// Time between two executions of the plugin, and between two attempts to keep a copy that Cilium renames.
+/// Time between two executions of the plugin, and between two attempts to keep a copy that Cilium
+/// renames.
 const RETEST: Duration = Duration::from_secs(10);
 
 const CHECK_DIRECTORIES: &str =
@@ -43,7 +45,8 @@ pub(crate) struct Cni {
 #[derive(Debug)]
 pub(crate) struct Plugin {
     cni: Cni,
-    /// The root directory of the node. With volumes instead, a missing directory would keep the node proxy from starting.
+    /// The root directory of the node. With volumes instead, a missing directory would keep the
+    /// node proxy from starting.
     root: PathBuf,
     containerd: Containerd,
     /// The last installation, and its result.
@@ -69,7 +72,9 @@ impl Plugin {
     /// Why the plugin does not work, with the next step.
     pub(crate) fn hold(&mut self, uids: &BTreeSet<&str>, node: &Network) -> Result<(), String> {
         self.containerd.refresh();
-        let (root, pods) = (self.root.clone(), self.cni.bin_dir.join(PODS));
+
+        let root = self.root.clone();
+        let pods = self.cni.bin_dir.join(PODS);
         let (result, waiting) = netns::in_root(&root, || {
             let waiting = uids
                 .iter()
@@ -79,6 +84,7 @@ impl Plugin {
         .map_err(|error| {
             format!("no access to the files of the node: {error}; allow SYS_CHROOT, or {DISABLE}")
         })?;
+
         for (uid, network) in waiting
             .into_iter()
             .filter(|(_, network)| network.id != node.id)
@@ -87,6 +93,7 @@ impl Plugin {
             netns::in_root(&root, || fs::write(pods.join(uid), ""))
                 .map_err(|error| self.bin_dir_error(error))?;
         }
+
         result
     }
 
@@ -95,11 +102,14 @@ impl Plugin {
         if fs::remove_file(conf_dir.join(format!("{COPY}.cilium_bak"))).is_ok() {
             self.renamed_at = Some(Instant::now());
         }
+
         let was_renamed_within = |time| self.renamed_at.is_some_and(|at| at.elapsed() < time);
+
         // The failure outlasts the pause, so that it does not end with each attempt.
-        let (is_paused, is_exclusive) =
-            (was_renamed_within(RETEST), was_renamed_within(RETEST * 2));
+        let is_paused = was_renamed_within(RETEST);
+        let is_exclusive = was_renamed_within(RETEST * 2);
         let config = self.prepare(uids);
+
         let written = match &config {
             // The plugin stays, because the runtime calls it when pods end.
             _ if uids.is_empty() || is_paused => chain::remove(conf_dir),
@@ -108,23 +118,27 @@ impl Plugin {
             Ok(_) => Ok(()),
             Err(_) => chain::remove(conf_dir),
         };
+
         config?.ok_or_else(|| {
             format!(
                 "{} has no CNI configuration; {CHECK_DIRECTORIES}",
                 conf_dir.display()
             )
         })?;
+
         written.map_err(|error| {
             format!("cannot write to {}: {error}; {DISABLE}", conf_dir.display())
         })?;
         if self.containerd.is_pending() {
             return Err("containerd does not answer; read its log on the node".to_owned());
         }
+
         if is_exclusive {
             return Err(format!(
                 "Cilium renames {COPY}; set cni.exclusive=false in Cilium, or {DISABLE}"
             ));
         }
+
         Ok(())
     }
 
@@ -136,12 +150,15 @@ impl Plugin {
             .map_or(Ok(()), |used| used.compare(&self.cni))?;
         self.install()?;
         self.list(uids).map_err(|error| self.bin_dir_error(error))?;
+
         let Cni { conf_dir, bin_dir } = &self.cni;
         let config = chain::with_plugin(conf_dir).map_err(|cause| format!("{cause}; {DISABLE}"))?;
+
         // The runtime would not find the plugin in a directory that it does not search.
         let plugins = config
             .as_deref()
             .and_then(|config| json::parts(json::member(config, "plugins")?));
+
         for plugin in plugins.into_iter().flatten() {
             let name = json::string(plugin, "type").unwrap_or_default();
             if !bin_dir.join(name).is_file() {
@@ -151,10 +168,12 @@ impl Plugin {
                 ));
             }
         }
+
         // A copy that outlasts the plugin would also keep the node proxy from starting.
         let is_volatile = |directory: &&PathBuf| {
             statfs(*directory).is_ok_and(|it| it.filesystem_type() == TMPFS_MAGIC)
         };
+
         match [conf_dir, bin_dir].into_iter().find(is_volatile) {
             Some(directory) => Err(format!(
                 "a reboot empties {}; {DISABLE}",
@@ -172,6 +191,7 @@ impl Plugin {
                 bin_dir.display()
             ));
         }
+
         let plugin = bin_dir.join(PLUGIN);
         if let Some((at, result)) = &self.installed
             && at.elapsed() < RETEST
@@ -179,6 +199,7 @@ impl Plugin {
         {
             return result.clone();
         }
+
         let result = binary::install(&plugin)
             .and_then(|()| update(&bin_dir.join(CONF_DIR), &conf_dir.to_string_lossy(), 0o600))
             .map_err(|error| self.bin_dir_error(error));
@@ -188,11 +209,13 @@ impl Plugin {
     fn list(&self, uids: &BTreeSet<&str>) -> io::Result<()> {
         let pods = self.cni.bin_dir.join(PODS);
         fs::create_dir_all(&pods)?;
+
         for entry in fs::read_dir(&pods)?.flatten() {
             if !uids.contains(&*entry.file_name().to_string_lossy()) {
                 fs::remove_file(entry.path())?;
             }
         }
+
         let mut missing = uids
             .iter()
             .map(|uid| pods.join(uid))
@@ -216,6 +239,7 @@ fn waiting_network(file: &Path, uid: &str) -> Option<Network> {
     if !environment.contains(&format!("K8S_POD_UID={uid}")) {
         return None;
     }
+
     let path = environment
         .split('\0')
         .find_map(|variable| variable.strip_prefix("CNI_NETNS="))?;

@@ -20,7 +20,8 @@ pub(crate) struct Config {
     /// Whether each connection is logged when it ends.
     #[serde(default)]
     pub(crate) access_log: bool,
-    /// The table `kubernetes`, which the chart writes, or `machine`, which `isthmus-node join` writes.
+    /// The table `kubernetes`, which the chart writes, or `machine`, which `isthmus-node join`
+    /// writes.
     pub(crate) host: Host,
 }
 

@@ -1,4 +1,5 @@
-//! What inbound and outbound connections share: sockets in the pod, the relay, metrics and the access log.
+//! What inbound and outbound connections share: sockets in the pod, the relay, metrics and the
+//! access log.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,12 +27,14 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::handshake_limit::HandshakeLimit;
 use crate::session::{Budget, Sessions};
 use crate::state::{Access, Node, Pod};
 use crate::stream::{self, Client, Server};
 use crate::traffic;
 
-/// Timeout of a connection without an alternative. It exceeds that of the kernel, so the timeout of the application decides.
+/// Timeout of a connection without an alternative. It exceeds that of the kernel, so the timeout of
+/// the application decides.
 pub(crate) const NO_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The proxy of one pod.
@@ -43,6 +46,7 @@ pub(crate) struct PodProxy {
     /// For each pod, because NetworkPolicies differ.
     pub(crate) health: HealthTracker,
     pub(crate) sessions: Sessions,
+    pub(crate) handshakes: HandshakeLimit,
     /// For the sessions of its namespace, in both directions.
     pub(crate) budget: Budget,
     /// For handshakes with other clusters.
@@ -89,6 +93,7 @@ impl PodProxy {
         } else {
             TcpSocket::new_v6
         });
+
         let socket = socket.map_err(DialError::Connect)?;
         SockRef::from(&socket)
             .set_mark(mark)
@@ -98,8 +103,9 @@ impl PodProxy {
             .inspect(reset)
     }
 
-    /// Connects over loopback and without NAT, so the connection needs no keepalive. A probe could cross a probe of the application,
-    /// which then gets no answer; grpc-go closes the connection after that.
+    /// Connects over loopback and without NAT, so the connection needs no keepalive. A probe could
+    /// cross a probe of the application, which then gets no answer; grpc-go closes the connection
+    /// after that.
     pub(crate) async fn connect_application(
         &self,
         address: SocketAddr,
@@ -135,6 +141,7 @@ impl<'a> Connection<'a> {
         {
             return Err("the peer is no longer trusted".to_owned());
         }
+
         let access = self.proxy.pod.access.borrow();
         self.inbound.as_ref().map_or(Ok(()), |inbound| {
             access.member.authorize(&access.federation, inbound)
@@ -150,13 +157,15 @@ impl<'a> Connection<'a> {
         self.log([0, 0], Some(error));
     }
 
-    /// Forwards data until the connection ends or is forbidden. Both sides get a reset, unless both have closed properly. The server has
-    /// already received `sent_bytes`.
+    /// Forwards data until the connection ends or is forbidden. Both sides get a reset, unless both
+    /// have closed properly. The server has already received `sent_bytes`.
     pub(crate) async fn relay(&self, client: &mut Client, server: &mut Server, sent_bytes: usize) {
-        let (counted, bytes) = (self.count(|key| key), [0, 0].map(AtomicUsize::new));
+        let counted = self.count(|key| key);
+        let bytes = [0, 0].map(AtomicUsize::new);
         let call = self
             .traffic_key(true)
             .map(|key| self.proxy.node.traffic.connected(key, self.started, 0));
+
         let moved = |direction, count| {
             let [from_client, to_client] = &bytes;
             if direction == Direction::ToServer {
@@ -165,19 +174,23 @@ impl<'a> Connection<'a> {
                 to_client
             }
             .fetch_add(count, Relaxed);
+
             counted
                 .iter()
                 .for_each(|counted| counted.moved(direction, count));
             call.iter().for_each(|call| call.moved(direction, count));
         };
+
         if sent_bytes > 0 {
             moved(Direction::ToServer, sent_bytes);
         }
+
         let result = self.while_allowed(copy(client, server, moved)).await;
         if result.is_ok() {
             stream::close_client(client);
             stream::close_server(server);
         }
+
         self.log(bytes.map(AtomicUsize::into_inner), result.err().as_deref());
     }
 
@@ -186,15 +199,20 @@ impl<'a> Connection<'a> {
         &self,
         copy: impl Future<Output = io::Result<T>>,
     ) -> Result<T, String> {
-        let (mut copy, mut changes) = (pin!(copy), self.proxy.pod.access.subscribe());
+        let mut copy = pin!(copy);
+        let mut changes = self.proxy.pod.access.subscribe();
         let mut was_allowed = false;
+
         loop {
             self.authorize()?;
-            // A denied client gets its responses from the waypoint, but must not keep a stream that was allowed earlier.
+
+            // A denied client gets its responses from the waypoint, but must not keep a stream that
+            // was allowed earlier.
             let is_allowed = !self.denies_all_requests();
             if std::mem::replace(&mut was_allowed, is_allowed) && !is_allowed {
                 return Err("the policies deny all requests of the client".to_owned());
             }
+
             tokio::select! {
                 result = &mut copy => return result.map_err(|error| error.to_string()),
                 () = self.proxy.ended.cancelled() => return Err("the pod or the proxy has ended".to_owned()),
@@ -230,14 +248,17 @@ impl<'a> Connection<'a> {
         if self.is_from_waypoint() {
             return None;
         }
+
         let Access { member, federation } = self.proxy.pod.access.borrow().clone();
         let reporter = if self.inbound.is_some() {
             Reporter::Destination
         } else {
             Reporter::Source
         };
+
         let pod = (Arc::clone(&member.workload), member.id.clone());
         let key = SeriesKey::of_pod(reporter, pod, self.service.clone(), self.peer.as_ref());
+
         self.proxy.node.metrics.count(
             complete(key),
             &federation.trust.cluster,

@@ -1,5 +1,5 @@
-//! The beginning of a connection to an ambient pod. As at a sidecar, peers send mTLS to the port of the application, so NetworkPolicies keep
-//! their meaning.
+//! The beginning of a connection to an ambient pod. As at a sidecar, peers send mTLS to the port of
+//! the application, so NetworkPolicies keep their meaning.
 
 use std::io;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ use east_west_gateway_route::{ClientHello, HelloParser, Progress};
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::net::TcpStream;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 
-use crate::connection::PodProxy;
+use crate::connection::{Accepted, PodProxy};
 use crate::session::SESSION_ALPN;
 use crate::stream::{Client, close_client};
 
@@ -57,7 +57,8 @@ impl Handshake {
         }
     }
 
-    /// Whether a connection that goes to the application can still turn out to be HTTP for the waypoint.
+    /// Whether a connection that goes to the application can still turn out to be HTTP for the
+    /// waypoint.
     pub(crate) fn needs_late_detection(&self, member: &Member, port: u16) -> bool {
         matches!(self.content, Content::Unknown)
             && self.hop(member, port) == Hop::NotHttp
@@ -72,24 +73,37 @@ impl Handshake {
 pub(crate) async fn accept(
     proxy: &PodProxy,
     member: &Member,
-    mut stream: TcpStream,
-    port: u16,
-) -> io::Result<(Client, Handshake)> {
+    accepted: Accepted,
+) -> io::Result<(Client, Handshake, OwnedSemaphorePermit)> {
+    let Accepted {
+        mut stream,
+        source,
+        destination,
+        permit,
+    } = accepted;
+
+    let port = destination.port();
     let pause = if member.policy.required.contains(port) {
         HANDSHAKE_TIMEOUT / 2
     } else {
         DETECTION_TIME
     };
+
     let (hello, mut bytes) = read_hello(&mut stream, pause).await?;
-    let (is_tls, waypoint) = (hello.is_some(), member.waypoint.as_ref());
+    let is_tls = hello.is_some();
+    let waypoint = member.waypoint.as_ref();
+
+    // East-west gateways ignore the case. Each name that they forward must require a client
+    // certificate.
     let (server_name, protocols) = hello
         .map(|hello| {
             (
-                String::from(hello.server_name.unwrap_or_default()),
+                hello.server_name.unwrap_or_default().to_ascii_lowercase(),
                 hello.alpn,
             )
         })
         .unwrap_or_default();
+
     if !server_name.starts_with(SNI_PREFIX)
         && waypoint.is_none_or(|waypoint| waypoint.server_name != server_name)
     {
@@ -102,7 +116,9 @@ pub(crate) async fn accept(
         } else {
             Content::Unknown
         };
+
         let client = Either::Left(PrefixedIo::new(bytes, stream));
+
         return Ok((
             client,
             Handshake {
@@ -111,19 +127,24 @@ pub(crate) async fn accept(
                 protocols,
                 content,
             },
+            permit,
         ));
     }
+
     let offers = |name: &&str| {
         protocols
             .iter()
             .any(|protocol| **protocol == *name.as_bytes())
     };
+
     let content = if ["h2", "http/1.1", HTTP_ALPN].iter().any(offers) {
         Content::Http
     } else {
         Content::Unknown
     };
+
     let recorder = Arc::new(PeerRecorder::default());
+
     let config = server_config(ServerTls {
         identity: proxy.pod.identity.clone(),
         bundles: proxy.node.bundles.clone(),
@@ -136,16 +157,19 @@ pub(crate) async fn accept(
             .map(Vec::from)
             .collect(),
     });
-    let mut stream = TlsAcceptor::from(config.map_err(io::Error::other)?)
-        .accept(PrefixedIo::new(bytes, stream))
-        .await?;
+
+    let handshake =
+        TlsAcceptor::from(config.map_err(io::Error::other)?).accept(PrefixedIo::new(bytes, stream));
+    let (mut stream, permit) = proxy.handshakes.run(source.ip(), permit, handshake).await?;
     if preamble::is_negotiated(stream.get_ref().1) {
         let _client_key = preamble::read_key(&mut stream).await?;
     }
+
     let peer = recorder
         .peer()
         .cloned()
         .ok_or(io::ErrorKind::PermissionDenied)?;
+
     let client = Either::Right(Either::Left(stream.into()));
     Ok((
         client,
@@ -155,15 +179,19 @@ pub(crate) async fn accept(
             protocols,
             content,
         },
+        permit,
     ))
 }
 
-/// Returns the ClientHello, if the client sends one without a longer pause, and all bytes that were read.
+/// Returns the ClientHello, if the client sends one without a longer pause, and all bytes that were
+/// read.
 async fn read_hello(
     stream: &mut (impl AsyncRead + Unpin),
     pause: Duration,
 ) -> io::Result<(Option<ClientHello>, Vec<u8>)> {
-    let (mut parser, mut bytes) = (HelloParser::default(), Vec::with_capacity(2_048));
+    let mut parser = HelloParser::default();
+
+    let mut bytes = Vec::with_capacity(2_048);
     while bytes.len() <= MAX_WIRE {
         let before = bytes.len();
         if timeout(pause, stream.read_buf(&mut bytes))
@@ -173,16 +201,19 @@ async fn read_hello(
         {
             break;
         }
+
         match parser.feed(bytes.get(before..).unwrap_or_default()) {
             Ok(Progress::NeedMore) => {}
             Ok(Progress::Complete(hello)) => return Ok((Some(hello), bytes)),
             Err(_) => break,
         }
     }
+
     Ok((None, bytes))
 }
 
-/// Tells a node proxy or an east-west gateway whether the application has accepted, so that it can try another endpoint.
+/// Tells a node proxy or an east-west gateway whether the application has accepted, so that it can
+/// try another endpoint.
 pub(crate) async fn reply(client: &mut Client, is_connected: bool) -> io::Result<()> {
     match client {
         Either::Left(_plain) => return Ok(()),
@@ -191,9 +222,11 @@ pub(crate) async fn reply(client: &mut Client, is_connected: bool) -> io::Result
         }
         Either::Right(_) => {}
     }
+
     if !is_connected {
         close_client(client);
     }
+
     preamble::send_reply(client, is_connected).await
 }
 

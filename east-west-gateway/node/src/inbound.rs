@@ -28,33 +28,36 @@ struct Origin {
 
 pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
     let Accepted {
-        stream,
         source,
         destination,
-        permit,
+        ..
     } = accepted;
     let member = Arc::clone(&proxy.pod.access.borrow().member);
+
     // Boxed, so that an open connection does not keep the memory of its handshake.
     let accepted = Box::pin(timeout(
         HANDSHAKE_TIMEOUT,
-        handshake::accept(&proxy, &member, stream, destination.port()),
+        handshake::accept(&proxy, &member, accepted),
     ))
     .await;
+
     let accepted = accepted
         .unwrap_or_else(|elapsed| Err(elapsed.into()))
         .inspect_err(|error| {
             proxy.node.rejected.inc();
             tracing::debug!(pod = proxy.pod.name, %source, %error, "handshake failed");
         });
-    let Ok((client, handshake)) = accepted else {
+    let Ok((client, handshake, permit)) = accepted else {
         return;
     };
+
     let origin = Origin {
         proxy,
         source,
         destination,
         handshake,
     };
+
     match client {
         Either::Right(Either::Left(client))
             if client.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) =>
@@ -68,16 +71,16 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
 async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Arc<Semaphore>) {
     let Origin { proxy, source, .. } = &**origin;
     let accept = |stream, permit| {
-        let (origin, member) = (
-            Arc::clone(origin),
-            Arc::clone(&proxy.pod.access.borrow().member),
-        );
+        let origin = Arc::clone(origin);
+        let member = Arc::clone(&proxy.pod.access.borrow().member);
         proxy.node.connections.spawn("connection", async move {
             serve_connection(&origin, member, Either::Right(Either::Right(stream))).await;
             drop(permit);
         });
     };
+
     client.get_mut().1.set_buffer_limit(SEND_BUFFER);
+
     if let Some(Err(error)) = proxy
         .ended
         .run_until_cancelled(Box::pin(session::serve(
@@ -97,10 +100,12 @@ async fn serve_connection(origin: &Origin, member: Arc<Member>, mut client: Clie
     let needs_detection = origin
         .handshake
         .needs_late_detection(&member, origin.destination.port());
+
     let Some(mut server) = Box::pin(connect(origin, member, &mut connection, &mut client)).await
     else {
         return;
     };
+
     let mut sent_bytes = 0;
     if needs_detection {
         let Some(sent) = Box::pin(divert_http(
@@ -113,12 +118,15 @@ async fn serve_connection(origin: &Origin, member: Arc<Member>, mut client: Clie
         else {
             return;
         };
+
         sent_bytes = sent;
     }
+
     connection.relay(&mut client, &mut server, sent_bytes).await;
 }
 
-/// Replaces the application by the waypoint if the client sends HTTP. Returns how many bytes `server` has received. Reports its failures.
+/// Replaces the application by the waypoint if the client sends HTTP. Returns how many bytes
+/// `server` has received. Reports its failures.
 async fn divert_http(
     origin: &Origin,
     connection: &mut Connection<'_>,
@@ -128,9 +136,11 @@ async fn divert_http(
     let Either::Left(Either::Left(application)) = server else {
         return Some(0);
     };
+
     let detected = connection
         .while_allowed(late_detection::detect(client, application.get_mut()))
         .await;
+
     let (received, is_partly_sent) = match detected
         .inspect_err(|error| connection.log([0, 0], Some(error)))
         .ok()?
@@ -141,10 +151,12 @@ async fn divert_http(
             is_partly_sent,
         } => (received, is_partly_sent),
     };
+
     // Without a reset, a server can take the beginning of a line for a request.
     if !is_partly_sent {
         close_server(server);
     }
+
     connection.inbound.as_mut()?.hop = Hop::ToWaypoint;
     let connected = waypoint::connect(
         &origin.proxy,
@@ -153,13 +165,16 @@ async fn divert_http(
         origin.source.port(),
     )
     .await;
+
     *server = connected
         .inspect_err(|error| connection.fail(RefusalReason::Unreachable, error))
         .ok()?;
+
     let send = async {
         server.write_all(&received).await?;
         server.flush().await
     };
+
     connection
         .while_allowed(send)
         .await
@@ -180,15 +195,13 @@ async fn connect(
     connection: &mut Connection<'_>,
     client: &mut Client,
 ) -> Option<Server> {
-    let (
-        Handshake {
-            peer,
-            server_name,
-            protocols,
-            ..
-        },
-        hop,
-    ) = (handshake, handshake.hop(&member, destination.port()));
+    let Handshake {
+        peer,
+        server_name,
+        protocols,
+        ..
+    } = handshake;
+    let hop = handshake.hop(&member, destination.port());
     let mut inbound = Inbound {
         client: peer.as_ref().map(|peer| peer.id.clone()),
         routed_for: None,
@@ -197,7 +210,7 @@ async fn connect(
         service: sni::parse(server_name)
             .ok()
             .map(|(port, _)| port)
-            .filter(|port| member.services.contains(port)),
+            .filter(|port| member.serves(port, destination.port())),
         server_name: server_name.clone(),
         hop,
     };
@@ -205,7 +218,8 @@ async fn connect(
         .resolve_client(member.waypoint.as_ref(), protocols)
         .map_err(String::from);
     connection.service = member.port_services.get(&destination.port()).cloned();
-    (connection.inbound, connection.peer) = (Some(inbound), peer.clone());
+    connection.inbound = Some(inbound);
+    connection.peer = peer.clone();
     let authorized = resolved.and_then(|()| connection.authorize());
     authorized
         .inspect_err(|reason| connection.fail(RefusalReason::PolicyDenied, reason))

@@ -1,7 +1,8 @@
 //! The listeners of a pod.
 //!
-//! Each process takes the first free ports. The rules then move all new connections to it in one step, while the previous process accepts
-//! those that were under way. With a shared port, the kernel would reset them when the old listener closes.
+//! Each process takes the first free ports. The rules then move all new connections to it in one
+//! step, while the previous process accepts those that were under way. With a shared port, the
+//! kernel would reset them when the old listener closes.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -20,11 +21,13 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::{Accepted, PodProxy};
+use crate::handshake_limit::HandshakeLimit;
 use crate::session::Sessions;
 use crate::state::{Node, Pod};
 use crate::{inbound, outbound};
 
-/// The ranges are separate, so that the rules of a crashed process never lead to a listener for the other direction.
+/// The ranges are separate, so that the rules of a crashed process never lead to a listener for the
+/// other direction.
 const INBOUND_PORTS: Range<u16> = 15_100..15_110;
 const OUTBOUND_PORTS: Range<u16> = 15_110..15_120;
 
@@ -52,7 +55,9 @@ impl Listeners {
             network.enter(|| bind(Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED, INBOUND_PORTS))?;
         let (outbound_port, outbound) =
             network.enter(|| bind(Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST, OUTBOUND_PORTS))?;
-        let (health, ended) = (HealthTracker::default(), CancellationToken::new());
+        let health = HealthTracker::default();
+        let ended = CancellationToken::new();
+
         let proxy = Arc::new(PodProxy {
             hedger: Default::default(),
             node: Arc::clone(node),
@@ -61,11 +66,14 @@ impl Listeners {
             network: Arc::clone(network),
             health,
             sessions: Sessions::default(),
+            handshakes: HandshakeLimit::new(),
             ended,
         });
+
         let tasks = Tasks::new();
         spawn(&tasks, inbound, &proxy, inbound::serve);
         spawn(&tasks, outbound, &proxy, outbound::serve);
+
         Ok(Self {
             inbound_port,
             outbound_port,
@@ -74,7 +82,8 @@ impl Listeners {
         })
     }
 
-    /// False if the pod was missing in a configuration since their start. They would not get its later policies.
+    /// False if the pod was missing in a configuration since their start. They would not get its
+    /// later policies.
     pub(crate) fn serve(&self, pod: &Arc<Pod>) -> bool {
         Arc::ptr_eq(&self.proxy.pod, pod)
     }
@@ -94,6 +103,7 @@ fn bind(ipv4: Ipv4Addr, ipv6: Ipv6Addr, ports: Range<u16>) -> io::Result<(u16, V
             (first, second) => return Ok((port, [first?].into_iter().chain(second).collect())),
         }
     }
+
     Err(io::Error::other(format!(
         "the ports {} to {} are in use",
         ports.start,
@@ -108,9 +118,11 @@ fn listen(address: IpAddr, port: u16) -> io::Result<TcpListener> {
         Type::STREAM.nonblocking(),
         None,
     )?;
+
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
+
     socket.set_reuse_address(true)?;
     set_socket_options(&socket);
     socket.bind(&address.into())?;
@@ -127,14 +139,19 @@ fn spawn<F: Future<Output = ()> + Send + 'static>(
     let permits = Arc::new(Semaphore::new(
         proxy.node.settings.max_connections.get() as usize
     ));
+
     for listener in listeners {
-        let (proxy, permits) = (Arc::clone(proxy), Arc::clone(&permits));
+        let proxy = Arc::clone(proxy);
+
+        let permits = Arc::clone(&permits);
         tasks.spawn("listener", async move {
             loop {
                 match listener.accept().await {
                     Ok((stream, source)) => {
-                        // Until a proper end, also a crash of the proxy must not look like the end of the data.
+                        // Until a proper end, also a crash of the proxy must not look like the end
+                        // of the data.
                         reset(&stream);
+
                         match original_destination(&stream)
                             .zip(Arc::clone(&permits).try_acquire_owned().ok())
                         {
@@ -145,6 +162,7 @@ fn spawn<F: Future<Output = ()> + Send + 'static>(
                                     destination,
                                     permit,
                                 };
+
                                 proxy
                                     .node
                                     .connections
@@ -165,13 +183,20 @@ fn spawn<F: Future<Output = ()> + Send + 'static>(
 
 /// `None` if forwarding would loop, or would expose a port on loopback.
 fn original_destination(stream: &TcpStream) -> Option<SocketAddr> {
-    let (socket, local) = (SockRef::from(stream), stream.local_addr().ok()?);
+    let socket = SockRef::from(stream);
+    let local = stream.local_addr().ok()?;
     let original = if local.is_ipv4() {
         socket.original_dst_v4()
     } else {
         socket.original_dst_v6()
     };
+
     let original = original.ok()?.as_socket()?;
     let address = original.ip().to_canonical();
-    (original != local && !address.is_loopback() && !address.is_unspecified()).then_some(original)
+
+    if original != local && !address.is_loopback() && !address.is_unspecified() {
+        Some(original)
+    } else {
+        None
+    }
 }

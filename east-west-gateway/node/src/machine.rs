@@ -1,5 +1,5 @@
-//! The node proxy on a virtual machine, which is its only workload. Only the addresses of Services and the ports of the WorkloadEntry are
-//! redirected, so SSH stays reachable.
+//! The node proxy on a virtual machine, which is its only workload. Only the addresses of Services
+//! and the ports of the WorkloadEntry are redirected, so SSH stays reachable.
 //!
 //! Reading order: [`setup`] → [`consent`] → [`run`] → [`hosts`] → [`probe`] → [`tunnel`].
 
@@ -41,7 +41,8 @@ const CA: &str = "/var/lib/isthmus-node/ca.pem";
 const CREDENTIAL: &str = "/var/lib/isthmus-node/credential";
 /// The unit loads them at boot, before the network is up.
 const RULES: &str = "/var/lib/isthmus-node/rules.nft";
-/// Time between two passes without an update. They restore rules and names that another tool has removed.
+/// Time between two passes without an update. They restore rules and names that another tool has
+/// removed.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -68,7 +69,8 @@ struct Machine {
     network: Arc<Network>,
     listeners: Option<Listeners>,
     rules: String,
-    /// Owns a copy of the rules, which survives the `flush ruleset` of a firewall. It ends when its input closes.
+    /// Owns a copy of the rules, which survives the `flush ruleset` of a firewall. It ends when its
+    /// input closes.
     owner: Option<Child>,
 }
 
@@ -90,10 +92,10 @@ pub(crate) async fn run(
         rules: String::new(),
         owner: None,
     };
-    let (failure, mut ready) = (
-        watch::Sender::new(Some("the probe has not passed yet".to_owned())),
-        Some(ready),
-    );
+
+    let failure = watch::Sender::new(Some("the probe has not passed yet".to_owned()));
+    let mut ready = Some(ready);
+
     let passes = async {
         while configured
             .wait_for(|is_configured| *is_configured)
@@ -103,6 +105,7 @@ pub(crate) async fn run(
             let result =
                 block_in_place(|| machine.reconcile()).map_err(|error| chain(&*error).to_string());
             ready.take_if(|_| result.is_ok());
+
             let problem = result.clone().err().or_else(|| failure.borrow().clone());
             machine.node.report(|report| {
                 if problem.is_some() && problem != report.problem {
@@ -114,6 +117,7 @@ pub(crate) async fn run(
             let _elapsed = tokio::time::timeout(INTERVAL, configured.changed()).await;
         }
     };
+
     tokio::select! {
         () = passes => Ok(()),
         never = probe::run(probe.unwrap_or_default(), &failure) => match never {},
@@ -123,11 +127,13 @@ pub(crate) async fn run(
 impl Machine {
     /// Returns the UID of the entry. Without one, the rules stay and the listeners close.
     fn reconcile(&mut self) -> Result<String, Box<dyn Error>> {
-        let (config, last) = (self.node.config.borrow().clone(), self.listeners.take());
+        let config = self.node.config.borrow().clone();
+        let last = self.listeners.take();
         let entry = config
             .pods
             .values()
             .find_map(|pod| pod.network.machine.as_ref());
+
         let pod = entry.and_then(|entry| self.node.pods.borrow().get(&entry.uid).cloned());
         let (entry, pod) = entry
             .zip(pod)
@@ -136,11 +142,13 @@ impl Machine {
             Some(listeners) => listeners,
             None => Listeners::start(&self.node, pod, &self.network)?,
         };
+
         let Listeners {
             inbound_port,
             outbound_port,
             ..
         } = *self.listeners.insert(listeners);
+
         let options = &PodOptions {
             inbound_ports: PortSet {
                 by_default: false,
@@ -155,6 +163,7 @@ impl Machine {
             ),
             ..PodOptions::default()
         };
+
         let redirection = &Redirection {
             options,
             inbound_port,
@@ -162,15 +171,19 @@ impl Machine {
             probe_secret: None,
             probe_ports: &[].into(),
         };
+
         let rules = rules::redirect(redirection);
         if rules != self.rules || !has_rules() {
             self.network.nft(&rules)?;
         }
+
         if rules != self.rules {
             self.replace_owner(&rules::owned_copy(redirection))?;
             self.rules = rules;
         }
+
         update(Path::new(RULES), &self.rules, 0o600)?;
+
         // After a CA rotation and a reboot, the CA of the token would no longer verify the agent.
         if let Some(own) = config
             .federation
@@ -179,6 +192,7 @@ impl Machine {
         {
             update(Path::new(CA), &bundle_to_pem(own), 0o600)?;
         }
+
         let names = config
             .routes
             .iter()
@@ -187,21 +201,25 @@ impl Machine {
         Ok(entry.uid.clone())
     }
 
-    /// Starts a new process, because `nft` keeps a history of its input. It also writes that to `HOME`.
+    /// Starts a new process, because `nft` keeps a history of its input. It also writes that to
+    /// `HOME`.
     fn replace_owner(&mut self, rules: &str) -> io::Result<()> {
         if let Some(mut last) = self.owner.take() {
             last.wait()?;
         }
+
         let mut nft = Command::new("nft");
         nft.arg("--interactive")
             .env("HOME", "/dev/null")
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
+
         if let Some(input) = &mut self.owner.insert(nft.spawn()?).stdin
             && let Err(error) = input.write_all(rules.as_bytes())
         {
             tracing::warn!(%error, "nft has ended, so a firewall can remove the rules for a moment");
         }
+
         Ok(())
     }
 }

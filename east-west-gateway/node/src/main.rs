@@ -1,9 +1,11 @@
-//! `isthmus-node`: the proxy for the ambient pods of one node. It has listeners and a certificate for each of them.
+//! `isthmus-node`: the proxy for the ambient pods of one node. It has listeners and a certificate
+//! for each of them.
 //!
-//! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox` (rules and listeners of a pod) → `outbound` →
-//! `session` → `inbound` → `late_detection` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
-//! `self_test`, `cni` and `probes` prepare the node. On a virtual machine, `machine` replaces the reconciler. The tests are in `agent/agent/tests/it/ambient` and
-//! `multi-cluster-e2e/pods/ambient`.
+//! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox`
+//! (rules and listeners of a pod) → `outbound` → `session` → `inbound` → `late_detection` →
+//! `connection` → `traffic`. `ownership` coordinates two processes during an upgrade. `self_test`,
+//! `cni` and `probes` prepare the node. On a virtual machine, `machine` replaces the reconciler.
+//! The tests are in `agent/agent/tests/it/ambient` and `multi-cluster-e2e/pods/ambient`.
 
 mod agent;
 mod app;
@@ -11,6 +13,7 @@ mod cni;
 mod config;
 mod connection;
 mod handshake;
+mod handshake_limit;
 mod inbound;
 mod late_detection;
 mod listener;
@@ -52,6 +55,7 @@ fn main() -> ExitCode {
         Some("join" | "leave") => return machine::setup::run(),
         _ => {}
     }
+
     Daemon {
         name: "isthmus-node",
         about: "Adds mTLS and authorization to the ambient pods of a node, or to a virtual machine",

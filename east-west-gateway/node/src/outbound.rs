@@ -1,4 +1,5 @@
-//! Connections of an ambient pod. The proxy sends data only after an endpoint has accepted, so it can try several.
+//! Connections of an ambient pod. The proxy sends data only after an endpoint has accepted, so it
+//! can try several.
 
 use std::io;
 use std::net::SocketAddr;
@@ -44,12 +45,16 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
         destination,
         permit: _permit,
     } = accepted;
-    let (mut connection, mut buffered) = (Connection::new(&proxy, source, destination), Vec::new());
+
+    let mut connection = Connection::new(&proxy, source, destination);
+    let mut buffered = Vec::new();
+
     let route = proxy
         .node
         .config
         .borrow()
         .route(&proxy.pod.name, destination);
+
     let connected = match route {
         None => {
             let server = proxy
@@ -65,12 +70,14 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             } else {
                 Ok(false)
             };
+
             let Ok(is_http) = is_http else { return };
             let route = match &route.http {
                 Some(http) if is_http || route.port.app != AppProtocol::Undeclared => http,
                 _ => &route,
             };
             let key = route.port.sticky.then(|| ClientKey::of(source.ip()));
+
             // Boxed, so that an open connection does not keep the memory of its attempts.
             Box::pin(
                 Dialer {
@@ -84,6 +91,7 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             .await
         }
     };
+
     match connected {
         Ok((mut server, peer)) => {
             connection.peer = peer;
@@ -121,14 +129,19 @@ fn at(target: &Target, address: SocketAddr) -> TargetAddress<'_> {
 impl Dialer<'_> {
     /// Fails with the error of the first attempt, if there is a target.
     pub(crate) async fn connect(&self, port: u16) -> Result<Connected, Option<DialError>> {
-        let (health, route) = (&self.proxy.health, self.route);
+        let health = &self.proxy.health;
+        let route = self.route;
         let port = route
             .service
             .clone()
             .zip(port.try_into().ok())
             .map(|((service, _), port)| ServicePortId { service, port });
-        let (mut tried, first_error) = (Vec::new(), OnceLock::new());
-        // An east-west gateway tries other endpoints itself, so each address gets one attempt for each cluster behind it.
+
+        let mut tried = Vec::new();
+        let first_error = OnceLock::new();
+
+        // An east-west gateway tries other endpoints itself, so each address gets one attempt for
+        // each cluster behind it.
         let next = || {
             let best = |target: &Target| {
                 let untried = route
@@ -139,9 +152,11 @@ impl Dialer<'_> {
                     .map(|address| (health.status(port.as_ref(), at(target, *address)), *address))
                     .min_by_key(|(health, _)| *health > TargetHealth::RetryDue)
             };
+
             let status = |target: &Target| {
                 best(target).map_or(TargetHealth::Unresponsive, |(health, _)| health)
             };
+
             let target = pick::targets(
                 &route.port,
                 Choice::new(rand::random(), self.key),
@@ -149,11 +164,17 @@ impl Dialer<'_> {
                 status,
             )
             .pop()?;
+
             let (_, address) = best(target)?;
             tried.push((&target.cluster, address));
-            (tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), at(target, address)))
-                .then_some(((target, address), route.port.connect_timeout / 2))
+
+            if tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), at(target, address)) {
+                Some(((target, address), route.port.connect_timeout / 2))
+            } else {
+                None
+            }
         };
+
         let record = |(target, address), outcome| {
             let failure = match outcome {
                 DialOutcome::Connected => {
@@ -166,8 +187,10 @@ impl Dialer<'_> {
                     Failure::Refused
                 }
             };
+
             health.record_failure(HealthKey::new(port.as_ref(), at(target, address)), failure);
         };
+
         let connected = race(next, |(target, address)| self.dial(target, address), record).await;
         connected
             .map(|(_, connected)| connected)
@@ -189,6 +212,7 @@ impl Dialer<'_> {
                     .map(Either::Left),
             }
         };
+
         let Via::Mtls {
             sni,
             trust_domain,
@@ -197,20 +221,21 @@ impl Dialer<'_> {
         else {
             return Ok((Either::Left(connect(FirstData::Unknown).await?), None));
         };
+
         let target = MtlsTarget {
             address,
             sni,
             trust_domain,
             expect,
         };
+
         let handshake = |session: Option<&'static str>| {
             Box::pin(async move {
                 let key = self.key.map(ClientKey::to_alpn);
-                let (further, credentials) = (
-                    Vec::from_iter(key.as_deref().into_iter().chain(session)),
-                    self.proxy.credentials(),
-                );
+                let further = Vec::from_iter(key.as_deref().into_iter().chain(session));
+                let credentials = self.proxy.credentials();
                 let connect = || connect(FirstData::Ours);
+
                 let (server, peer) = handshake_with_workload(
                     connect,
                     target,
@@ -220,10 +245,13 @@ impl Dialer<'_> {
                     &further,
                 )
                 .await?;
+
                 Ok((Box::new(server), peer))
             })
         };
+
         let single = |(server, peer)| (Either::Left(server), peer);
+
         let (mut server, peer) = if !is_local {
             // The east-west gateway of another cluster chooses an endpoint for each handshake.
             single(
@@ -243,7 +271,9 @@ impl Dialer<'_> {
         } else {
             session::connect(self.proxy, target, self.is_http, handshake).await?
         };
-        // A denied connection ends without a reply. It must not fail over, so the relay passes the error on.
+
+        // A denied connection ends without a reply. It must not fail over, so the relay passes the
+        // error on.
         match timeout(STEP_TIMEOUT, self.read_reply(&mut server)).await {
             Err(_elapsed) => Err(DialError::TimedOut(STEP_TIMEOUT)),
             Ok(Ok(false)) => Err(DialError::Connect(io::ErrorKind::ConnectionRefused.into())),

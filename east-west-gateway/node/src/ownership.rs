@@ -1,6 +1,8 @@
-//! Decides which process writes the rules of the pods while a node has several: the newest one that still runs.
+//! Decides which process writes the rules of the pods while a node has several: the newest one that
+//! still runs.
 //!
-//! Each process locks a file with its generation. The kernel releases the lock after a crash, and the previous process takes over again.
+//! Each process locks a file with its generation. The kernel releases the lock after a crash, and
+//! the previous process takes over again.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -34,11 +36,13 @@ impl Ownership {
     pub(crate) fn turn(&mut self) -> io::Result<Option<Turn>> {
         let exclusive = File::create(self.directory.join("turn"))?;
         exclusive.lock()?;
+
         let path = |generation: u64| self.directory.join(generation.to_string());
         let names = fs::read_dir(&self.directory)?.flatten();
         let all: Vec<u64> = names
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
             .collect();
+
         let own = match &self.generation {
             Some((own, _)) => *own,
             None => {
@@ -48,6 +52,7 @@ impl Ownership {
                 self.generation.insert((own, file)).0
             }
         };
+
         let mut ended = Vec::new();
         for other in all.into_iter().filter(|other| *other != own) {
             match File::open(path(other))?.try_lock() {
@@ -57,6 +62,7 @@ impl Ownership {
                 Err(TryLockError::Error(error)) => return Err(error),
             }
         }
+
         ended
             .iter()
             .try_for_each(|other| fs::remove_file(path(*other)))?;

@@ -24,7 +24,8 @@ impl ProbeKey {
         Ok(Self(key))
     }
 
-    /// A pod can read the secret that arrives at its address. So that secret is of no use for another pod or another address.
+    /// A pod can read the secret that arrives at its address. So that secret is of no use for
+    /// another pod or another address.
     pub(crate) fn secret(&self, pod: &PodConfig) -> ProbeSecret {
         let mut hash = Sha256::new_with_prefix(self.0).chain_update(&pod.network.uid);
         pod.addresses
@@ -56,9 +57,11 @@ mod tests {
                 network: Default::default(),
                 member: None,
             };
+
             std::sync::Arc::make_mut(&mut pod.network).uid = uid.to_owned();
             ProbeKey::load(node.path()).unwrap().secret(&pod)
         };
+
         let first = secret(&node, "a", 1);
         assert_eq!(secret(&node, "a", 1), first);
         assert!(

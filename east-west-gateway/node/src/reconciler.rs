@@ -1,6 +1,7 @@
 //! Keeps the rules of all pods in line with the configuration.
 //!
-//! Only a pod that the agent lists outside of ambient mode is released. The rules of a missing pod stay, and refuse its connections.
+//! Only a pod that the agent lists outside of ambient mode is released. The rules of a missing pod
+//! stay, and refuse its connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,7 +26,8 @@ use crate::sandbox::Sandbox;
 use crate::self_test;
 use crate::state::Node;
 
-/// Time between two passes without an update. They find new network namespaces, and the end of a newer process.
+/// Time between two passes without an update. They find new network namespaces, and the end of a
+/// newer process.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time until a failed self-test runs again.
 const RETEST: Duration = Duration::from_secs(5);
@@ -64,6 +66,7 @@ impl Reconciler {
         let ownership = Ownership::open(&settings.lock_dir)
             .map_err(|error| format!("{}: {error}", settings.lock_dir.display()))
             .or_exit(Exit::Io)?;
+
         Ok(Self {
             node,
             host,
@@ -95,6 +98,7 @@ impl Reconciler {
             .await?;
             let _elapsed = tokio::time::timeout(INTERVAL, configured.changed()).await;
         }
+
         Ok(())
     }
 
@@ -103,19 +107,23 @@ impl Reconciler {
         if let Err(cause) = self.test_kernel() {
             return self.report_self_test(Some(format!("no pod can join ambient mode: {cause}")));
         }
+
         let pods = self.node.config.borrow().pods.clone();
         self.sandboxes.retain(|uid, _| pods.contains_key(uid));
         let mut results = Vec::new();
         let of_node = self.write_rules(&pods, &mut results).err();
         self.report_self_test(self.plugin_failure.clone());
+
         if of_node.is_none() && !fails_all_namespaces(&results) {
             self.ready = None;
         }
+
         let of_pod = || {
             results
                 .iter()
                 .find_map(|(pod, result)| Some(format!("pod {pod}: {}", result.as_ref().err()?)))
         };
+
         let problem = of_node
             .or_else(of_pod)
             .or_else(|| pods.values().find_map(|pod| pod.waypoint_problem()));
@@ -123,11 +131,13 @@ impl Reconciler {
             .sandboxes
             .iter()
             .filter_map(|(uid, sandbox)| Some((uid.clone(), sandbox.is_redirected()?)));
+
         self.node.report(|report| {
             if problem.is_some() && problem != report.problem {
                 tracing::error!(error = problem, "cannot serve all pods");
             }
-            (report.redirected, report.problem) = (redirected.collect(), problem);
+            report.redirected = redirected.collect();
+            report.problem = problem;
         });
     }
 
@@ -164,7 +174,8 @@ impl Reconciler {
             .map_err(|error| format!("lock_dir: {error}"))?;
         if turn.as_ref().is_none_or(|turn| turn.is_takeover) {
             self.sandboxes.values_mut().for_each(Sandbox::forget_rules);
-            (self.probed, self.plugin_failure) = (None, None);
+            self.probed = None;
+            self.plugin_failure = None;
         }
         let Some(_turn) = turn else { return Ok(()) };
         let key = ProbeKey::load(&self.lock_dir).map_err(|error| format!("lock_dir: {error}"))?;
@@ -188,7 +199,8 @@ impl Reconciler {
             }
         }
 
-        // Pods also join without the plugin. Otherwise, they would lack their policies always, and not only briefly after a reboot.
+        // Pods also join without the plugin. Otherwise, they would lack their policies always, and
+        // not only briefly after a reboot.
         self.plugin_failure = self.hold_after_reboot(pods).err();
         let result = self.mark_probes(pods, &key);
         for (uid, pod) in pods {
@@ -204,10 +216,12 @@ impl Reconciler {
         let Some(plugin) = &mut self.plugin else {
             return Ok(());
         };
+
         let uids = pods
             .iter()
             .filter(|(_, pod)| pod.member.is_some() && !pod.network.waits_for_rules)
             .map(|(uid, _)| uid.as_str());
+
         plugin.hold(&uids.collect(), &self.host).map_err(|cause| {
             format!(
                 "the CNI plugin cannot hold pods without the init container after a reboot: {cause}"
@@ -222,10 +236,13 @@ impl Reconciler {
         let mut members: Vec<_> = members
             .filter(|(_, pod)| !pod.network.probe_ports.is_empty())
             .collect();
-        // The status of a stopped pod can still have the address of a running one, which must replace it in the map.
+
+        // The status of a stopped pod can still have the address of a running one, which must
+        // replace it in the map.
         members.sort_by_cached_key(|(uid, _)| {
             self.sandboxes.get(*uid).is_some_and(Sandbox::has_process)
         });
+
         let mut probed = BTreeMap::new();
         for (_, pod) in members {
             probed.extend(
@@ -234,17 +251,20 @@ impl Reconciler {
                     .map(|address| (*address, key.secret(pod))),
             );
         }
+
         if self.probed.as_ref() != Some(&probed) {
             self.host
                 .nft(&rules::mark_probes(&probed))
                 .map_err(|error| format!("node: {error}"))?;
             self.probed = Some(probed);
         }
+
         Ok(())
     }
 }
 
-/// Whether the proxy is at fault, so that its rollout must stop. The pods of one namespace cannot stop it.
+/// Whether the proxy is at fault, so that its rollout must stop. The pods of one namespace cannot
+/// stop it.
 fn fails_all_namespaces(results: &[PodResult<'_>]) -> bool {
     let namespaces: BTreeSet<_> = results
         .iter()

@@ -14,7 +14,8 @@ use crate::listener::Listeners;
 use crate::probes::ProbeKey;
 use crate::state::Node;
 
-/// How long a pod that leaves ambient mode still accepts mTLS. Clients in all clusters must learn of the change in this time.
+/// How long a pod that leaves ambient mode still accepts mTLS. Clients in all clusters must learn
+/// of the change in this time.
 const LEAVE_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -40,7 +41,8 @@ impl Sandbox {
         }
     }
 
-    /// If not, the pod can have a new namespace. Without a pause process, as with CRI-O, it can also be between two containers.
+    /// If not, the pod can have a new namespace. Without a pause process, as with CRI-O, it can
+    /// also be between two containers.
     pub(crate) fn has_process(&self) -> bool {
         self.found_again
             .as_ref()
@@ -48,7 +50,8 @@ impl Sandbox {
             .is_in_use()
     }
 
-    /// Takes the namespace in which the pod has a process now. The listeners and their connections stay if it is the same.
+    /// Takes the namespace in which the pod has a process now. The listeners and their connections
+    /// stay if it is the same.
     pub(crate) fn follow(&mut self, network: Network) {
         if network.id == self.network.id {
             self.found_again = Some(network);
@@ -82,11 +85,13 @@ impl Sandbox {
         {
             return Ok(());
         }
+
         let rules = if config.member.is_some() {
             self.join(node, config, key)?
         } else {
             self.leave(config)
         };
+
         let Some(rules) = rules else { return Ok(()) };
         if self
             .written
@@ -100,6 +105,7 @@ impl Sandbox {
                 "rules written"
             );
         }
+
         self.written = Some((rules, Arc::clone(config)));
         Ok(())
     }
@@ -115,6 +121,7 @@ impl Sandbox {
         let Some(pod) = pod.filter(|pod| pod.identity.get().is_some()) else {
             return Ok(None);
         };
+
         let listeners = match self
             .listeners
             .take()
@@ -123,11 +130,13 @@ impl Sandbox {
             Some(listeners) => listeners,
             None => Listeners::start(node, pod, &self.network)?,
         };
+
         let Listeners {
             inbound_port,
             outbound_port,
             ..
         } = *self.listeners.insert(listeners);
+
         let annotations = &config.network.annotations;
         let options = PodOptions::parse(annotations).unwrap_or_else(|error| {
             tracing::warn!(pod = config.name, %error, "ignoring invalid exclusions");
@@ -136,6 +145,7 @@ impl Sandbox {
                 ..PodOptions::default()
             }
         });
+
         let probe_ports = &config.network.probe_ports;
         Ok(Some(rules::redirect(&Redirection {
             options: &options,
@@ -150,6 +160,7 @@ impl Sandbox {
         let is_redirected = self
             .is_redirected()
             .unwrap_or_else(|| config.network.is_redirected());
+
         (!is_redirected
             || self
                 .leaving_since

@@ -25,6 +25,7 @@ pub(crate) fn run() -> Result<(), String> {
         probe_secret: Some(secret),
         probe_ports: &[1].into(),
     });
+
     let probed = [
         (Ipv4Addr::LOCALHOST.into(), secret),
         (Ipv6Addr::LOCALHOST.into(), secret),
@@ -42,10 +43,12 @@ fn test(rules: &str) -> Result<(), String> {
 fn redirect() -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, PORT))?;
     SockRef::from(&listener).set_read_timeout(Some(TIMEOUT))?;
+
     let destination = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let client = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     client.set_mark(TO_PEER)?;
     client.connect_timeout(&destination.into(), TIMEOUT)?;
+
     if SockRef::from(&listener.accept()?.0)
         .original_dst_v4()?
         .as_socket()
@@ -55,43 +58,34 @@ fn redirect() -> io::Result<()> {
             "the original destination of a connection is lost",
         ));
     }
+
     if !has_rules() {
         return Err(io::Error::other("the init container cannot detect them"));
     }
+
     Ok(())
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use std::sync::{Mutex, MutexGuard, PoisonError};
+mod tests {
+    use federation_testkit::namespace::in_node_namespaces;
 
     use super::*;
 
-    /// `None` without root and nft. The tests run one at a time, because a child process briefly inherits a binary that is being written.
-    pub(crate) fn privileged() -> Option<MutexGuard<'static, ()>> {
-        static TURN: Mutex<()> = Mutex::new(());
-        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        let Err(reason) = Network::with_rules("") else {
-            return Some(turn);
-        };
-        assert!(
-            std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
-            "{reason}"
-        );
-        eprintln!("skipped: {reason}");
-        None
-    }
-
     #[test]
     fn self_test_fails_if_the_kernel_rejects_or_ignores_the_rules() {
-        let Some(_turn) = privileged() else { return };
-        assert_eq!(run(), Ok(()));
-        let rejected = test("add rule inet missing chain fib daddr type local return").unwrap_err();
-        assert!(
-            rejected.contains("fib daddr") && rejected.contains("use a node image"),
-            "{rejected}"
-        );
-        let ignored = test(&rules::release()).unwrap_err();
-        assert!(ignored.contains("no effect"), "{ignored}");
+        in_node_namespaces(|| {
+            assert_eq!(run(), Ok(()));
+
+            let rejected =
+                test("add rule inet missing chain fib daddr type local return").unwrap_err();
+            assert!(
+                rejected.contains("fib daddr") && rejected.contains("use a node image"),
+                "{rejected}"
+            );
+
+            let ignored = test(&rules::release()).unwrap_err();
+            assert!(ignored.contains("no effect"), "{ignored}");
+        });
     }
 }

@@ -1,6 +1,8 @@
-//! Sessions between the node proxies of a cluster: the connections from one pod to one port of another share an mTLS connection with HTTP/2.
+//! Sessions between the node proxies of a cluster: the connections from one pod to one port of
+//! another share an mTLS connection with HTTP/2.
 //!
-//! Each connection is a `CONNECT` stream. Its client and destination are those of the session, and the server authorizes it separately.
+//! Each connection is a `CONNECT` stream. Its client and destination are those of the session, and
+//! the server authorizes it separately.
 
 mod budget;
 
@@ -32,7 +34,8 @@ use crate::stream::{Mtls, TlsServer};
 
 pub(crate) const SESSION_ALPN: &str = "isthmus-node/1";
 
-/// How long a client adds connections to a session. After that, they meet new NetworkPolicies, certificates and node proxies.
+/// How long a client adds connections to a session. After that, they meet new NetworkPolicies,
+/// certificates and node proxies.
 const REUSE_TIME: Duration = Duration::from_secs(2);
 
 /// How long the server accepts them, so that a session does not extend a certificate.
@@ -47,10 +50,12 @@ const MAX_FRAME: u32 = 256 * 1024;
 /// How much encrypted data one system call sends.
 pub(crate) const SEND_BUFFER: Option<usize> = Some(512 * 1024);
 
-/// The address, the SNI, and whether the connections are HTTP: all that the server learns from a handshake.
+/// The address, the SNI, and whether the connections are HTTP: all that the server learns from a
+/// handshake.
 type Key = (SocketAddr, String, bool);
 
-/// The result of the first handshake, for which other connections wait, with the window of each. `None` after a failure, and for a sidecar.
+/// The result of the first handshake, for which other connections wait, with the window of each.
+/// `None` after a failure, and for a sidecar.
 type Slot = OnceCell<Option<(SendRequest<Bytes>, VerifiedPeer, u32)>>;
 
 /// The sessions of one pod, with their numbers of connections.
@@ -63,13 +68,15 @@ impl Sessions {
     fn slot(&self, key: Key) -> Arc<Slot> {
         let mut slots = self.lock();
         let (slot, count) = slots.entry(key).or_insert_with_key(|key| {
-            let (sessions, key) = (self.clone(), key.clone());
+            let sessions = self.clone();
+            let key = key.clone();
             tokio::spawn(async move {
                 sleep(REUSE_TIME).await;
                 sessions.lock().remove(&key);
             });
             (Arc::default(), 0)
         });
+
         *count += 1;
         if count.is_multiple_of(MAX_CONNECTIONS) {
             std::mem::take(slot)
@@ -83,19 +90,19 @@ impl Sessions {
     }
 }
 
-/// Opens a connection in a session if that is possible, and otherwise with its own handshake. `handshake` gets the protocol to offer.
+/// Opens a connection in a session if that is possible, and otherwise with its own handshake.
+/// `handshake` gets the protocol to offer.
 pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer), DialError>>>(
     proxy: &PodProxy,
     target: MtlsTarget<'_>,
     is_http: bool,
     handshake: impl Fn(Option<&'static str>) -> F,
 ) -> Result<(Mtls<TlsServer>, VerifiedPeer), DialError> {
-    let (slot, mut single) = (
-        proxy
-            .sessions
-            .slot((target.address, target.sni.to_owned(), is_http)),
-        None,
-    );
+    let slot = proxy
+        .sessions
+        .slot((target.address, target.sni.to_owned(), is_http));
+
+    let mut single = None;
     let first = async {
         match handshake(Some(SESSION_ALPN)).await {
             Ok((server, peer))
@@ -114,6 +121,7 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
             }
         }
     };
+
     if let Some((requests, peer, window)) = slot.get_or_init(|| first).await.clone()
         && target.expect.accepts(target.trust_domain, &peer.id)
         && proxy.node.bundles.load().still_trusts(&peer)
@@ -123,6 +131,7 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
     {
         return Ok((Either::Right(stream.with_memory(memory)), peer));
     }
+
     let (server, peer) = match single {
         Some(result) => result?,
         None => handshake(None).await?,
@@ -143,6 +152,7 @@ async fn start(
         .handshake(BatchedIo::new(server))
         .await?;
     let session = Box::pin(proxy.ended.clone().run_until_cancelled_owned(session));
+
     // Its connections report the error.
     proxy
         .node
@@ -159,6 +169,7 @@ async fn open(requests: SendRequest<Bytes>, address: SocketAddr) -> Option<Tunne
         .ok()?
         .send_request(request, false)
         .ok()?;
+
     Some(TunnelStream::new(
         to_server,
         response.await.ok()?.into_body(),
@@ -178,11 +189,14 @@ pub(crate) async fn serve(
         .max_frame_size(MAX_FRAME)
         .max_header_list_size(1_024)
         .handshake(BatchedIo::new(client));
+
     let mut session = timeout(HANDSHAKE_TIMEOUT, handshake)
         .await?
         .map_err(io::Error::other)?;
     let end = Instant::now() + ACCEPT_TIME;
-    let (mut checks, mut was_unused) = (interval_at(end, ACCEPT_TIME), false);
+    let mut checks = interval_at(end, ACCEPT_TIME);
+    let mut was_unused = false;
+
     loop {
         tokio::select! {
             request = session.accept() => {
@@ -209,7 +223,7 @@ pub(crate) async fn serve(
 
 #[cfg(test)]
 mod tests {
-    use federation_kit::testing::fixtures;
+    use federation_testkit::fixtures;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::mpsc;
     use tokio::time::advance;
@@ -226,8 +240,10 @@ mod tests {
         let first = slot(false);
         assert!(!Arc::ptr_eq(&first, &slot(true)));
         assert!((1..MAX_CONNECTIONS).all(|_| Arc::ptr_eq(&first, &slot(false))));
+
         let second = slot(false);
         assert!(!Arc::ptr_eq(&first, &second));
+
         timeout(REUSE_TIME * 2, std::future::pending::<()>())
             .await
             .unwrap_err();
@@ -236,8 +252,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn server_refuses_excess_and_late_connections_and_ends_an_unused_session() {
-        let ((near, far), (streams, mut accepted)) =
-            (tokio::io::duplex(4_096), mpsc::unbounded_channel());
+        let (near, far) = tokio::io::duplex(4_096);
+        let (streams, mut accepted) = mpsc::unbounded_channel();
         let accept = move |stream, permit| streams.send((stream, permit)).unwrap();
         let server = tokio::spawn(async {
             serve(
@@ -282,21 +298,22 @@ mod tests {
 
     #[tokio::test]
     async fn server_refuses_connections_whose_windows_exceed_the_budget() {
-        let ((near, far), (streams, mut accepted)) =
-            (tokio::io::duplex(4_096), mpsc::unbounded_channel());
+        let (near, far) = tokio::io::duplex(4_096);
+        let (streams, mut accepted) = mpsc::unbounded_channel();
         let accept = move |stream, _| streams.send(stream).unwrap();
-        let (permits, budget) = (
-            Arc::new(Semaphore::new(20_000)),
-            Budgets::default().for_pod("a/b"),
-        );
+        let permits = Arc::new(Semaphore::new(20_000));
+        let budget = Budgets::default().for_pod("a/b");
         tokio::spawn(async move { serve(far, &permits, &budget, accept).await });
+
         let (requests, session) = client_options().handshake(near).await.unwrap();
         tokio::spawn(session);
         let mut opened = Vec::new();
         for _ in 0..200 {
             opened.extend(open(requests.clone(), ADDRESS).await);
         }
+
         assert_eq!(opened.len(), 128);
+
         drop(accepted.recv().await);
         assert!(open(requests, ADDRESS).await.is_some());
     }
@@ -307,6 +324,7 @@ mod tests {
         let (requests, session) = client_options().handshake(near).await.unwrap();
         tokio::spawn(session);
         tokio::spawn(open(requests, ADDRESS));
+
         let mut server = h2::server::handshake(far).await.unwrap();
         let (request, _) = server.accept().await.unwrap().unwrap();
         let text = format!(

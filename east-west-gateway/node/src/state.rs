@@ -51,14 +51,17 @@ pub(crate) struct Access {
 }
 
 impl Node {
-    /// Passes the configuration on to the pods. A pod that has left has no policies, because its clients stop using mTLS.
+    /// Passes the configuration on to the pods. A pod that has left has no policies, because its
+    /// clients stop using mTLS.
     pub(crate) fn update_pods(&self) {
         let config = self.config.borrow();
         let Some(federation) = &config.federation else {
             return;
         };
+
         self.pods.send_modify(|pods| {
             pods.retain(|uid, _| config.pods.contains_key(uid));
+
             for (uid, pod) in &config.pods {
                 let left = || {
                     let last = pods.get(uid)?.access.borrow().member.as_ref().clone();
@@ -71,13 +74,16 @@ impl Node {
                         .into(),
                     )
                 };
+
                 let Some(member) = pod.member.clone().or_else(left) else {
                     continue;
                 };
+
                 let access = Access {
                     member,
                     federation: Arc::clone(federation),
                 };
+
                 let new = || {
                     Pod {
                         name: pod.name.clone(),

@@ -43,6 +43,7 @@ pub(crate) fn close_server(server: &Server) {
         Either::Right(Either::Left(tls)) => tls.get_ref().0,
         Either::Right(Either::Right(_in_session)) => return,
     };
+
     close(match transport {
         Either::Left(direct) => direct,
         Either::Right(tunnel) => tunnel.get_ref().0,

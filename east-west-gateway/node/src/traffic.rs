@@ -1,4 +1,5 @@
-//! Statistics for the dashboard and the service graph. As with sidecars, the proxy of the client reports a connection if it can.
+//! Statistics for the dashboard and the service graph. As with sidecars, the proxy of the client
+//! reports a connection if it can.
 
 use std::convert::Infallible;
 
@@ -26,20 +27,22 @@ pub(crate) fn key(
         inbound,
         ..
     } = connection;
-    let (id, description) = (
-        peer.as_ref().map(|peer| &peer.id),
-        peer.as_ref().and_then(|peer| peer.description.as_deref()),
-    );
+
+    let id = peer.as_ref().map(|peer| &peer.id);
+    let description = peer.as_ref().and_then(|peer| peer.description.as_deref());
     let (workload, mut cluster) =
         WorkloadInfo::identify(description, id, &federation.trust.cluster_domains);
+
     if inbound.is_none() && is_connected && service.is_some() {
         cluster.get_or_insert_with(|| federation.trust.cluster.clone());
     }
+
     let own = WorkloadId::new(
         Some(federation.trust.cluster.clone()),
         &member.workload.namespace,
         &member.workload.name,
     );
+
     let other = WorkloadId::new(cluster, &workload.namespace, &workload.name);
     let (source, destination) = match inbound {
         None => (own, other),
@@ -48,11 +51,13 @@ pub(crate) fn key(
         }
         Some(_) => (other, own),
     };
+
     let security = if is_connected {
         Security::with_peer(id, &federation.trust.trust_domain)
     } else {
         Security::Unknown
     };
+
     let host = Name::new(service.as_ref().map_or("", |(_, host)| host));
     let edge = Edge {
         source,
@@ -61,11 +66,13 @@ pub(crate) fn key(
         protocol: TrafficProtocol::Tcp,
         security,
     };
+
     let import = if inbound.is_none() {
         edge.import()
     } else {
         None
     };
+
     Some(TrafficKey {
         import,
         edge: Some(edge.into()),

@@ -1,4 +1,5 @@
-//! Sends an HTTP connection of a pod to its waypoint. The node proxy of the server does this, so no client can avoid the waypoint.
+//! Sends an HTTP connection of a pod to its waypoint. The node proxy of the server does this, so no
+//! client can avoid the waypoint.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,7 +18,8 @@ use crate::connection::{Connection, PodProxy};
 use crate::outbound::Dialer;
 use crate::stream::Server;
 
-/// How long failed handshakes are repeated. The waypoint can learn of a pod later than the node proxy.
+/// How long failed handshakes are repeated. The waypoint can learn of a pod later than the node
+/// proxy.
 const RETRY_TIME: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -28,12 +30,15 @@ pub(crate) async fn connect(
     inbound: &Inbound,
     source_port: u16,
 ) -> Result<Server, String> {
-    let (access, started) = (proxy.pod.access.borrow().clone(), Instant::now());
+    let access = proxy.pod.access.borrow().clone();
+    let started = Instant::now();
+
     let PodWaypoint { name, route, .. } = access
         .member
         .waypoint
         .as_ref()
         .ok_or("the pod has left its waypoint")?;
+
     let mut server = loop {
         match (Dialer {
             proxy,
@@ -52,15 +57,15 @@ pub(crate) async fn connect(
             Err(None) => return Err(format!("the waypoint {name} has no ready pod")),
         }
     };
+
     let send = async {
         let workload = access
             .member
             .workload
             .description(&access.federation.trust.cluster);
-        let (peer, host) = (
-            connection.peer.as_ref(),
-            connection.service.as_ref().map(|(_, host)| &**host),
-        );
+        let peer = connection.peer.as_ref();
+        let host = connection.service.as_ref().map(|(_, host)| &**host);
+
         server
             .write_all(&header(
                 &access.member.id,
@@ -71,14 +76,17 @@ pub(crate) async fn connect(
                 source_port,
             )?)
             .await?;
+
         server.flush().await
     };
+
     send.await
         .map_err(|error| format!("waypoint {name}: {error}"))?;
     Ok(server)
 }
 
-/// The PROXY header that describes the client. `workload` is the description of the `pod`, and `host` the name of its first Service.
+/// The PROXY header that describes the client. `workload` is the description of the `pod`, and
+/// `host` the name of its first Service.
 fn header(
     pod: &SpiffeId,
     workload: &str,
@@ -88,10 +96,12 @@ fn header(
     source_port: u16,
 ) -> io::Result<Vec<u8>> {
     let client = inbound.client.as_ref();
+
     // After routing, the peer is the waypoint.
     let description = peer
         .filter(|peer| Some(&peer.id) == client)
         .and_then(|peer| peer.description.as_deref());
+
     let workloads = format!(
         "description={workload}|{pod}|description={}",
         description.unwrap_or_default()
@@ -100,6 +110,7 @@ fn header(
         .service
         .as_ref()
         .and_then(|_| inbound.server_name.rsplit("_.").next());
+
     let records = [
         (Record::Identity, client.map(ToString::to_string)),
         (
@@ -113,6 +124,7 @@ fn header(
         (Record::Service, named.or(host).map(str::to_ascii_lowercase)),
         (Record::Workloads, Some(workloads)),
     ];
+
     let addresses = (
         SocketAddr::new(inbound.source, source_port),
         inbound.destination,
@@ -121,6 +133,7 @@ fn header(
     let mut present = records
         .into_iter()
         .filter_map(|(record, value)| Some((record as u8, value?)));
+
     present
         .try_fold(start, |header, (record, value)| {
             header.write_tlv(record, value.as_bytes())
@@ -131,8 +144,8 @@ fn header(
 #[cfg(test)]
 mod tests {
     use agent_ambient::Hop;
-    use federation_kit::testing::fixtures;
     use federation_model::testing::parse;
+    use federation_testkit::fixtures;
 
     use super::*;
 
@@ -147,6 +160,7 @@ mod tests {
             service: Some(parse("demo/web:80")),
             hop: Hop::ToWaypoint,
         };
+
         let pod = parse("spiffe://east.lab/ns/demo/sa/web");
         let header = header(
             &pod,
@@ -156,6 +170,7 @@ mod tests {
             &inbound,
             4_711,
         );
+
         fixtures::assert_unchanged("waypoint-proxy-header.bin", header.unwrap());
     }
 }

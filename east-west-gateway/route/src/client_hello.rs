@@ -1,21 +1,28 @@
-//! Parses the first message of a TLS client (RFC 8446 section 4.1.2, RFC 5246 section 7.4.1.2) while it arrives.
+//! Parses the first message of a TLS client (RFC 8446 section 4.1.2, RFC 5246 section 7.4.1.2)
+//! while it arrives.
 //!
-//! [`HelloParser`] takes bytes in pieces of any size, and the split into TCP segments and TLS records does not affect
-//! the result. It keeps only the message without record headers; a caller that forwards the bytes must store them.
+//! [`HelloParser`] takes bytes in pieces of any size, and the split into TCP segments and TLS
+//! records does not affect the result. It keeps only the message without record headers; a caller
+//! that forwards the bytes must store them.
+//!
+//! It must reject each message whose server name Envoy does not read. A sidecar takes such a
+//! connection for plaintext, so a client without a certificate would reach the application through
+//! the gateway.
 
 use std::collections::BTreeSet;
 
 use crate::cursor::{Cursor, Short};
 
-/// Longest ClientHello, in bytes of the handshake message. Messages with post-quantum keys and tickets have a few
-/// thousand.
+/// Longest ClientHello, in bytes of the handshake message. Messages with post-quantum keys and
+/// tickets have a few thousand.
 pub const MAX_HELLO: usize = 32 * 1024;
-/// Maximum size of the TLS records of one ClientHello, in bytes. Limits memory if a client sends tiny records.
+/// Maximum size of the TLS records of one ClientHello, in bytes. Limits memory if a client sends
+/// tiny records.
 pub const MAX_WIRE: usize = 48 * 1024;
 /// Longest TLS record (RFC 8446 section 5.1).
 const MAX_RECORD: usize = 1 << 14;
-/// Longest accepted server name. Hostnames have at most 253 bytes; slightly longer ones are accepted here and
-/// rejected as invalid names later.
+/// Longest accepted server name. Hostnames have at most 253 bytes; slightly longer ones are
+/// accepted here and rejected as invalid names later.
 const MAX_SERVER_NAME: usize = 512;
 
 const CONTENT_HANDSHAKE: u8 = 22;
@@ -23,6 +30,7 @@ const CLIENT_HELLO: u8 = 1;
 const EXTENSION_SERVER_NAME: u16 = 0;
 const EXTENSION_ALPN: u16 = 16;
 const EXTENSION_SUPPORTED_VERSIONS: u16 = 43;
+const EXTENSION_ENCRYPTED_HELLO: u16 = 0xfe0d;
 
 /// The fields of a ClientHello that a gateway uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,7 +124,8 @@ pub struct HelloParser {
 
 #[derive(Debug)]
 enum Record {
-    /// Within a record header, after `filled` bytes. `length` contains the length bytes read so far.
+    /// Within a record header, after `filled` bytes. `length` contains the length bytes read so
+    /// far.
     Header { filled: usize, length: u16 },
     /// Within a record, with `left` bytes to come.
     Body { left: usize },
@@ -149,6 +158,7 @@ impl HelloParser {
                     let (taken, rest) = bytes.split_at_checked(part).unwrap_or((bytes, &[]));
                     self.message.extend_from_slice(taken);
                     bytes = rest;
+
                     self.record = match left.saturating_sub(taken.len()) {
                         0 => Record::Header {
                             filled: 0,
@@ -156,18 +166,25 @@ impl HelloParser {
                         },
                         left => Record::Body { left },
                     };
+
                     self.check_message_header()?;
                     if self.missing() == 0 {
+                        // The message must end with its record (RFC 8446 section 5.1).
+                        if matches!(self.record, Record::Body { .. }) {
+                            return Err(HelloError::Malformed(Flaw::Length));
+                        }
                         return self.body().map(Progress::Complete);
                     }
                 }
             }
         }
+
         Ok(Progress::NeedMore)
     }
 
     fn header_byte(&mut self, filled: usize, length: u16, byte: u8) -> Result<Record, HelloError> {
         let first_record = self.message.is_empty();
+
         match filled {
             0 if byte == CONTENT_HANDSHAKE => {}
             0 if first_record && byte.is_ascii_uppercase() => return Err(HelloError::PlainHttp),
@@ -179,19 +196,23 @@ impl HelloParser {
             1 if byte != 3 => return Err(HelloError::NotTls),
             _ => {}
         }
+
         let length = if filled >= 3 {
             (length << 8) | u16::from(byte)
         } else {
             0
         };
+
         if filled < 4 {
             return Ok(Record::Header {
                 filled: filled + 1,
                 length,
             });
         }
+
         let left = usize::from(length);
         self.wire = self.wire.saturating_add(5 + left);
+
         match left {
             0 => Err(HelloError::Malformed(Flaw::EmptyRecord)),
             _ if left > MAX_RECORD || self.wire > MAX_WIRE => Err(HelloError::TooLong),
@@ -216,6 +237,7 @@ impl HelloParser {
         {
             return Err(HelloError::Malformed(Flaw::OtherMessage));
         }
+
         let promised = self.message.len().saturating_add(self.missing());
         if promised > MAX_HELLO {
             Err(HelloError::TooLong)
@@ -233,9 +255,11 @@ fn parse_body(body: &[u8]) -> Result<ClientHello, HelloError> {
     let mut hello = Cursor::new(body);
     let legacy_version = hello.u16()?;
     hello.take(32)?; // random
+
     let session_id = hello.vec8()?;
     let cipher_suites = hello.vec16()?;
     let compression = hello.vec8()?;
+
     let suites = cipher_suites.bytes().len();
     if session_id.bytes().len() > 32
         || suites == 0
@@ -244,23 +268,28 @@ fn parse_body(body: &[u8]) -> Result<ClientHello, HelloError> {
     {
         return Err(HelloError::Malformed(Flaw::Length));
     }
+
     let legacy = if legacy_version >= 0x0303 {
         TlsVersion::Tls12
     } else {
         TlsVersion::Unsupported
     };
+
     let mut found = ClientHello {
         server_name: None,
         alpn: Vec::new(),
         tls_version: legacy,
     };
+
     if hello.is_empty() {
         return Ok(found); // Extensions are optional up to TLS 1.2.
     }
+
     let mut extensions = hello.vec16()?;
     if !hello.is_empty() {
         return Err(HelloError::Malformed(Flaw::Length));
     }
+
     let mut seen = BTreeSet::new();
     while !extensions.is_empty() {
         let kind = extensions.u16()?;
@@ -268,13 +297,16 @@ fn parse_body(body: &[u8]) -> Result<ClientHello, HelloError> {
         if !seen.insert(kind) {
             return Err(HelloError::Malformed(Flaw::RepeatedExtension));
         }
+
         match kind {
             EXTENSION_SERVER_NAME => found.server_name = Some(server_name(data)?),
             EXTENSION_ALPN => found.alpn = alpn(data)?,
             EXTENSION_SUPPORTED_VERSIONS => found.tls_version = tls_version(data)?,
+            EXTENSION_ENCRYPTED_HELLO => check_encrypted_hello(data)?,
             _ => {}
         }
     }
+
     Ok(found)
 }
 
@@ -285,6 +317,7 @@ fn server_name(mut data: Cursor<'_>) -> Result<Box<str>, HelloError> {
     let text = std::str::from_utf8(name)
         .ok()
         .filter(|name| name.is_ascii());
+
     match text {
         Some(text) if (1..=MAX_SERVER_NAME).contains(&name.len()) => {
             if kind == 0 && list.is_empty() && data.is_empty() {
@@ -305,10 +338,30 @@ fn alpn(mut data: Cursor<'_>) -> Result<Vec<Box<[u8]>>, HelloError> {
     while !list.is_empty() {
         names.push(Box::from(list.vec8()?.bytes()));
     }
+
     if !data.is_empty() || names.is_empty() || names.iter().any(|name| name.is_empty()) {
         return Err(HelloError::Malformed(Flaw::Alpn));
     }
+
     Ok(names)
+}
+
+/// BoringSSL decodes the outer form of this extension before the server name, also without a key
+/// for it.
+fn check_encrypted_hello(mut data: Cursor<'_>) -> Result<(), HelloError> {
+    const OUTER: u8 = 0;
+    if data.u8()? != OUTER {
+        return Ok(());
+    }
+
+    data.take(5)?; // cipher_suite, config_id
+    data.vec16()?; // enc
+    data.vec16()?; // payload
+    if data.is_empty() {
+        Ok(())
+    } else {
+        Err(HelloError::Malformed(Flaw::Length))
+    }
 }
 
 fn tls_version(mut data: Cursor<'_>) -> Result<TlsVersion, HelloError> {
@@ -316,6 +369,7 @@ fn tls_version(mut data: Cursor<'_>) -> Result<TlsVersion, HelloError> {
     if !data.is_empty() || list.is_empty() {
         return Err(HelloError::Malformed(Flaw::Length));
     }
+
     let mut tls_version = TlsVersion::Unsupported;
     while !list.is_empty() {
         tls_version = match (list.u16()?, tls_version) {
@@ -324,6 +378,7 @@ fn tls_version(mut data: Cursor<'_>) -> Result<TlsVersion, HelloError> {
             (_, before) => before,
         };
     }
+
     Ok(tls_version)
 }
 

@@ -31,7 +31,8 @@ impl ClientKey {
         Self(NonZeroU64::new(id.0).unwrap_or(NonZeroU64::MIN))
     }
 
-    /// Encodes the key for a gateway that may forward the connection, and then reads only the ClientHello.
+    /// Encodes the key for a gateway that may forward the connection, and then reads only the
+    /// ClientHello.
     pub fn to_alpn(self) -> String {
         format!("{ALPN_PREFIX}{:x}", self.0)
     }
@@ -52,8 +53,9 @@ impl ClientKey {
         NonZeroU64::new(u64::from_be_bytes(bytes)).map(Self)
     }
 
-    /// The first `limit` of `all` in the order for this client. The chance to be first is proportional to the weight.
-    /// A new target or a higher weight only takes clients from others (weighted rendezvous hashing).
+    /// The first `limit` of `all` in the order for this client. The chance to be first is
+    /// proportional to the weight. A new target or a higher weight only takes clients from others
+    /// (weighted rendezvous hashing).
     pub(crate) fn order<T>(
         self,
         all: impl IntoIterator<Item = T>,
@@ -68,8 +70,8 @@ impl ClientKey {
         all.into_iter().map(|(_, item)| item).take(limit).collect()
     }
 
-    /// A value from an exponential distribution with the weight as its rate. The smallest of several such values
-    /// belongs to each target with a chance proportional to its weight.
+    /// A value from an exponential distribution with the weight as its rate. The smallest of
+    /// several such values belongs to each target with a chance proportional to its weight.
     fn distance(self, (address, weight): (SocketAddr, u32)) -> f64 {
         let hash = mix(self.0.get() ^ mix(number(address.ip()) ^ u64::from(address.port())));
         // Above 0 and at most 1. 32 bits are enough to distinguish a few thousand targets.
@@ -105,28 +107,28 @@ mod tests {
 
     #[test]
     fn weight_change_moves_few_clients() {
-        let (before, after) = (
-            [(1, 700), (2, 200), (3, 100)],
-            [(1, 500), (2, 400), (3, 100)],
-        );
-        let (mut firsts, mut moved) = (BTreeMap::new(), 0);
+        let before = [(1, 700), (2, 200), (3, 100)];
+        let after = [(1, 500), (2, 400), (3, 100)];
+        let mut firsts = BTreeMap::new();
+        let mut moved = 0;
+
         for number in 0..10_000 {
-            let (was, is) = (
-                first(client(number), &before),
-                first(client(number), &after),
-            );
+            let was = first(client(number), &before);
+            let is = first(client(number), &after);
             *firsts.entry(was).or_insert(0_u32) += 1;
             moved += u32::from(was != is);
             assert!(was == is || (was != 2 && is != 1), "{was} to {is}");
             let without = first(client(number), &before[..2]);
             assert!(without == was || was == 3, "{was} to {without}");
         }
+
         for (target, expected) in [(1, 7_000), (2, 2_000), (3, 1_000)] {
             assert!(
                 firsts[&target].abs_diff(expected) < 200,
                 "{target}: {firsts:?}"
             );
         }
+
         // At least 2,000 clients must move.
         assert!((1_800..2_600).contains(&moved), "{moved}");
     }
@@ -137,6 +139,7 @@ mod tests {
             ["192.0.2.1", "::ffff:192.0.2.1"].map(|ip| ClientKey::of(ip.parse().unwrap()));
         assert_eq!(v4, mapped);
         assert_ne!(v4, ClientKey::of("2001:db8::1".parse().unwrap()));
+
         assert_eq!(
             ClientKey::from_bytes(ClientKey::to_bytes(Some(v4))),
             Some(v4)

@@ -1,12 +1,13 @@
-//! Detects the protocol of a local client, so that the gateway can reject a request in that protocol.
+//! Detects the protocol of a local client, so that the gateway can reject a request in that
+//! protocol.
 
-/// Maximum number of bytes to wait for the end of a request line (RFC 9112 section 3 recommends at least 8,000).
+/// Maximum number of bytes to wait for the end of a request line (RFC 9112 section 3 recommends at
+/// least 8,000).
 pub const MAX_LINE: usize = 8 * 1024;
 
 /// The start of every HTTP/2 connection (RFC 9113 section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The protocol of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientProtocol {
     /// HTTP/1: the client has sent a complete request line.
@@ -28,6 +29,7 @@ impl ClientProtocol {
         if PREFACE.starts_with(received) {
             return Self::NeedMore;
         }
+
         match received.iter().position(|byte| byte.is_ascii_control()) {
             Some(end) if is_request(received.get(..end).unwrap_or_default()) => Self::Http1,
             None if received.len() < MAX_LINE => Self::NeedMore,
@@ -67,6 +69,7 @@ mod tests {
             (&long, ClientProtocol::Other),
             (long.get(1..).unwrap_or_default(), ClientProtocol::NeedMore),
         ];
+
         for (received, expected) in cases {
             assert_eq!(
                 ClientProtocol::detect(received),

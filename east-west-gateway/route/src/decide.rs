@@ -1,13 +1,15 @@
-//! Decides what to do with a connection from another cluster: first by its ClientHello, then by the identity of the
-//! client.
+//! Decides what to do with a connection from another cluster: first by its ClientHello, then by the
+//! identity of the client.
 //!
-//! An unauthenticated client must not learn which services exist, except for services with end-to-end endpoints, whose
-//! own proxies answer. `Terminate` and `Refuse` therefore lead to the same handshake, and the gateway rejects the client only
-//! after it.
+//! An unauthenticated client must not learn which services exist, except for services with
+//! end-to-end endpoints, whose own proxies answer. `Terminate` and `Refuse` therefore lead to the
+//! same handshake, and the gateway rejects the client only after it.
 
 use std::net::SocketAddr;
 
-use agent_data_plane::{ClusterTag, Denial, ExportedPort, GatewayConfig, ServicePortId};
+use agent_data_plane::{
+    ClusterTag, Denial, ExportedPort, GatewayConfig, SNI_PREFIX, ServicePortId,
+};
 use federation_model::ids::ClusterId;
 use federation_model::spiffe_id::SpiffeId;
 
@@ -21,15 +23,16 @@ use crate::sni;
 /// The ALPN protocol between gateways: HTTP/2, in which each connection is a `CONNECT` request.
 pub const TUNNEL_ALPN: &str = "isthmus/3";
 
-/// The ALPN protocol of a single connection with a preamble. Node proxies use it with east-west gateways in both directions, and with each
-/// other outside of sessions.
+/// The ALPN protocol of a single connection with a preamble. Node proxies use it with east-west
+/// gateways in both directions, and with each other outside of sessions.
 pub const PREAMBLE_ALPN: &str = "isthmus/2";
 
-/// A further ALPN protocol, which no server selects. It says that the client is a gateway behind an HTTP proxy.
+/// A further ALPN protocol, which no server selects. It says that the client is a gateway behind an
+/// HTTP proxy.
 pub const PROXIED_ALPN: &str = "isthmus-proxied";
 
-/// ALPN protocols accepted from mesh clients: ours and those of Istio's gateways (`allIstioMtlsALPNs`), by
-/// preference.
+/// ALPN protocols accepted from mesh clients: ours and those of Istio's gateways
+/// (`allIstioMtlsALPNs`), by preference.
 pub const MESH_ALPN: [&str; 6] = [
     PREAMBLE_ALPN,
     "istio",
@@ -88,6 +91,7 @@ fn requested_name(hello: &ClientHello) -> Result<&str, RefusalReason> {
     if hello.tls_version == TlsVersion::Unsupported {
         return Err(RefusalReason::OldVersion);
     }
+
     let name = hello.server_name.as_deref().ok_or(RefusalReason::NoSni)?;
     if offers_mesh_alpn(hello) {
         Ok(name)
@@ -111,9 +115,12 @@ fn decide_service(
     if route.end_to_end && !is_exported {
         return Err(RefusalReason::NotExportedToCaller);
     }
+
     let candidates = Candidates::new(route, &subset)?;
+
     // A gateway that offers a session may not know the identities of sidecars yet.
     let may_relay = route.end_to_end || (is_exported && !offers_session(hello));
+
     let client = if route.sticky {
         hello
             .alpn
@@ -122,11 +129,17 @@ fn decide_service(
     } else {
         None
     };
+
     Ok(
         match may_relay
             .then(|| candidates.for_relay(Choice::new(random, client), MAX_ATTEMPTS))
             .flatten()
         {
+            // A node proxy passes TLS with another spelling to its application, as that of a client
+            // without a proxy.
+            Some(_) if !name.starts_with(SNI_PREFIX) => {
+                Decision::Refuse(RefusalReason::InvalidName)
+            }
             Some(endpoints) => Decision::Relay { target, endpoints },
             None => Decision::Terminate { target, subset },
         },
@@ -155,8 +168,8 @@ fn offers(hello: &ClientHello, protocol: &str) -> bool {
         .any(|offered| **offered == *protocol.as_bytes())
 }
 
-/// Authorizes a client by its cluster, which follows from the trust domain of its verified certificate. All errors
-/// are hidden reasons ([`RefusalReason::is_hidden`]).
+/// Authorizes a client by its cluster, which follows from the trust domain of its verified
+/// certificate. All errors are hidden reasons ([`RefusalReason::is_hidden`]).
 pub fn authorize<'a>(
     config: &'a GatewayConfig,
     target: &ServicePortId,
@@ -180,6 +193,7 @@ fn authorize_route<'a>(
     caller: &SpiffeId,
 ) -> Result<AuthorizedRoute<'a>, RefusalReason> {
     let cluster = authorize_session(config, caller)?;
+
     let route = route.ok_or(RefusalReason::UnknownName)?;
     match route.authorize(&config.trust, caller) {
         Ok(()) => Ok(AuthorizedRoute {
@@ -191,8 +205,8 @@ fn authorize_route<'a>(
     }
 }
 
-/// Authorizes a session, in which each connection is authorized by [`authorize`]. Returns the cluster of the client. All errors are
-/// hidden reasons.
+/// Authorizes a session, in which each connection is authorized by [`authorize`]. Returns the
+/// cluster of the client. All errors are hidden reasons.
 pub fn authorize_session<'a>(
     config: &'a GatewayConfig,
     caller: &SpiffeId,
@@ -202,13 +216,16 @@ pub fn authorize_session<'a>(
         .cluster_domains
         .get(caller.trust_domain())
         .ok_or(RefusalReason::UnknownCallerDomain)?;
+
     if caller.namespace().is_none() && !caller.is_gateway() {
         return Err(RefusalReason::NotAWorkload);
     }
+
     Ok(cluster)
 }
 
-/// Authorizes a health check. Only gateways of the clusterset may send them. All errors are hidden reasons.
+/// Authorizes a health check. Only gateways of the clusterset may send them. All errors are hidden
+/// reasons.
 pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), RefusalReason> {
     if !config
         .trust
@@ -217,6 +234,7 @@ pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), 
     {
         return Err(RefusalReason::UnknownCallerDomain);
     }
+
     if caller.is_gateway() {
         Ok(())
     } else {
@@ -224,8 +242,8 @@ pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), 
     }
 }
 
-/// Whether a forwarded connection to `target` is still allowed by a new configuration. It stays open if the gateway begins to
-/// terminate mTLS, because its endpoint has authorized it.
+/// Whether a forwarded connection to `target` is still allowed by a new configuration. It stays
+/// open if the gateway begins to terminate mTLS, because its endpoint has authorized it.
 pub fn check_relayed(config: &GatewayConfig, target: &ServicePortId) -> Result<(), RefusalReason> {
     match config.ingress.get(target) {
         None => Err(RefusalReason::UnknownName),

@@ -1,4 +1,5 @@
-//! Decides by its ClientHello whether a connection is for this cluster, or is forwarded to another one without terminating TLS.
+//! Decides by its ClientHello whether a connection is for this cluster, or is forwarded to another
+//! one without terminating TLS.
 
 use agent_data_plane::{ClusterTag, GatewayConfig, ReverseCluster};
 use federation_model::{ClusterId, SpiffeId};
@@ -49,6 +50,7 @@ pub fn destination<'a>(
             Ok(Destination::Local)
         };
     };
+
     match (arrival, config.paths.reverse_from.get(&tag)) {
         (
             Arrival::Public,
@@ -65,8 +67,8 @@ pub fn destination<'a>(
     }
 }
 
-/// Authorizes a reverse session, and returns the cluster that it leads to: the one in the client's certificate. All errors are hidden
-/// reasons.
+/// Authorizes a reverse session, and returns the cluster that it leads to: the one in the client's
+/// certificate. All errors are hidden reasons.
 pub fn authorize_reverse_session<'a>(
     config: &'a GatewayConfig,
     client: &SpiffeId,
@@ -107,6 +109,7 @@ mod tests {
             alpn: Vec::new(),
             tls_version: TlsVersion::Unsupported,
         };
+
         match destination(config, &hello, arrival) {
             Ok(Destination::Local) => "local".to_owned(),
             Ok(Destination::Reverse(cluster)) => cluster.to_string(),
@@ -122,11 +125,13 @@ mod tests {
             [Arrival::Public, Arrival::Internal, Arrival::Callback]
                 .map(|arrival| forwarded_to(config, cluster, arrival))
         };
+
         assert_eq!(by_arrival(&config, None), ["local", "-", "local"]);
         assert_eq!(by_arrival(&config, Some("south")), ["local", "-", "local"]);
         assert_eq!(by_arrival(&config, Some("west")), ["west", "west", "-"]);
         assert_eq!(by_arrival(&config, Some("shop")), ["-", "shop", "-"]);
         assert_eq!(by_arrival(&config, Some("east")), ["-", "-", "-"]);
+
         config.paths.uses_http_proxy = true;
         assert_eq!(by_arrival(&config, Some("east")), ["-", "outbound", "-"]);
     }
@@ -134,6 +139,7 @@ mod tests {
     #[test]
     fn only_gateways_of_expected_clusters_open_reverse_sessions() {
         let config = config();
+
         for (id, expected) in [
             ("spiffe://west.lab/isthmus/gateway", Some("west")),
             ("spiffe://west.lab/ns/demo/sa/echo", None),

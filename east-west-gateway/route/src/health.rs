@@ -1,8 +1,9 @@
 //! Passive health checks: a gateway ejects targets that fail, and retries them with a back-off.
 //!
-//! A target is ejected at its first failure. After a pause, one connection at a time retries it. A success ends the
-//! ejection, except for a target that fails repeatedly: it stays ejected for a minimum time that grows, so that an
-//! unstable link does not attract traffic again and again. Times are relative to any fixed start.
+//! A target is ejected at its first failure. After a pause, one connection at a time retries it. A
+//! success ends the ejection, except for a target that fails repeatedly: it stays ejected for a
+//! minimum time that grows, so that an unstable link does not attract traffic again and again.
+//! Times are relative to any fixed start.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 const HOLD: Duration = Duration::from_secs(2);
 /// Longest minimum ejection.
 const LONGEST_HOLD: Duration = Duration::from_secs(60);
-/// How long a target must stay without a response to be [`TargetHealth::Unresponsive`]. A busy machine can stall for a moment.
+/// How long a target must stay without a response to be [`TargetHealth::Unresponsive`]. A busy
+/// machine can stall for a moment.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time without failures after which a target counts as never failed.
 const MEMORY: Duration = Duration::from_secs(120);
@@ -26,7 +28,8 @@ const MEMORY: Duration = Duration::from_secs(120);
 pub enum Failure {
     /// The connection was refused at once, so that a retry costs no time.
     Refused,
-    /// Another target accepted first. One lost packet can cause that, so it does not prolong later ejections.
+    /// Another target accepted first. One lost packet can cause that, so it does not prolong later
+    /// ejections.
     Slow,
     /// There was no response, so that a retry costs a client the timeout.
     NoResponse,
@@ -89,20 +92,25 @@ impl FailedTarget {
                 *self = Self::new(failure, now);
                 return;
             }
-            (self.ejected_at, self.failures) = (now, 0);
+            self.ejected_at = now;
+            self.failures = 0;
         }
+
         let earlier = self
             .failure()
             .map(|(earlier, _)| earlier)
             .filter(|earlier| *earlier != Failure::Slow);
+
         if earlier.is_none() && failure != Failure::Slow {
             self.ejections = self.ejections.saturating_add(1);
         }
+
         let failure = if failure == Failure::Slow {
             earlier.unwrap_or(failure)
         } else {
             failure
         };
+
         self.failures = self.failures.saturating_add(1);
         self.failing_since.get_or_insert(now);
         let next = now + doubled(PAUSE, self.failures - 1, LONGEST_PAUSE);
@@ -112,6 +120,7 @@ impl FailedTarget {
     /// Records a successful connection or probe.
     pub fn record_success(&mut self, now: Duration) {
         self.failing_since = None;
+
         if let State::Ejected { failure, .. } = self.state {
             let earliest = self.ejected_at + self.hold();
             self.state = if now >= earliest || failure == Failure::Slow {

@@ -1,6 +1,7 @@
 //! Follows the requests and responses of an HTTP/1.1 connection, to tell when it is idle.
 //!
-//! It changes and rejects nothing. After anything that it does not understand, the connection is never idle again.
+//! It changes and rejects nothing. After anything that it does not understand, the connection is
+//! never idle again.
 
 mod message;
 #[cfg(test)]
@@ -25,7 +26,8 @@ enum State {
 }
 
 impl HttpExchange {
-    /// Whether all requests and their responses are complete, so that the next request can use another connection.
+    /// Whether all requests and their responses are complete, so that the next request can use
+    /// another connection.
     pub fn is_idle(&self) -> bool {
         matches!(self.0, State::Idle)
     }
@@ -56,6 +58,7 @@ impl HttpExchange {
             self.0 = State::Opaque;
             return;
         };
+
         if feed(request, response).is_none() {
             self.0 = State::Opaque;
         } else if request.is_complete() && response.is_complete() {

@@ -1,5 +1,5 @@
-//! Load balancing: the order in which targets and endpoints are tried. Equal random numbers and clients give equal
-//! orders, so that tests and simulations are reproducible.
+//! Load balancing: the order in which targets and endpoints are tried. Equal random numbers and
+//! clients give equal orders, so that tests and simulations are reproducible.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -29,10 +29,12 @@ impl Choice {
     }
 }
 
-/// The targets of a port in the order to try them, at most `limit`: group by group, and by weight within a group.
+/// The targets of a port in the order to try them, at most `limit`: group by group, and by weight
+/// within a group.
 ///
-/// Ejected targets are skipped, and the others of their group take over. They come last, after all groups, because they
-/// may have recovered. Only targets that have not responded for some time are left out.
+/// Ejected targets are skipped, and the others of their group take over. They come last, after all
+/// groups, because they may have recovered. Only targets that have not responded for some time are
+/// left out.
 pub fn targets(
     port: &EgressListener,
     mut choice: Choice,
@@ -40,6 +42,7 @@ pub fn targets(
     health: impl Fn(&Target) -> TargetHealth,
 ) -> Vec<&Target> {
     let mut order = Vec::with_capacity(limit.min(16));
+
     let mut any_ejected = false;
     for group in port.groups.iter() {
         let usable = |target: &&Target| {
@@ -51,6 +54,7 @@ pub fn targets(
         let room = limit.saturating_sub(order.len());
         order.extend(choose(left, &mut choice, room));
     }
+
     if any_ejected {
         let is_last_resort = |target: &&Target| health(target) == TargetHealth::LastResort;
         for group in port.groups.iter() {
@@ -59,6 +63,7 @@ pub fn targets(
             order.extend(choose(left, &mut choice, room));
         }
     }
+
     order
 }
 
@@ -72,12 +77,14 @@ fn choose<'a>(mut left: Vec<&'a Target>, choice: &mut Choice, limit: usize) -> V
             });
         }
     };
+
     let mut chosen = Vec::new();
     while chosen.len() < limit && !left.is_empty() {
         let total: u64 = left
             .iter()
             .map(|target| u64::from(target.weight.max(1)))
             .sum();
+
         let mut ticket = random.below(total);
         let position = left.iter().position(|target| {
             let weight = u64::from(target.weight.max(1));
@@ -85,13 +92,16 @@ fn choose<'a>(mut left: Vec<&'a Target>, choice: &mut Choice, limit: usize) -> V
             ticket = ticket.saturating_sub(weight);
             hit
         });
+
         // `ticket` is less than the sum of all weights, so a target is always found.
         chosen.push(left.swap_remove(position.unwrap_or(0)));
     }
+
     chosen
 }
 
-/// What session affinity hashes. A forwarding gateway has one address for several clusters, so the cluster changes its port.
+/// What session affinity hashes. A forwarding gateway has one address for several clusters, so the
+/// cluster changes its port.
 fn hashed_address(target: &Target) -> SocketAddr {
     let cluster = target.via.cluster_tag().map_or(0, ClusterTag::low_bits);
     SocketAddr::new(target.address.ip(), target.address.port() ^ cluster)
@@ -104,9 +114,11 @@ pub fn endpoints(all: &BTreeSet<SocketAddr>, choice: Choice, limit: usize) -> Ve
         Choice::Client(client) => return client.order(all.iter().copied(), limit, |at| (*at, 1)),
     };
     let wanted = limit.min(all.len());
-    // Floyd's algorithm samples positions, and one pass finds the endpoints, so that a large set is not copied for
-    // each connection.
+
+    // Floyd's algorithm samples positions, and one pass finds the endpoints, so that a large set is
+    // not copied for each connection.
     let mut positions: Vec<usize> = Vec::with_capacity(wanted);
+
     for upper in all.len().saturating_sub(wanted)..all.len() {
         let position = usize::try_from(random.below(upper as u64 + 1)).unwrap_or(upper);
         positions.push(if positions.contains(&position) {
@@ -115,11 +127,13 @@ pub fn endpoints(all: &BTreeSet<SocketAddr>, choice: Choice, limit: usize) -> Ve
             position
         });
     }
+
     // The sample is unbiased but its order is not, so shuffle it.
     for last in (1..positions.len()).rev() {
         let other = usize::try_from(random.below(last as u64 + 1)).unwrap_or(last);
         positions.swap(last, other);
     }
+
     let mut found = vec![None; positions.len()];
     for (index, endpoint) in all.iter().enumerate() {
         if let Some(rank) = positions.iter().position(|position| *position == index)
@@ -128,6 +142,7 @@ pub fn endpoints(all: &BTreeSet<SocketAddr>, choice: Choice, limit: usize) -> Ve
             *slot = Some(*endpoint);
         }
     }
+
     found.into_iter().flatten().collect()
 }
 

@@ -1,6 +1,8 @@
-//! Finds the end of one direction of TLS in the tunnel of an HTTP proxy, which does not forward a half-close.
+//! Finds the end of one direction of TLS in the tunnel of an HTTP proxy, which does not forward a
+//! half-close.
 
-/// Replaces the FIN. It follows a complete record, and no record begins with it (RFC 8446 section 5.1).
+/// Replaces the FIN. It follows a complete record, and no record begins with it (RFC 8446 section
+/// 5.1).
 pub const END_MARK: u8 = 0;
 
 /// A position in a sequence of TLS records.
@@ -58,9 +60,11 @@ impl RecordPosition {
                     (Self::in_body(missing.saturating_sub(step)), step)
                 }
             };
+
             *self = next;
             offset = offset.saturating_add(step.into());
         }
+
         offset
     }
 
@@ -86,6 +90,7 @@ mod tests {
             &[23, 3, 3, 0, 1, 0],
         ]
         .concat();
+
         let sent = [&records[..], &[END_MARK, 23]].concat();
         for size in 1..=sent.len() {
             let mut position = RecordPosition::default();
@@ -96,6 +101,7 @@ mod tests {
                 "{size}"
             );
         }
+
         assert_eq!(RecordPosition::after(&records), RecordPosition::Boundary);
         assert_eq!(
             RecordPosition::after(&records[..10]),

@@ -1,6 +1,7 @@
 //! Reasons for rejected connections. The set is closed, because they are metric labels.
 
-/// Why a connection was rejected. Some reasons must look the same to the client; see [`RefusalReason::is_hidden`].
+/// Why a connection was rejected. Some reasons must look the same to the client; see
+/// [`RefusalReason::is_hidden`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RefusalReason {
     /// The ClientHello has no `server_name`.
@@ -49,6 +50,8 @@ pub enum RefusalReason {
     SlowHandshake,
     /// The limit of connections is reached.
     TooManyConnections,
+    /// A newer connection has evicted this one before its client was verified.
+    TooManyHandshakes,
     /// The limit for the called service is reached.
     ServiceLimit,
     /// The limit for the calling cluster is reached.
@@ -61,6 +64,10 @@ pub enum RefusalReason {
     RelayLimit,
     /// A load balancer should have sent a PROXY protocol header, and did not.
     NoProxyHeader,
+    /// The peer is not among the load balancers that may send a PROXY protocol header.
+    UntrustedProxy,
+    /// The client of an import is no pod or node of the cluster.
+    NotLocal,
     /// The gateway has no configuration or no certificate yet.
     NotReady,
     /// The service has no ready endpoint.
@@ -73,7 +80,7 @@ pub enum RefusalReason {
 
 impl RefusalReason {
     /// All reasons, in the order in which they can occur.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 36] = [
         Self::NoSni,
         Self::InvalidName,
         Self::UnknownSubset,
@@ -97,12 +104,15 @@ impl RefusalReason {
         Self::HandshakeFailed,
         Self::SlowHandshake,
         Self::TooManyConnections,
+        Self::TooManyHandshakes,
         Self::ServiceLimit,
         Self::ClusterLimit,
         Self::WrongCluster,
         Self::NoReverseSession,
         Self::RelayLimit,
         Self::NoProxyHeader,
+        Self::UntrustedProxy,
+        Self::NotLocal,
         Self::NotReady,
         Self::NoEndpoint,
         Self::Unreachable,
@@ -135,12 +145,15 @@ impl RefusalReason {
             Self::HandshakeFailed => "handshake_failed",
             Self::SlowHandshake => "slow_handshake",
             Self::TooManyConnections => "too_many_connections",
+            Self::TooManyHandshakes => "too_many_handshakes",
             Self::ServiceLimit => "service_limit",
             Self::ClusterLimit => "cluster_limit",
             Self::WrongCluster => "wrong_cluster",
             Self::NoReverseSession => "no_reverse_session",
             Self::RelayLimit => "relay_limit",
             Self::NoProxyHeader => "no_proxy_header",
+            Self::UntrustedProxy => "untrusted_proxy",
+            Self::NotLocal => "not_local",
             Self::NotReady => "not_ready",
             Self::NoEndpoint => "no_endpoint",
             Self::Unreachable => "unreachable",
@@ -148,8 +161,8 @@ impl RefusalReason {
         }
     }
 
-    /// Whether the reason could reveal which services exist. Clients get `access_denied` for all of these, after the
-    /// handshake.
+    /// Whether the reason could reveal which services exist. Clients get `access_denied` for all of
+    /// these, after the handshake.
     pub fn is_hidden(self) -> bool {
         matches!(
             self,

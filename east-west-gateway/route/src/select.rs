@@ -40,6 +40,7 @@ impl<'a> Candidates<'a> {
                 .copied()
                 .collect(),
         };
+
         Ok(Self {
             route,
             endpoints,
@@ -47,12 +48,14 @@ impl<'a> Candidates<'a> {
         })
     }
 
-    /// The endpoints to forward TLS to, in the order to try them. `None` if the gateway terminates mTLS for this connection: the first
-    /// choice has no sidecar, or the client does not know the identity of any.
+    /// The endpoints to forward TLS to, in the order to try them. `None` if the gateway terminates
+    /// mTLS for this connection: the first choice has no sidecar, or the client does not know the
+    /// identity of any.
     pub fn for_relay(&self, choice: Choice, limit: usize) -> Option<Vec<SocketAddr>> {
         if self.endpoints.is_empty() {
             return self.route.end_to_end.then(Vec::new);
         }
+
         let is_verifiable = |address: &SocketAddr| {
             let identity = self.traits(address).map(|traits| traits.identity);
             !self.route.is_end_to_end(address)
@@ -61,6 +64,7 @@ impl<'a> Candidates<'a> {
                     .as_ref()
                     .is_none_or(|it| Some(it.identity) == identity)
         };
+
         let mut order = self.order(is_verifiable, choice, limit);
         let is_relayed = order
             .first()
@@ -69,13 +73,14 @@ impl<'a> Candidates<'a> {
         is_relayed.then_some(order)
     }
 
-    /// The endpoints for a connection whose mTLS the gateway has terminated. Those with a sidecar are used only if there are no
-    /// others, because they may require mTLS.
+    /// The endpoints for a connection whose mTLS the gateway has terminated. Those with a sidecar
+    /// are used only if there are no others, because they may require mTLS.
     pub fn for_plaintext(&self, choice: Choice, limit: usize) -> Vec<SocketAddr> {
         let has_others = self
             .endpoints
             .iter()
             .any(|address| !self.route.is_end_to_end(address));
+
         self.order(
             |address| !(has_others && self.route.is_end_to_end(address)),
             choice,
@@ -83,7 +88,8 @@ impl<'a> Candidates<'a> {
         )
     }
 
-    /// The selected endpoint comes first. Its substitutes have the same order in all gateways, so that session affinity lasts.
+    /// The selected endpoint comes first. Its substitutes have the same order in all gateways, so
+    /// that session affinity lasts.
     fn order(
         &self,
         is_usable: impl Fn(&SocketAddr) -> bool,
@@ -94,10 +100,12 @@ impl<'a> Candidates<'a> {
         let Some(selector) = &self.selector else {
             return pick::endpoints(&usable.collect(), choice, limit);
         };
+
         let (mut order, others): (Vec<_>, Vec<_>) = usable.partition(|address| {
             self.traits(address)
                 .is_some_and(|traits| traits.id == selector.id)
         });
+
         let substitutes = Choice::Client(ClientKey::of_endpoint(selector.id));
         order.extend(pick::endpoints(
             &BTreeSet::from_iter(others),

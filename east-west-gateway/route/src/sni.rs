@@ -1,6 +1,6 @@
 //! Server names for calls through a gateway, in Istio's format:
-//! `outbound_.<port>_.<subset>_.<service>.<namespace>.svc.clusterset.local`. Istio's own clients use
-//! `svc.cluster.local`, which means the same service.
+//! `outbound_.<port>_.<subset>_.<service>.<namespace>.svc.clusterset.local`. Istio's own clients use `svc.cluster.local`,
+//! which means the same service.
 
 use std::num::NonZeroU16;
 
@@ -12,12 +12,18 @@ use crate::refusal::RefusalReason;
 /// Accepted domains.
 const SUFFIXES: [&str; 2] = [".svc.clusterset.local", ".svc.cluster.local"];
 
-/// Parses a server name, ignoring case (RFC 4343). Returns the subset too, in lower case; it is empty if none is named. A
-/// [`ClusterTag`] is skipped.
+/// Parses a server name, ignoring case (RFC 4343). Returns the subset too, in lower case; it is
+/// empty if none is named. A [`ClusterTag`] is skipped.
 ///
 /// # Errors
 /// With [`RefusalReason::InvalidName`].
 pub fn parse(server_name: &str) -> Result<(ServicePortId, String), RefusalReason> {
+    // Envoy reads no server name from such a ClientHello, and a sidecar would take the connection
+    // for plaintext.
+    if server_name.len() > 255 || server_name.contains('\0') {
+        return Err(RefusalReason::InvalidName);
+    }
+
     let lower = server_name.to_ascii_lowercase();
     let (target, subset) = split(&lower).ok_or(RefusalReason::InvalidName)?;
     Ok((target, subset.to_owned()))
@@ -46,6 +52,7 @@ fn service_port(host: &str, port: &str) -> Option<ServicePortId> {
         namespace: namespace.parse().ok()?,
         name: service.parse().ok()?,
     };
+
     Some(ServicePortId {
         service,
         port: port_number(port)?,
@@ -74,12 +81,14 @@ mod tests {
                 subset.to_owned(),
             )
         };
+
         let service = |name: &str| subset(name, "");
         let long = format!(
             "outbound_.80_._.{}.demo.svc.clusterset.local",
             "a".repeat(300)
         );
         type Parsed = Result<(ServicePortId, String), RefusalReason>;
+
         let cases: [(&str, Parsed); 23] = [
             (
                 "outbound_.8080_.c_0123456789ab.v2_.echo.demo.svc.clusterset.local",
@@ -165,6 +174,7 @@ mod tests {
             ("", Err(RefusalReason::InvalidName)),
             (&long, Err(RefusalReason::InvalidName)),
         ];
+
         for (name, expected) in cases {
             assert_eq!(parse(name), expected, "{name}");
         }

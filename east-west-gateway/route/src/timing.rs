@@ -1,7 +1,8 @@
 //! All timeouts towards another cluster, derived from the measured round trips.
 //!
-//! Sending a new connection elsewhere is cheap, so it follows a short silence. A reset cannot be undone, so it needs a silence of many
-//! retransmission timeouts. Times are relative to any fixed start.
+//! Sending a new connection elsewhere is cheap, so it follows a short silence. A reset cannot be
+//! undone, so it needs a silence of many retransmission timeouts. Times are relative to any fixed
+//! start.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ const RETRANSMISSION: Duration = Duration::from_millis(200);
 const SYN_RETRANSMISSION: Duration = Duration::from_secs(1);
 /// The silence of a dead session, without round trips.
 const SILENCE: Duration = Duration::from_secs(3);
-/// The shortest time before another target is tried, and the time for endpoints of the local cluster.
+/// The shortest time before another target is tried, and the time for endpoints of the local
+/// cluster.
 pub const MIN_ATTEMPT_DELAY: Duration = Duration::from_millis(500);
 /// A changed route shows after one or two of these periods.
 const FASTEST_PERIOD: Duration = Duration::from_secs(2);
@@ -70,6 +72,7 @@ impl RoundTrips {
             .flatten()
             .min()
             .unwrap_or(ASSUMED);
+
         let slowest = self
             .slowest
             .values
@@ -77,7 +80,9 @@ impl RoundTrips {
             .flatten()
             .max()
             .unwrap_or(round_trip);
-        // Two retransmissions in a row take three timeouts. An outage must not raise the limits further.
+
+        // Two retransmissions in a row take three timeouts. An outage must not raise the limits
+        // further.
         Timing {
             round_trip,
             slowest: slowest.min((round_trip + RETRANSMISSION) * 3),
@@ -130,14 +135,14 @@ impl Timing {
         local.saturating_add(self.round_trip * 8)
     }
 
-    /// The silence after which open connections can be reset. Each further loss of a segment doubles its delay, so long stalls are
-    /// preceded by many shorter ones, which raise this limit.
+    /// The silence after which open connections can be reset. Each further loss of a segment
+    /// doubles its delay, so long stalls are preceded by many shorter ones, which raise this limit.
     pub fn silence_limit(self) -> Duration {
         (SILENCE + self.round_trip * 5).max(self.slowest * 8)
     }
 
-    /// The same if a client waits, and the gateway answers neither on any connection nor a new one. On a short link without loss, six
-    /// retransmission timeouts are evidence enough.
+    /// The same if a client waits, and the gateway answers neither on any connection nor a new one.
+    /// On a short link without loss, six retransmission timeouts are evidence enough.
     pub fn outage_limit(self) -> Duration {
         if self.is_long() || self.is_lossy() {
             self.silence_limit()

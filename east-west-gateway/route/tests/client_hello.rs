@@ -1,5 +1,5 @@
-//! Properties of the ClientHello parser: it parses the messages of rustls, never panics, and gives the same result
-//! however the bytes are split.
+//! Properties of the ClientHello parser: it parses the messages of rustls, never panics, and gives
+//! the same result however the bytes are split.
 
 #![allow(
     clippy::unwrap_used,
@@ -30,6 +30,7 @@ fn real_hello(
         .unwrap()
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();
+
     config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
     let mut client =
         ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap()).unwrap();
@@ -47,6 +48,7 @@ fn feed_in(parts: &[&[u8]]) -> Result<Progress, HelloError> {
             break;
         }
     }
+
     last
 }
 
@@ -93,11 +95,13 @@ fn hello_of_rustls_is_parsed() {
 fn every_split_gives_the_same_result() {
     let bytes = real_hello(NAME, &["istio"], &[&version::TLS13, &version::TLS12]);
     let whole = feed_in(&[&bytes]);
+
     for at in 0..bytes.len() {
         let (left, right) = bytes.split_at(at);
         assert_eq!(feed_in(&[left]), Ok(Progress::NeedMore), "at {at}");
         assert_eq!(feed_in(&[left, right]), whole, "at {at}");
     }
+
     let single: Vec<&[u8]> = bytes.chunks(1).collect();
     assert_eq!(feed_in(&single), whole);
 }
@@ -121,7 +125,9 @@ fn changed_hellos_are_handled() {
     let count: u32 =
         option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
     let hello = real_hello(NAME, &["istio", "h2"], &[&version::TLS13, &version::TLS12]);
-    let (mut random, mut complete) = (StdRng::seed_from_u64(1), 0);
+    let mut random = StdRng::seed_from_u64(1);
+    let mut complete = 0;
+
     for _ in 0..count {
         let mut bytes = hello.clone();
         for _ in 0..random.random_range(1..6) {
@@ -132,12 +138,14 @@ fn changed_hellos_are_handled() {
                 _ => bytes[at] = random.random(),
             }
         }
+
         if let Ok(Progress::Complete(hello)) = feed_in(&[&bytes]) {
             complete += 1;
             // The name comes from outside too.
             let _is_known = hello.server_name.map(|name| sni::parse(&name));
         }
     }
+
     assert!(complete > 0, "some changes do not matter");
 }
 

@@ -1,7 +1,9 @@
-//! Content hashes, with which an agent finds out whether the servers already have an export or bundle.
+//! Content hashes, with which an agent finds out whether the servers already have an export or
+//! bundle.
 //!
-//! The hash covers the encoded message. Its fields and maps are sorted and defaults are omitted, so a new field changes
-//! the hash only of items that use it. If two versions compute different hashes, the item is sent again.
+//! The hash covers the encoded message. Its fields and maps are sorted and defaults are omitted, so
+//! a new field changes the hash only of items that use it. If two versions compute different
+//! hashes, the item is sent again.
 
 use federation_model::{Bundle, Export, Generation, UnixMillis};
 use prost::Message;
@@ -19,11 +21,12 @@ pub const HASH_BYTES: usize = 33;
 pub struct ContentHash([u8; HASH_BYTES]);
 
 impl ContentHash {
-    /// Hashes an export. Two exports have the same hash if and only if [`Export::same_content`] is true.
+    /// Hashes an export. Two exports have the same hash if and only if [`Export::same_content`] is
+    /// true.
     pub fn of_export(export: &Export) -> Self {
         let mut message = wire::Export::from(export);
-        (message.generation, message.first_seen_unix_millis) =
-            (Generation::default().0, UnixMillis::default().0);
+        message.generation = Generation::default().0;
+        message.first_seen_unix_millis = UnixMillis::default().0;
         message.recovery = None;
         Self::of("export", &message)
     }
@@ -62,8 +65,10 @@ mod tests {
     #[test]
     fn content_hash_is_stable() {
         let bundle = Bundle::new("east.lab".parse().unwrap(), vec![], 7, 9);
+
         // sha256("bundle" 0x00, field 1 "east.lab", field 3 = 7, field 4 = 9)
         let expected = "0104bc40867bff56d1a8db3a7e2c3e9649516d41f30e25db9cc3bf5e8a6af77ff7";
+
         let hash: String = ContentHash::of_bundle(&bundle)
             .0
             .iter()

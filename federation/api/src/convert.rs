@@ -1,11 +1,12 @@
 //! Conversions between messages and `federation-model`, one type per file.
 //!
-//! `TryFrom` a message checks all limits and names the invalid field; `From` a reference to a model value cannot fail. The
-//! sender's identity is not converted: it comes from its certificate.
+//! `TryFrom` a message checks all limits and names the invalid field; `From` a reference to a model
+//! value cannot fail. The sender's identity is not converted: it comes from its certificate.
 //!
-//! Reading order: [`ConvertError`] and `field` → [`service_id`], [`gateway`] → [`cluster`], [`bundle`], [`vip`],
-//! [`export`], [`item`], [`drain`], [`global_host`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`traffic`], [`request_counts`], [`capacity`],
-//! [`health`].
+//! Reading order: [`ConvertError`] and `field` → [`service_id`], [`gateway`] → [`cluster`],
+//! [`bundle`], [`vip`], [`export`], [`item`], [`drain`], [`global_host`] → [`registration`],
+//! [`failover_inputs`], [`policy`] → [`measurements`], [`traffic`], [`request_counts`],
+//! [`capacity`], [`health`].
 
 pub mod bundle;
 pub mod capacity;

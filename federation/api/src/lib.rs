@@ -1,12 +1,14 @@
-//! The gRPC protocols: `.proto` files, the code generated from them, and conversions from and to `federation-model`.
+//! The gRPC protocols: `.proto` files, the code generated from them, and conversions from and to
+//! `federation-model`.
 //!
-//! Received messages are converted with `TryFrom`, which checks all limits and names the invalid field in its error.
-//! This crate opens no connections and makes no authorization decisions.
+//! Received messages are converted with `TryFrom`, which checks all limits and names the invalid
+//! field in its error. This crate opens no connections and makes no authorization decisions.
 //!
-//! Reading order: [`federation`] (agents and operators to servers) → [`raft`] (between servers) → [`convert`] → [`content_hash`].
+//! Reading order: [`federation`] (agents and operators to servers) → [`raft`] (between servers) →
+//! [`convert`] → [`content_hash`].
 //!
-//! Tests, in `tests/it`: `generated` compares `src/gen` with the `.proto` files, `round_trip` converts all values to
-//! messages and back, `invalid_messages` converts damaged messages.
+//! Tests, in `tests/it`: `generated` compares `src/gen` with the `.proto` files, `round_trip`
+//! converts all values to messages and back, `invalid_messages` converts damaged messages.
 
 /// Maximum size of a message to or from a federation server, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -50,5 +52,6 @@ pub mod raft {
     include!("gen/isthmus.raft.v1.rs");
 }
 
-/// The reason with which a server refuses a patch whose base it does not have. The agent then puts the whole export.
+/// The reason with which a server refuses a patch whose base it does not have. The agent then puts
+/// the whole export.
 pub const UNKNOWN_BASE: &str = "unknown_base";

@@ -147,7 +147,8 @@ const COMPLETIONS_EXAMPLE: &str = "\
 Example:
   source <(isthmus completions bash)";
 
-/// Install and operate a clusterset: inspect its clusters and services, and manage traffic, trust and the federation servers.
+/// Install and operate a clusterset: inspect its clusters and services, and manage traffic, trust
+/// and the federation servers.
 #[derive(Debug, Parser)]
 #[command(name = "isthmus", version = crate::verbs::version::with_commit(), after_help = EXAMPLES)]
 pub struct Arguments {
@@ -174,11 +175,12 @@ pub struct ConnectionArgs {
         value_delimiter = ','
     )]
     pub servers: Vec<String>,
-    /// Directory with the operator's certificate (cert.pem, key.pem) and the clusterset's CA (ca.pem).
+    /// Directory with the operator's certificate (cert.pem, key.pem) and the clusterset's CA
+    /// (ca.pem).
     #[arg(long, global = true, env = "ISTHMUS_IDENTITY", value_name = "DIR")]
     pub identity: Option<PathBuf>,
-    /// Directory in which `install` saves the CA and the clusters of one clusterset. It supplies --servers and --identity.
-    /// Default: ~/.config/isthmus.
+    /// Directory in which `install` saves the CA and the clusters of one clusterset. It supplies
+    /// --servers and --identity. Default: ~/.config/isthmus.
     #[arg(long, global = true, env = "ISTHMUS_HOME", value_name = "DIR")]
     pub home: Option<PathBuf>,
 }
@@ -195,27 +197,32 @@ pub enum Format {
 /// Commands.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Verb {
-    /// Create a clusterset: install its first federation server, agents and east-west gateways in one cluster.
+    /// Create a clusterset: install its first federation server, agents and east-west gateways in
+    /// one cluster.
     ///
-    /// Checks the cluster first, creates the CA, and saves it in --home. Run it again after an interruption, or to change chart
-    /// values. Needs kubectl and helm.
+    /// Checks the cluster first, creates the CA, and saves it in --home. Run it again after an
+    /// interruption, or to change chart values. Needs kubectl and helm.
     Install(InstallArgs),
     /// Add a cluster to the clusterset, and test requests between it and another cluster.
     ///
-    /// Checks the cluster first. Run it again after an interruption, to change chart values, or to add a federation server.
+    /// Checks the cluster first. Run it again after an interruption, to change chart values, or to
+    /// add a federation server.
     Join(JoinArgs),
     /// Upgrade clusters to the release of this binary.
     ///
-    /// Saves a backup and upgrades the federation servers one by one. Then it upgrades the CRDs, agents and east-west gateways of
-    /// each cluster, and lists the pods with an old sidecar. Run it again after an interruption.
+    /// Saves a backup and upgrades the federation servers one by one. Then it upgrades the CRDs,
+    /// agents and east-west gateways of each cluster, and lists the pods with an old sidecar. Run
+    /// it again after an interruption.
     Upgrade(UpgradeArgs),
     /// Remove a cluster from the clusterset, and Isthmus from the cluster.
     ///
-    /// Refuses while pods have a sidecar, or if the other clusters would lose their federation servers or their quorum.
+    /// Refuses while pods have a sidecar, or if the other clusters would lose their federation
+    /// servers or their quorum.
     Uninstall(UninstallArgs),
     /// Write an archive for a bug report: status, resources, events and logs, without secrets.
     ///
-    /// It reads no Secret into the archive, and redacts keys, tokens, environment variables and the values of headers.
+    /// It reads no Secret into the archive, and redacts keys, tokens, environment variables and the
+    /// values of headers.
     Gather(GatherArgs),
     /// Runs in the pods of `check --connectivity`.
     #[command(subcommand, hide = true)]
@@ -234,11 +241,12 @@ pub enum Verb {
         /// Ignore warnings.
         #[arg(long)]
         critical_only: bool,
-        /// Also start small pods in each cluster. They test DNS, TCP, UDP and mTLS between all clusters, and the webhook, a sidecar
-        /// and an ambient pod where these are enabled.
+        /// Also start small pods in each cluster. They test DNS, TCP, UDP and mTLS between all
+        /// clusters, and the webhook, a sidecar and an ambient pod where these are enabled.
         #[arg(long)]
         connectivity: bool,
-        /// Skip a check of --connectivity: dns, import, webhook, sidecar, ambient or socket-lb. Can be repeated.
+        /// Skip a check of --connectivity: dns, import, webhook, sidecar, ambient or socket-lb. Can
+        /// be repeated.
         #[arg(
             long = "skip-check",
             value_name = "NAME",
@@ -263,15 +271,18 @@ pub enum Verb {
     },
     /// Show rate, failures, latency and mTLS by workload, as in the dashboard's graph.
     ///
-    /// Rates count requests, and connections for TCP. Without the chart value telemetry.enabled, only traffic to imported services is known.
+    /// Rates count requests, and connections for TCP. Without the chart value telemetry.enabled,
+    /// only traffic to imported services is known.
     #[command(after_help = top::EXAMPLES)]
     Top(TopArgs),
     /// Open the dashboard, or print a sign-in link to it.
     ///
-    /// If `install` or `join` has started the server, and this machine cannot reach its dashboard, the command forwards a port of
-    /// 127.0.0.1 until Ctrl-C, and opens the browser. Otherwise, it prints the link and exits.
+    /// If `install` or `join` has started the server, and this machine cannot reach its dashboard,
+    /// the command forwards a port of 127.0.0.1 until Ctrl-C, and opens the browser. Otherwise, it
+    /// prints the link and exits.
     ///
-    /// The link works once, within a few minutes, and only on the server that issued it. The session lasts eight hours.
+    /// The link works once, within a few minutes, and only on the server that issued it. The
+    /// session lasts eight hours.
     Dashboard(DashboardArgs),
     /// List clusters with their lease, traffic, location and gateways, or remove one.
     Clusters {
@@ -281,7 +292,8 @@ pub enum Verb {
     },
     /// List exported services with their VIP, ports and exporting clusters.
     ///
-    /// Pods use the VIP only with the chart value imports.addresses=vip. `kubectl get serviceimports` shows the addresses in a cluster.
+    /// Pods use the VIP only with the chart value imports.addresses=vip.
+    /// `kubectl get serviceimports` shows the addresses in a cluster.
     #[command(after_help = SERVICES_EXAMPLES)]
     Services {
         /// Include services that no cluster exports any more. They keep their VIP for up to a day.
@@ -290,12 +302,12 @@ pub enum Verb {
     },
     /// Explain how requests from a cluster, from a pod with a sidecar, or to a Gateway are routed.
     ///
-    /// With --from, fails if the service is not reachable from that cluster. With --pod, lists the HTTP routes; with
-    /// --method, --path or --header, shows what happens to this request.
+    /// With --from, fails if the service is not reachable from that cluster. With --pod, lists the
+    /// HTTP routes; with --method, --path or --header, shows what happens to this request.
     #[command(after_help = EXPLAIN_EXAMPLES)]
     Explain {
-        /// Service: echo.demo, demo/echo or echo.demo.svc.clusterset.local. With --pod, also the host of a ServiceEntry. With
-        /// --gateway, the host that the client requests.
+        /// Service: echo.demo, demo/echo or echo.demo.svc.clusterset.local. With --pod, also the
+        /// host of a ServiceEntry. With --gateway, the host that the client requests.
         #[arg(value_parser = parse_service_or_host)]
         service: ServiceId,
         /// Client cluster.
@@ -304,7 +316,8 @@ pub enum Verb {
         /// Client pod. Asks the agent of its cluster, and not the federation servers.
         #[arg(long, value_name = "NAMESPACE/POD", conflicts_with = "from")]
         pod: Option<String>,
-        /// An ingress gateway, to which a client outside of the mesh connects. Asks the agent of its cluster.
+        /// An ingress gateway, to which a client outside of the mesh connects. Asks the agent of
+        /// its cluster.
         #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["from", "pod"], value_parser = parse_key)]
         gateway: Option<String>,
         /// A request of the client.
@@ -319,14 +332,16 @@ pub enum Verb {
     Dns(DnsCommand),
     /// Move traffic away from a cluster, or from one of its services, zones or gateways.
     ///
-    /// New requests from all clusters, including the drained one, go to other clusters. Open connections may continue, unless
-    /// --close-after is given. The servers reject a drain that would leave a client without a target. The command fails if the
-    /// drain is aborted or replaced while it waits. A gateway takes only --over and --detach.
+    /// New requests from all clusters, including the drained one, go to other clusters. Open
+    /// connections may continue, unless --close-after is given. The servers reject a drain that
+    /// would leave a client without a target. The command fails if the drain is aborted or replaced
+    /// while it waits. A gateway takes only --over and --detach.
     #[command(after_help = drain::DRAIN_EXAMPLES)]
     Drain(DrainArgs),
     /// Restore normal traffic to a cluster, or to one of its services, zones or gateways.
     ///
-    /// Each drain ends separately: undraining a cluster leaves its drained services, zones and gateways as they are.
+    /// Each drain ends separately: undraining a cluster leaves its drained services, zones and
+    /// gateways as they are.
     #[command(after_help = drain::UNDRAIN_EXAMPLES)]
     Undrain(UndrainArgs),
     /// List the drains, with their traffic, expiry and remaining connections.
@@ -343,7 +358,8 @@ pub enum Verb {
     },
     /// Show the audit log, oldest change first.
     ///
-    /// The servers keep the last 8,192 changes, and separately the last 8,192 endpoint changes.
+    /// The servers keep 8,192 records of each kind: actions of operators, changes of CAs, of
+    /// exports, and of endpoints.
     #[command(after_help = AUDIT_EXAMPLES)]
     Audit {
         /// Only show changes after this number.
@@ -370,13 +386,16 @@ pub enum Verb {
     Ca(CaCommand),
     /// Validate manifests before they are applied. Needs no server and no cluster.
     ///
-    /// Fails if there are errors. Objects of Istio and of the Gateway API that have no effect are warnings. Routing rules are
-    /// compared with the Services and DestinationRules in the same files.
+    /// Fails if there are errors. Objects of Istio and of the Gateway API that have no effect are
+    /// warnings. Routing rules are compared with the Services and DestinationRules in the same
+    /// files.
     #[command(after_help = ANALYZE_EXAMPLES)]
     Analyze(AnalyzeArgs),
-    /// Compare an Istio installation with Isthmus, and derive chart values from it. Changes nothing.
+    /// Compare an Istio installation with Isthmus, and derive chart values from it. Changes
+    /// nothing.
     ///
-    /// Each resource is the same, differs, is unsupported, or is not needed. Fails if one is unsupported, or if a file does not parse.
+    /// Each resource is the same, differs, is unsupported, or is not needed. Fails if one is
+    /// unsupported, or if a file does not parse.
     #[command(after_help = migrate::EXAMPLES)]
     Migrate(MigrateArgs),
     /// Inspect authorization for the services of a cluster.
@@ -384,12 +403,15 @@ pub enum Verb {
     Authz(AuthzCommand),
     /// Add sidecars to the pods of manifests, and print the result.
     ///
-    /// Namespaces with the label isthmus.dev/inject=enabled need this only if their pods must not depend on the webhook.
+    /// Namespaces with the label isthmus.dev/inject=enabled need this only if their pods must not
+    /// depend on the webhook.
     #[command(after_help = INJECT_EXAMPLES)]
     Inject(InjectArgs),
-    /// Print the NetworkPolicies that a namespace with default deny needs for imports, exports and proxies.
+    /// Print the NetworkPolicies that a namespace with default deny needs for imports, exports and
+    /// proxies.
     ///
-    /// It prints only those of a direction that the namespace denies. Run it again when exports or the addresses of east-west gateways change.
+    /// It prints only those of a direction that the namespace denies. Run it again when exports or
+    /// the addresses of east-west gateways change.
     #[command(after_help = network_policies::EXAMPLES)]
     NetworkPolicies(NetworkPoliciesArgs),
     /// Show the Envoys of a cluster and their configuration.
@@ -434,11 +456,13 @@ mod tests {
                 "{} --help has no example",
                 command.get_name()
             );
+
             command
                 .get_subcommands()
                 .filter(|command| !command.is_hide_set())
                 .for_each(check);
         }
+
         check(&Arguments::command());
     }
 }

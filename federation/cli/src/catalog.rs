@@ -15,22 +15,36 @@ use federation_model::{ClusterId, FederationView, ServiceId, UnixMillis};
 pub struct CatalogView {
     /// Clusters, exports, bundles and VIPs.
     pub view: FederationView,
+    /// Clusters that have redeemed a join token, and that no agent has registered yet.
+    pub unregistered_clusters: Vec<String>,
     /// The leader's clock when the catalog was read. Ages are relative to it.
     pub now: UnixMillis,
     /// Link measurements and failover policies by client cluster.
     pub failover_inputs: FailoverInputsByCluster,
     /// The unhealthy calls of the cluster whose part this is.
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
-    /// Bytes per second within the last minute, by sending and receiving cluster. Only commands that show them read them.
+    /// Bytes per second within the last minute, by sending and receiving cluster. Only commands
+    /// that show them read them.
     pub throughput: BTreeMap<(ClusterId, ClusterId), u64>,
     /// The calls of each cluster's clients. Only commands that use them read them.
     pub demand: Demand,
-    /// The drains of clusters, services and zones. Absent if they were not read, or if the servers have an earlier release.
+    /// The drains of clusters, services and zones. Absent if they were not read, or if the servers
+    /// have an earlier release.
     pub drains: Option<Vec<ActiveDrain>>,
 }
 
 impl CatalogView {
-    /// Ranks the clusters that serve requests of cluster `from` to a port of `service`, regardless of their capacity.
+    /// Whether `cluster` is a member, registered or not.
+    pub fn has_joined(&self, cluster: &ClusterId) -> bool {
+        self.view.clusters.contains_key(cluster)
+            || self
+                .unregistered_clusters
+                .iter()
+                .any(|id| id == cluster.as_str())
+    }
+
+    /// Ranks the clusters that serve requests of cluster `from` to a port of `service`, regardless
+    /// of their capacity.
     pub fn rank(&self, from: &ClusterId, service: &ServiceId, port: NonZeroU16) -> Ranking {
         self.rank_with(&NO_LOADS, from, service, port)
     }
@@ -56,7 +70,8 @@ impl CatalogView {
 
     /// The routing of all clusters. It needs the whole catalog.
     pub fn routing(&self) -> Routing {
-        let (view, inputs) = (self.view.clone(), self.failover_inputs.clone());
+        let view = self.view.clone();
+        let inputs = self.failover_inputs.clone();
         Routing {
             view,
             inputs,

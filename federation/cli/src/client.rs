@@ -52,12 +52,14 @@ pub struct Client {
 }
 
 impl Client {
-    /// Uses the servers and the certificate of the arguments, or else those that `install` has saved. A saved server that this
-    /// machine cannot reach is reached through the API server of its cluster.
+    /// Uses the servers and the certificate of the arguments, or else those that `install` has
+    /// saved. A saved server that this machine cannot reach is reached through the API server of
+    /// its cluster.
     pub async fn connect(connection: &ConnectionArgs) -> Result<Self, Failure> {
         if !connection.servers.is_empty() && connection.identity.is_some() {
             return Self::new(&connection.servers, connection.identity.as_ref());
         }
+
         let home = Home::new(connection);
         let clusterset = home.load()?;
         let saved = clusterset.servers();
@@ -65,23 +67,28 @@ impl Client {
             .identity
             .clone()
             .or_else(|| (!saved.is_empty()).then(|| home.ca().join("admin")));
+
         if !connection.servers.is_empty() {
             return Self::new(&connection.servers, identity.as_ref());
         }
+
         let servers: Vec<String> = saved.iter().map(|(member, _)| member.api.clone()).collect();
         let mut client = Self::new(&servers, identity.as_ref())?;
+
         let tunnels = join_all(
             saved
                 .iter()
                 .map(|(member, cluster)| tunnel(&member.api, cluster)),
         )
         .await;
+
         for (server, tunnel) in servers.into_iter().zip(tunnels) {
             if let Some(tunnel) = tunnel {
                 client.admin.add_tunnel(server, tunnel.address.clone());
                 client.tunnels.push(Arc::new(tunnel));
             }
         }
+
         Ok(client)
     }
 
@@ -92,6 +99,7 @@ impl Client {
                 "use --servers HOST:PORT,... or set ISTHMUS_SERVERS; to create a clusterset: isthmus install",
             ));
         }
+
         let Some(dir) = identity else {
             return Err(
                 Failure::new(Kind::Usage, "no operator certificate is configured").hint(
@@ -99,10 +107,12 @@ impl Client {
                 ),
             );
         };
+
         let unusable = |files: &str, error: &dyn Error| {
             Failure::new(Kind::Usage, format!("invalid {files} in {}: {}", dir.display(), error_chain(error)))
                 .hint("use an operator certificate that was issued for this clusterset (isthmus ca admin)")
         };
+
         let identity = Identity::from_pem(&read(dir, "cert.pem")?, &read(dir, "key.pem")?)
             .map_err(|error| unusable("cert.pem or key.pem", &error))?;
         let bundle = bundle_from_pem(identity.id().trust_domain(), &read(dir, "ca.pem")?)
@@ -111,11 +121,13 @@ impl Client {
             folder: dir.clone(),
             identity: identity.clone(),
         };
+
         let servers = Servers::new(servers.to_vec()).map_err(|error| {
             Failure::new(Kind::Usage, format!("invalid --servers: {error}"))
                 .hint("use --servers HOST:PORT,HOST:PORT")
         })?;
         let (bundles, _) = BundleSet::from_bundles([&bundle]);
+
         let tls = client_config(ClientTls {
             identity: Some(SharedIdentity::new(identity.clone())),
             server: ServerAuth::Bundles {
@@ -127,8 +139,10 @@ impl Client {
             alpn: vec![b"h2".to_vec()],
         })
         .map_err(|error| unusable("cert.pem or key.pem", &error))?;
+
         let admin = AdminClient::connect(servers, identity, &bundle, Timing::default())
             .map_err(|error| unusable("cert.pem or ca.pem", &error))?;
+
         Ok(Self {
             admin,
             tls,
@@ -168,6 +182,7 @@ impl Client {
             now: catalog.leader_time,
             failover_inputs: catalog.failover_inputs,
             unhealthy_calls: catalog.unhealthy_calls,
+            unregistered_clusters: catalog.unregistered_clusters,
             ..CatalogView::default()
         })
     }
@@ -177,14 +192,17 @@ impl Client {
             error,
             ClientError::Unreachable { .. } | ClientError::Unavailable { .. }
         );
+
         if is_unavailable && !error.is_unimplemented() {
-            let (servers, tls) = (self.admin.servers(), Arc::clone(&self.tls));
+            let servers = self.admin.servers();
+            let tls = Arc::clone(&self.tls);
             let diagnosis =
                 tokio::task::spawn_blocking(move || diagnose::tls_error(&servers, &tls)).await;
             if let Ok(Some(error)) = diagnosis {
                 return diagnose::tls_failure(&error, &self.certificate);
             }
         }
+
         client_failure(error)
     }
 }
@@ -217,6 +235,7 @@ fn read(dir: &Path, name: &str) -> Result<Zeroizing<String>, Failure> {
         )
         .hint("--identity needs a directory with cert.pem, key.pem and ca.pem")
     };
+
     let bytes = std::fs::read(&path).map_err(|error| unreadable(&error))?;
     text_of_file(bytes).map_err(|error| unreadable(&error))
 }
@@ -226,6 +245,7 @@ pub fn client_failure(error: &ClientError) -> Failure {
     if error.is_unimplemented() {
         return outdated_servers();
     }
+
     let cause = error.chain();
     let failure = match error.refusal() {
         Some(Code::Unauthenticated | Code::PermissionDenied) => Failure::new(Kind::NotAuthorized, cause)
@@ -242,6 +262,7 @@ pub fn client_failure(error: &ClientError) -> Failure {
             ),
         },
     };
+
     match error.reason() {
         Some(reason) => failure.with_reason(reason),
         None => failure,

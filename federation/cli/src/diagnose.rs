@@ -1,8 +1,8 @@
 //! Finds the TLS error behind a failed call.
 //!
-//! In TLS 1.3 the client completes its handshake before the server has checked the client certificate. A client that
-//! then writes HTTP/2 may see a broken connection instead of the TLS alert. This handshake only reads, so it always
-//! receives the alert.
+//! In TLS 1.3 the client completes its handshake before the server has checked the client
+//! certificate. A client that then writes HTTP/2 may see a broken connection instead of the TLS
+//! alert. This handshake only reads, so it always receives the alert.
 
 use std::io::{self, Read};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -24,7 +24,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Sent as SNI. The servers ignore it.
 const SERVER_NAME: &str = "federation.isthmus";
 
-/// Returns the TLS error of the first server that has one. Blocks for a few seconds per server at most.
+/// Returns the TLS error of the first server that has one. Blocks for a few seconds per server at
+/// most.
 pub(crate) fn tls_error(servers: &[String], config: &Arc<ClientConfig>) -> Option<rustls::Error> {
     servers.iter().find_map(|server| {
         let error = handshake(server, Arc::clone(config)).err()?;
@@ -40,16 +41,18 @@ fn handshake(server: &str, config: Arc<ClientConfig>) -> io::Result<()> {
     let tcp = TcpStream::connect_timeout(&address, TIMEOUT)?;
     tcp.set_read_timeout(Some(TIMEOUT))?;
     tcp.set_write_timeout(Some(TIMEOUT))?;
+
     let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
     let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
-    // A server that accepts the certificate waits for a request, so the read ends with data, a timeout or the alert.
+
+    // A server that accepts the certificate waits for a request, so the read ends with data, a
+    // timeout or the alert.
     StreamOwned::new(tls, tcp).read(&mut [0]).map(drop)
 }
 
 /// The operator's certificate, as far as failures mention it.
 #[derive(Debug, Clone)]
 pub(crate) struct OperatorCertificate {
-    /// Its folder.
     pub folder: PathBuf,
     /// The certificate.
     pub identity: Identity,
@@ -58,6 +61,7 @@ pub(crate) struct OperatorCertificate {
 /// Explains why no connection to the servers was possible.
 pub(crate) fn tls_failure(error: &rustls::Error, own: &OperatorCertificate) -> Failure {
     let date = |time| format_unix_seconds(unix_seconds(time));
+
     let folder = own.folder.display();
     let (cause, hint) = match error {
         rustls::Error::AlertReceived(AlertDescription::UnknownCA)
@@ -86,5 +90,6 @@ pub(crate) fn tls_failure(error: &rustls::Error, own: &OperatorCertificate) -> F
             "check --servers, and the clocks of both machines",
         ),
     };
+
     Failure::new(Kind::NotAuthorized, cause).hint(hint)
 }

@@ -1,4 +1,5 @@
-//! The directory in which `install` keeps the CA of a clusterset, and `join` the contexts of its clusters.
+//! The directory in which `install` keeps the CA of a clusterset, and `join` the contexts of its
+//! clusters.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -67,6 +68,7 @@ impl Home {
                 .filter(|path| !path.is_empty())
                 .map(PathBuf::from)
         };
+
         let config =
             variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
         Self(
@@ -101,6 +103,7 @@ impl Home {
         let mut clusterset = self.load()?;
         let result = change(&mut clusterset);
         let text = format!("{:#}\n", serde_json::json!(clusterset));
+
         OutputDir {
             path: &self.0,
             overwrite: true,
@@ -119,6 +122,7 @@ impl Home {
         let file = created
             .and_then(|()| File::create(&path))
             .map_err(|error| unusable(&path, &error))?;
+
         loop {
             match file.try_lock() {
                 Ok(()) => return Ok(file),
@@ -139,12 +143,14 @@ impl Clusterset {
         let mut servers: Vec<_> = servers
             .filter(|(member, _)| !member.api.is_empty())
             .collect();
+
         // A server that is being added has the highest id, and cannot answer yet.
         servers.sort_by_key(|(member, _)| member.id);
         servers
     }
 
-    /// The clusters of these contexts; without contexts, all saved ones, or else that of the current context.
+    /// The clusters of these contexts; without contexts, all saved ones, or else that of the
+    /// current context.
     pub(crate) async fn select(
         &self,
         contexts: &[String],
@@ -154,12 +160,15 @@ impl Clusterset {
         for context in contexts {
             selected.push(self.open(Some(context), namespace).await?);
         }
+
         if contexts.is_empty() {
             selected.extend(self.clusters.values().map(|saved| saved.access.clone()));
         }
+
         if selected.is_empty() {
             selected.push(self.open(None, namespace).await?);
         }
+
         Ok(selected)
     }
 
@@ -175,6 +184,17 @@ impl Clusterset {
             .next()
             .map(|saved| saved.access.namespace.as_str());
         Cluster::open(context, namespace.or(saved).unwrap_or("isthmus-system")).await
+    }
+}
+
+/// Flushes the directories above `path`, so that a new file survives a power failure. Skips those
+/// that cannot be opened or flushed.
+pub(crate) fn sync_parents(path: &Path) {
+    let Ok(path) = path.canonicalize() else {
+        return;
+    };
+    for directory in path.ancestors().skip(1) {
+        let _ = File::open(directory).and_then(|open| open.sync_all());
     }
 }
 

@@ -90,6 +90,7 @@ pub(crate) fn without(value: &Value, keys: &[&str]) -> Value {
         .into_iter()
         .flatten()
         .filter(|(key, _)| !keys.contains(&key.as_str()));
+
     Value::Object(
         entries
             .map(|(key, value)| (key.clone(), value.clone()))
@@ -120,6 +121,7 @@ mod tests {
             Value::Null,
             json!({"a": {"c": [3], "d": {"e": 4}}}),
         ];
+
         assert_eq!(
             merged(&layers),
             json!({"a": {"b": 1, "c": [3], "d": {"e": 4}}})

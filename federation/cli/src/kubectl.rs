@@ -26,7 +26,8 @@ pub(crate) struct ForwardedPort {
 }
 
 impl ForwardedPort {
-    /// Waits until `kubectl` has lost the pod. Meanwhile, it reads the output, because a full pipe would block `kubectl`.
+    /// Waits until `kubectl` has lost the pod. Meanwhile, it reads the output, because a full pipe
+    /// would block `kubectl`.
     pub(crate) async fn ended(&mut self) {
         let mut stderr = self.kubectl.stderr.take();
         let errors = async {
@@ -34,6 +35,7 @@ impl ForwardedPort {
                 .await
                 .ok()
         };
+
         tokio::join!(errors, async {
             while let Ok(Some(_)) = self.output.next_line().await {}
         });
@@ -54,7 +56,8 @@ fn not_installed(program: &str, error: &std::io::Error) -> Failure {
         .hint(format!("install {program}, so that it is on PATH"))
 }
 
-/// Runs `kubectl` or `helm` with this input, and returns its output. `action` names the command in errors.
+/// Runs `kubectl` or `helm` with this input, and returns its output. `action` names the command in
+/// errors.
 pub(crate) async fn execute(
     mut command: Command,
     input: &str,
@@ -65,15 +68,18 @@ pub(crate) async fn execute(
         .get_program()
         .to_string_lossy()
         .into_owned();
+
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
+
     let mut child = command
         .spawn()
         .map_err(|error| not_installed(&program, &error))?;
     let stdin = child.stdin.take();
+
     // A command that fails early does not read its input. Its status decides.
     let write = async move { stdin?.write_all(input.as_bytes()).await.ok() };
     let output = tokio::join!(child.wait_with_output(), write)
@@ -82,12 +88,14 @@ pub(crate) async fn execute(
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
+
     let error = String::from_utf8_lossy(&output.stderr);
     let kind = if error.contains("(NotFound)") {
         Kind::NotFound
     } else {
         Kind::Unreachable
     };
+
     Err(Failure::new(
         kind,
         format!("{program} {action} failed: {}", error.trim()),
@@ -118,13 +126,16 @@ async fn forward_with(
     pod: &str,
     port: u16,
 ) -> Result<ForwardedPort, Failure> {
-    let (pod, port) = (format!("pod/{pod}"), format!(":{port}"));
+    let pod = format!("pod/{pod}");
+    let port = format!(":{port}");
     kubectl.args(["port-forward", &pod, &port]);
     kubectl.stdout(Stdio::piped()).stderr(Stdio::piped());
+
     let mut kubectl = kubectl
         .spawn()
         .map_err(|error| not_installed("kubectl", &error))?;
     let mut lines = BufReader::new(kubectl.stdout.take().ok_or_else(no_output)?).lines();
+
     // `Forwarding from 127.0.0.1:43210 -> 15000`
     let first = lines.next_line().await.map_err(Failure::from_io)?;
     let address = first
@@ -137,6 +148,7 @@ async fn forward_with(
             output: lines,
         });
     }
+
     let output = kubectl.wait_with_output().await.map_err(Failure::from_io)?;
     let error = String::from_utf8_lossy(&output.stderr);
     let kind = if error.contains("(NotFound)") {
@@ -144,11 +156,13 @@ async fn forward_with(
     } else {
         Kind::Unreachable
     };
+
     let cause = format!("cannot connect to {pod}: {}", error.trim());
     if error.to_lowercase().contains("forbidden") {
         let next = "ask for the permissions to get pods and to create pods/portforward in the namespace of the pod";
         return Err(Failure::new(Kind::Unreachable, cause).hint(next));
     }
+
     Err(Failure::new(kind, cause))
 }
 

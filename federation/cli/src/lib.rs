@@ -1,13 +1,15 @@
-//! The operator's command line, `isthmus`: queries and manages the federation servers, as text or JSON.
+//! The operator's command line, `isthmus`: queries and manages the federation servers, as text or
+//! JSON.
 //!
-//! Owns the commands, their output format (programs rely on the JSON), exit codes and error messages. Never prints or
-//! overwrites a private key, and writes only the requested output to standard output.
+//! Owns the commands, their output format (programs rely on the JSON), exit codes and error
+//! messages. Never prints or overwrites a private key, and writes only the requested output to
+//! standard output.
 //!
-//! Reading order: [`arguments`] → [`client`] → [`verbs`] (one file per command) → [`output`] and [`failure`]. `setup` has the steps
-//! of the commands that install, and `home` what they save.
+//! Reading order: [`arguments`] → [`client`] → [`verbs`] (one file per command) → [`output`] and
+//! [`failure`]. `setup` has the steps of the commands that install, and `home` what they save.
 //!
-//! Tests: parsers and small reports next to the code; snapshots of all reports in `tests/it`; against real servers in
-//! `multi-cluster-e2e/scenarios`.
+//! Tests: parsers and small reports next to the code; snapshots of all reports in `tests/it`;
+//! against real servers in `multi-cluster-e2e/scenarios`.
 
 pub mod arguments;
 pub mod catalog;
@@ -40,6 +42,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
             runtime.shutdown_background();
             outcome
         });
+
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

@@ -1,7 +1,9 @@
-//! Compares the resources of an Istio installation with Isthmus, and derives chart values from them.
+//! Compares the resources of an Istio installation with Isthmus, and derives chart values from
+//! them.
 //!
-//! Reading order: `input` → [`Migration::new`] → `releases` and `values` (find the configuration) → `charts` → `operator` → `mesh_config` →
-//! `gateways`; `controllers` → `workloads` → `ambient` → `differences`. The verdicts of resources come from [`agent_manifests::verdict`].
+//! Reading order: `input` → [`Migration::new`] → `releases` and `values` (find the configuration) →
+//! `charts` → `operator` → `mesh_config` → `gateways`; `controllers` → `workloads` → `ambient` →
+//! `differences`. The verdicts of resources come from [`agent_manifests::verdict`].
 
 mod ambient;
 mod charts;
@@ -94,7 +96,8 @@ impl Installation {
         }
     }
 
-    /// Reports what the input lacks for an object. The verdict stays, because the rest can be in other files.
+    /// Reports what the input lacks for an object. The verdict stays, because the rest can be in
+    /// other files.
     fn warn(
         &mut self,
         Comparison {
@@ -111,7 +114,8 @@ impl Installation {
             .push(format!("{}: {message}", subject.trim_end()));
     }
 
-    /// The settings of an agent with these values, as far as the translation of files depends on them.
+    /// The settings of an agent with these values, as far as the translation of files depends on
+    /// them.
     fn settings(&self) -> MeshSettings {
         let names = self.values.list("/sidecars/rootNamespaces").iter();
         let root = names
@@ -138,20 +142,26 @@ impl Migration {
             warnings,
             ..Installation::default()
         };
+
         let mut migration = Self {
             unreadable,
             ..Self::default()
         };
+
         // Resources refer to the providers, classes and gateways of the installation.
         let mut objects = Vec::new();
+
         for source in &sources {
             match charts::compare(source, &mut installation) {
                 Some(comparison) => migration.push(source, comparison),
                 None => objects.push(source),
             }
         }
+
         let controllers = Controllers::new(&sources, &installation);
-        let (mut resources, mut unrelated) = (Vec::new(), Vec::new());
+        let mut resources = Vec::new();
+        let mut unrelated = Vec::new();
+
         for source in objects {
             match controllers.owner(&source.object) {
                 Owner::Other => migration.other_controllers += 1,
@@ -167,20 +177,24 @@ impl Migration {
                 }
             }
         }
+
         if let Ok(domain) =
             Hostname::try_from(installation.values.text("/clusterDomain").to_owned())
         {
             agent_policy::set_cluster_domain(domain);
         }
+
         let services = sources
             .iter()
             .filter(|source| source.object.text("/kind") == "Service");
+
         let translated: Vec<_> = resources
             .iter()
             .copied()
             .chain(services)
             .map(|source| &source.object)
             .collect();
+
         for (source, compared) in resources
             .into_iter()
             .zip(verdict::compare(&translated, installation.settings()))
@@ -193,6 +207,7 @@ impl Migration {
                 None => migration.other_controllers += 1,
             }
         }
+
         migration.finish(installation, &unrelated)
     }
 
@@ -211,16 +226,19 @@ impl Migration {
             mut warnings,
             ..
         } = installation;
+
         if mesh_configs.len() > 1 {
             let count = mesh_configs.len();
             warnings.push(format!(
                 "the values combine {count} meshConfigs, and the last one wins: pass those of one cluster"
             ));
         }
+
         warnings.extend(input::not_understood(unrelated));
         if self.resources.is_empty() {
             warnings.push("the input has no resource and no configuration of Istio".to_owned());
         }
+
         self.resources
             .sort_by_key(|Resource { comparison: it, .. }| {
                 (
@@ -230,6 +248,7 @@ impl Migration {
                     it.name.clone(),
                 )
             });
+
         Self {
             values,
             warnings,
@@ -246,7 +265,8 @@ impl Migration {
     }
 }
 
-/// The chart values for a file that configures Istio. Prints what they leave out. `None` for other files, which Helm reads.
+/// The chart values for a file that configures Istio. Prints what they leave out. `None` for other
+/// files, which Helm reads.
 pub(crate) fn values_of_file(path: &Path) -> Option<Value> {
     // A pipe can be read only once.
     let bytes = path.is_file().then(|| std::fs::read(path).ok())??;
@@ -254,12 +274,14 @@ pub(crate) fn values_of_file(path: &Path) -> Option<Value> {
     if !input.sources.iter().any(releases::is_unambiguous) {
         return None;
     }
+
     let Migration {
         resources,
         values,
         warnings,
         ..
     } = Migration::new(input);
+
     for detail in resources
         .iter()
         .flat_map(|resource| &resource.comparison.details)
@@ -267,6 +289,7 @@ pub(crate) fn values_of_file(path: &Path) -> Option<Value> {
     {
         note(format_args!("{}: {detail}", path.display()));
     }
+
     note("Istio's injection labels need --set sidecars.istio=true, once Istio no longer runs");
     Some(values)
 }

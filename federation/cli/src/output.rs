@@ -37,7 +37,8 @@ pub fn print(report: &impl Report, format: Format) -> Result<(), Failure> {
     print_frame(report, format, false).map(drop)
 }
 
-/// The same for a repeated report, which `clears` the terminal first. Returns whether the output is still open.
+/// The same for a repeated report, which `clears` the terminal first. Returns whether the output is
+/// still open.
 pub fn print_frame(report: &impl Report, format: Format, clears: bool) -> Result<bool, Failure> {
     let text = match format {
         Format::Table => report.to_text(),
@@ -47,6 +48,7 @@ pub fn print_frame(report: &impl Report, format: Format, clears: bool) -> Result
                 .map_err(|error| Failure::new(Kind::Refused, error.to_string()))?
         }
     };
+
     write_unless_closed(
         [if clears { "\x1b[H\x1b[2J" } else { "" }, &text]
             .concat()
@@ -69,7 +71,8 @@ fn write_unless_closed(bytes: &[u8]) -> Result<bool, Failure> {
     }
 }
 
-/// Writes a line of progress or a warning to standard error. A closed pipe is ignored; `eprintln!` would panic.
+/// Writes a line of progress or a warning to standard error. A closed pipe is ignored; `eprintln!`
+/// would panic.
 pub fn note(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
@@ -145,10 +148,12 @@ impl Table {
                 .filter_map(|row| Some(row.get(column)?.chars().count()))
                 .max()
         };
+
         let widths: Vec<usize> = (0..columns)
             .map(|column| width(column).unwrap_or(0))
             .collect();
         let mut text = String::new();
+
         for row in &self.rows {
             let cells = row
                 .iter()
@@ -157,6 +162,7 @@ impl Table {
             text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
             text.push('\n');
         }
+
         text
     }
 }

@@ -1,7 +1,9 @@
-//! The steps of `install`, `join`, `upgrade` and `uninstall`. `helm` applies the chart, and each step can be repeated.
+//! The steps of `install`, `join`, `upgrade` and `uninstall`. `helm` applies the chart, and each
+//! step can be repeated.
 //!
-//! Reading order: [`helm`] → [`facts`], [`platforms`] and [`balancers`] → [`checks`], [`preflight`] and [`admission`] → [`target`] →
-//! [`server`], [`cluster_ca`], [`agent`] and [`inbound`] → [`rollout`] → [`probes`] → [`crds`] and [`leftovers`].
+//! Reading order: [`helm`] → [`facts`], [`platforms`] and [`balancers`] → [`checks`], [`preflight`]
+//! and [`admission`] → [`target`] → [`server`], [`cluster_ca`], [`agent`] and [`inbound`] →
+//! [`rollout`] → [`probes`] → [`crds`] and [`leftovers`].
 
 pub(crate) mod admission;
 pub(crate) mod agent;
@@ -58,12 +60,14 @@ impl Progress {
         ));
     }
 
-    /// Repeats an attempt until it succeeds, or returns its last failure after the timeout. Waiting does not correct arguments.
+    /// Repeats an attempt until it succeeds, or returns its last failure after the timeout. Waiting
+    /// does not correct arguments.
     pub(crate) async fn retry<T>(
         &self,
         mut attempt: impl AsyncFnMut() -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let started = Instant::now();
+
         loop {
             match attempt().await {
                 Err(failure)

@@ -58,6 +58,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         verb,
     } = arguments;
     let connect = || Client::connect(&connection);
+
     match verb {
         Verb::Status => print(&status::fetch(&connect().await?).await?, output),
         Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
@@ -79,12 +80,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 wait: wait.map(Duration::from_secs),
                 critical_only,
             };
+
             let mut check = check::check(&connect().await?, options).await?;
             if connectivity {
                 check.add_results(
                     connectivity::check(&connection, &clusters, &skipped, options.wait).await?,
                 );
             }
+
             print(&check, output)?;
             check.to_result()
         }
@@ -182,14 +185,21 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Token(TokenCommand::Create {
             cluster,
             trust_domain,
+            replace,
             ttl,
             format,
             namespace,
             name,
         }) => {
-            let created =
-                token::create(&connect().await?, &cluster, trust_domain.as_ref(), ttl).await?;
+            let options = federation_client::TokenOptions {
+                ttl_seconds: ttl,
+                trust_domain,
+                replace,
+            };
+
+            let created = token::create(&connect().await?, &cluster, &options).await?;
             note(created.note().trim_end());
+
             match (format, output) {
                 (TokenFormat::Token, _) => print(&created, output),
                 (TokenFormat::Secret, Format::Table) => {

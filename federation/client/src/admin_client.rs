@@ -26,7 +26,8 @@ use crate::timing::Timing;
 /// Timeout of a membership change. The servers respond within ten seconds.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Calls the servers with an operator's certificate. Each call tries one server after another until one responds.
+/// Calls the servers with an operator's certificate. Each call tries one server after another until
+/// one responds.
 #[derive(Debug, Clone)]
 pub struct AdminClient {
     servers: Servers,
@@ -49,6 +50,19 @@ pub struct CreatedToken {
     pub token: String,
     /// When the token expires.
     pub expires: UnixMillis,
+    /// Whether the servers have applied [`TokenOptions::replace`].
+    pub replace: bool,
+}
+
+/// The options of a new join token.
+#[derive(Debug, Clone, Default)]
+pub struct TokenOptions {
+    /// Its lifetime. Zero selects the default of the servers.
+    pub ttl_seconds: u64,
+    /// The trust domain that the cluster gets when it joins.
+    pub trust_domain: Option<TrustDomain>,
+    /// Whether the agent that redeems it replaces the cluster's agent.
+    pub replace: bool,
 }
 
 /// The catalog at one revision.
@@ -62,6 +76,8 @@ pub struct CatalogSnapshot {
     pub failover_inputs: BTreeMap<ClusterId, Arc<FailoverInputs>>,
     /// The unhealthy calls of the requested cluster.
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
+    /// Clusters that have redeemed a join token, and that no agent has registered yet.
+    pub unregistered_clusters: Vec<String>,
 }
 
 impl AdminClient {
@@ -78,6 +94,7 @@ impl AdminClient {
             SharedBundles::new(bundles),
             &bundle.trust_domain,
         )?;
+
         Ok(Self {
             servers,
             tls,
@@ -236,6 +253,7 @@ impl AdminClient {
         let method = |mut stub: AdminStub<Channel>, request| async move {
             stub.open_dashboard(request).await
         };
+
         let (server, response) = self
             .call_first(
                 self.timing.response_timeout,
@@ -246,37 +264,50 @@ impl AdminClient {
         Ok((server.address, response))
     }
 
-    /// Creates a join token for `cluster`. With a `ttl_seconds` of zero the servers use their default.
+    /// Creates a join token for `cluster`. With a `ttl_seconds` of zero the servers use their
+    /// default.
     pub async fn create_token(
         &self,
         cluster: &ClusterId,
         ttl_seconds: u64,
     ) -> Result<CreatedToken, ClientError> {
-        self.create_token_with_domain(cluster, None, ttl_seconds)
-            .await
+        self.create_token_with(
+            cluster,
+            &TokenOptions {
+                ttl_seconds,
+                ..TokenOptions::default()
+            },
+        )
+        .await
     }
 
-    /// Like [`Self::create_token`]. The cluster gets `trust_domain` when it joins.
-    pub async fn create_token_with_domain(
+    /// Like [`Self::create_token`], with all options.
+    pub async fn create_token_with(
         &self,
         cluster: &ClusterId,
-        trust_domain: Option<&TrustDomain>,
-        ttl_seconds: u64,
+        options: &TokenOptions,
     ) -> Result<CreatedToken, ClientError> {
-        let trust_domain = trust_domain.map(ToString::to_string).unwrap_or_default();
         let request = wire::CreateTokenRequest {
             cluster: cluster.to_string(),
-            ttl_seconds,
-            trust_domain,
+            ttl_seconds: options.ttl_seconds,
+            trust_domain: options
+                .trust_domain
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+            replace: options.replace,
         };
+
         let method =
             |mut stub: AdminStub<Channel>, request| async move { stub.create_token(request).await };
         let response = self
             .call(self.timing.response_timeout, request, method)
             .await?;
+
         Ok(CreatedToken {
             token: response.token,
             expires: UnixMillis(response.expires_unix_millis),
+            replace: response.replace,
         })
     }
 
@@ -303,8 +334,8 @@ impl AdminClient {
             .cluster)
     }
 
-    /// Reads the part of the catalog that `cluster` may see, or all of it. Tries the next server also if a response
-    /// is invalid, because the servers may run different versions.
+    /// Reads the part of the catalog that `cluster` may see, or all of it. Tries the next server
+    /// also if a response is invalid, because the servers may run different versions.
     pub async fn catalog(
         &self,
         cluster: Option<&ClusterId>,
@@ -314,6 +345,7 @@ impl AdminClient {
             let request = wire::CatalogRequest {
                 as_cluster: as_cluster.clone(),
             };
+
             let (mut stub, activity) = self.stub(&server);
             let response = call(
                 &server,
@@ -322,6 +354,7 @@ impl AdminClient {
                 stub.catalog(request),
             )
             .await?;
+
             CatalogSnapshot::try_from(response)
                 .map_err(|error| ClientError::InvalidResponse { server, error })
         })
@@ -336,24 +369,29 @@ impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
             revision: Revision(from.revision),
             ..FederationView::default()
         };
+
         for item in from.items {
             view.upsert(item.try_into()?);
         }
+
         let mut failover_inputs = BTreeMap::new();
         for inputs in from.outlooks {
             let (cluster, inputs): (ClusterId, FailoverInputs) = inputs.try_into()?;
             failover_inputs.insert(cluster, Arc::new(inputs));
         }
+
         let unhealthy = from.health.unwrap_or_default().unhealthy.into_iter();
         let unhealthy_calls = unhealthy
             .map(<(ServiceId, CallHealth)>::try_from)
             .collect::<Result<_, _>>()?;
         let leader_time = UnixMillis(from.leader_unix_millis);
+
         Ok(Self {
             view,
             leader_time,
             failover_inputs,
             unhealthy_calls,
+            unregistered_clusters: from.unregistered_clusters,
         })
     }
 }

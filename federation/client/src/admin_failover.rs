@@ -1,4 +1,5 @@
-//! Calls of operators for drains, demand and global hosts. For servers of an earlier release, see [`ClientError::is_unimplemented`].
+//! Calls of operators for drains, demand and global hosts. For servers of an earlier release, see
+//! [`ClientError::is_unimplemented`].
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;

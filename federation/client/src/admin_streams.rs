@@ -12,7 +12,8 @@ use tonic::transport::Channel;
 use crate::admin_client::{AdminClient, Responder};
 use crate::error::ClientError;
 
-/// Timeout for the start of a backup. The server first commits an entry and encodes the whole catalog.
+/// Timeout for the start of a backup. The server first commits an entry and encodes the whole
+/// catalog.
 const BACKUP_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a stream ended early.
@@ -27,8 +28,8 @@ pub enum StreamError<E> {
 }
 
 impl AdminClient {
-    /// Passes a backup of the whole catalog to `write`, piece by piece. A broken stream is not resumed, because
-    /// backups of different servers differ.
+    /// Passes a backup of the whole catalog to `write`, piece by piece. A broken stream is not
+    /// resumed, because backups of different servers differ.
     ///
     /// # Errors
     /// When the call or `write` fails.
@@ -42,6 +43,7 @@ impl AdminClient {
             .call_first(BACKUP_START_TIMEOUT, wire::BackupRequest {}, method)
             .await;
         let (server, mut pieces) = started.map_err(StreamError::Client)?;
+
         while let Some(piece) = self
             .next(&server, &mut pieces)
             .await
@@ -49,6 +51,7 @@ impl AdminClient {
         {
             write(&piece.bytes).map_err(StreamError::Callback)?;
         }
+
         Ok(())
     }
 
@@ -65,10 +68,12 @@ impl AdminClient {
         let (server, mut stream) = self
             .call_first(self.timing().response_timeout, request, method)
             .await?;
+
         let mut clusters = Vec::new();
         while let Some(cluster) = self.next(&server, &mut stream).await? {
             clusters.push(cluster);
         }
+
         Ok(clusters)
     }
 
@@ -85,6 +90,7 @@ impl AdminClient {
             .audit_stream(after, false)
             .await
             .map_err(StreamError::Client)?;
+
         while let Some(record) = self
             .next(&server, &mut records)
             .await
@@ -92,11 +98,12 @@ impl AdminClient {
         {
             handle(record).map_err(StreamError::Callback)?;
         }
+
         Ok(())
     }
 
-    /// Same as [`Self::audit`], but then waits for new changes. Passes each change once, also when it has to switch to
-    /// another server.
+    /// Same as [`Self::audit`], but then waits for new changes. Passes each change once, also when
+    /// it has to switch to another server.
     ///
     /// # Errors
     /// When `handle` fails, the servers reject the call, or no server responds to the first one.
@@ -108,6 +115,7 @@ impl AdminClient {
         let (min, max) = self.timing().reconnect_backoff;
         let mut backoff = Backoff::new(min, max);
         let mut connected_once = false;
+
         loop {
             let error = match self.audit_stream(after, true).await {
                 Err(error) if !connected_once => return Err(StreamError::Client(error)),
@@ -119,6 +127,7 @@ impl AdminClient {
                     mut records,
                 )) => {
                     connected_once = true;
+
                     loop {
                         match records.message().await {
                             Ok(Some(record)) => {
@@ -132,9 +141,11 @@ impl AdminClient {
                     }
                 }
             };
+
             if error.is_final() {
                 return Err(StreamError::Client(error));
             }
+
             tracing::debug!(
                 error = error.chain(),
                 "audit stream interrupted, reconnecting"

@@ -72,6 +72,7 @@ impl AdminClient {
         let method = |mut stub: AdminStub<Channel>, request| async move {
             stub.relationships(request).await
         };
+
         self.call(
             self.timing().response_timeout,
             wire::RelationshipsRequest {},
@@ -111,7 +112,6 @@ impl AdminClient {
         self.call(COMMIT_TIMEOUT, request.clone(), method).await
     }
 
-    /// Removes a cluster.
     pub async fn remove_cluster(
         &self,
         request: &wire::RemoveClusterRequest,

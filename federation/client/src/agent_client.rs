@@ -1,4 +1,5 @@
-//! The agent's client: runs the publish, watch and report streams, renews the certificate and saves the view.
+//! The agent's client: runs the publish, watch and report streams, renews the certificate and saves
+//! the view.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -65,7 +66,8 @@ impl AppliedRevisions {
     }
 }
 
-/// State of a running [`AgentClient`]. Receivers keep their last value after the client has stopped.
+/// State of a running [`AgentClient`]. Receivers keep their last value after the client has
+/// stopped.
 #[derive(Debug, Clone)]
 pub struct AgentHandle {
     /// The part of the catalog that the cluster may see. Replaced when its content changes.
@@ -135,21 +137,25 @@ impl AgentClient {
             failover_inputs,
             timing,
         } = config;
+
         let connector = Connector {
             servers,
             channels,
             timing,
         };
+
         let initial_status = WatchStatus {
             revision: view.revision,
             ..WatchStatus::default()
         };
+
         let (view_sender, view) = watch::channel(Arc::new(view));
         let (watch_sender, watch) = watch::channel(initial_status);
         let (publish_sender, publish) = watch::channel(PublishStatus::default());
         let (lease_sender, lease) = watch::channel(LeaseStatus::default());
         let (renewed_sender, renewed) = watch::channel(None);
         let (rooms_sender, rooms) = watch::channel(None);
+
         let client = Self {
             publisher: Publisher {
                 connector: connector.clone(),
@@ -192,6 +198,7 @@ impl AgentClient {
             counts: None,
             is_leader: watch::channel(true).1,
         };
+
         (
             client,
             AgentHandle {
@@ -213,7 +220,10 @@ impl AgentClient {
             publication,
             ..
         } = &self.reporter;
-        let (connector, publication) = (connector.clone(), publication.clone());
+
+        let connector = connector.clone();
+        let publication = publication.clone();
+
         self.measurer = Some(Measurer {
             connector,
             publication,
@@ -231,7 +241,10 @@ impl AgentClient {
             publication,
             ..
         } = &self.reporter;
-        let (connector, publication) = (connector.clone(), publication.clone());
+
+        let connector = connector.clone();
+        let publication = publication.clone();
+
         self.counts = Some(CountExchange {
             connector,
             publication,
@@ -253,7 +266,9 @@ impl AgentClient {
     pub async fn run(self, drain: DrainWatcher) -> Result<(), TaskPanicked> {
         // Dropping the set aborts all tasks.
         let mut tasks = JoinSet::new();
-        // Starts the task again in each term as the leader. A macro, because a closure cannot lend `$task` to a `Send` future.
+
+        // Starts the task again in each term as the leader. A macro, because a closure cannot lend
+        // `$task` to a `Send` future.
         macro_rules! spawn_for_leader {
             ($task:ident $(, $after_term:expr)?) => {
                 let mut is_leader = self.is_leader.clone();
@@ -264,27 +279,34 @@ impl AgentClient {
                 });
             };
         }
-        let (mut publisher, mut reporter, mut renewer) =
-            (self.publisher, self.reporter, self.renewer);
+
+        let mut publisher = self.publisher;
+        let mut reporter = self.reporter;
+        let mut renewer = self.renewer;
         spawn_for_leader!(
             publisher,
             publisher.status.send_replace(PublishStatus::default())
         );
+
         tasks.spawn(self.watcher.run());
         spawn_for_leader!(
             reporter,
             reporter.status.send_replace(LeaseStatus::default())
         );
         spawn_for_leader!(renewer);
+
         if let Some(mut measurer) = self.measurer {
             spawn_for_leader!(measurer);
         }
+
         if let Some(counts) = self.counts {
             spawn_for_leader!(counts);
         }
+
         if let Some(saver) = self.saver.clone() {
             tasks.spawn(saver.run());
         }
+
         loop {
             tokio::select! {
                 () = drain.wait() => break,
@@ -295,10 +317,12 @@ impl AgentClient {
                 },
             }
         }
+
         tasks.shutdown().await;
         if let Some(saver) = self.saver {
             saver.save().await;
         }
+
         Ok(())
     }
 }
@@ -336,6 +360,7 @@ impl Saver {
             }
         })
         .await;
+
         match result {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {

@@ -56,10 +56,12 @@ pub(crate) fn channel(
 ) -> (Channel, ChannelActivity) {
     // Sent as SNI. The servers ignore it, and clients authenticate them by SPIFFE ID.
     const SERVER_NAME: &str = "federation.isthmus";
+
     let name = DnsName::try_from_str(SERVER_NAME).map_or_else(
         |_| ServerName::IpAddress(std::net::IpAddr::from([127, 0, 0, 1]).into()),
         |name| ServerName::DnsName(name.to_owned()),
     );
+
     let activity = ChannelActivity::default();
     (
         connect_tls_observed(
@@ -151,6 +153,7 @@ pub(crate) async fn first_response<T, F: Future<Output = Result<T, ClientError>>
                     error = error.chain(),
                     "request failed, trying the next server"
                 );
+
                 // Callers fall back to an earlier call, also while another server is down.
                 last = last
                     .filter(|last| last.is_unimplemented())
@@ -159,6 +162,7 @@ pub(crate) async fn first_response<T, F: Future<Output = Result<T, ClientError>>
             response => return response,
         }
     }
+
     match last {
         Some(last) => Err(ClientError::Unreachable {
             tried: servers.to_vec(),
@@ -190,7 +194,8 @@ impl Connector {
     }
 }
 
-/// An endless round-robin over the servers, with a back-off before each connection except the first.
+/// An endless round-robin over the servers, with a back-off before each connection except the
+/// first.
 #[derive(Debug)]
 pub(crate) struct Connections {
     connector: Connector,
@@ -200,25 +205,31 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    /// Connects to the next server. `succeeded` resets the back-off: the last connection was usable.
+    /// Connects to the next server. `succeeded` resets the back-off: the last connection was
+    /// usable.
     pub(crate) async fn next(&mut self, succeeded: bool) -> Connection {
         if succeeded {
             self.backoff.reset();
         }
+
         if !std::mem::take(&mut self.first) {
             self.backoff.wait().await;
         }
+
         let servers = self.connector.servers.get();
+
         // `Servers` is never empty.
         let server = servers
             .get(self.position % servers.len().max(1))
             .cloned()
             .unwrap_or_default();
         self.position = self.position.wrapping_add(1);
+
         let (channel, activity) = self
             .connector
             .channels
             .connect(&self.connector.timing, &server);
+
         Connection {
             server,
             stub: federation_stub(channel),

@@ -75,7 +75,9 @@ pub(crate) struct CountExchange {
 impl CountExchange {
     pub(crate) async fn run(&self) {
         let mut connections = self.connector.connections();
-        let (mut needed, mut succeeded) = (self.counts.needed.subscribe(), false);
+        let mut needed = self.counts.needed.subscribe();
+        let mut succeeded = false;
+
         // The sender exists as long as `self`.
         while needed.wait_for(|needed| *needed).await.is_ok() {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
@@ -98,12 +100,14 @@ impl CountExchange {
             mut stub,
             activity,
         } = connection;
+
         let ended = || ClientError::StreamEnded {
             server: server.clone(),
         };
         let (sender, requests) = mpsc::channel(1);
         let response = stub.count(ReceiverStream::new(requests));
         self.counts.lock().resend();
+
         let send = async {
             loop {
                 let counts = self
@@ -113,6 +117,7 @@ impl CountExchange {
                     .iter()
                     .map(Into::into)
                     .collect();
+
                 let instance = self.publication.borrow().registration.instance.to_string();
                 if sender
                     .send(wire::CountRequest { instance, counts })
@@ -121,10 +126,12 @@ impl CountExchange {
                 {
                     return ended();
                 }
+
                 self.counts.counted.notified().await;
                 sleep(DELAY).await;
             }
         };
+
         let receive = async {
             let mut responses = call(
                 &server,
@@ -133,6 +140,7 @@ impl CountExchange {
                 response,
             )
             .await?;
+
             loop {
                 let next = activity.timeout(LIFETIME, responses.message()).await;
                 let next = next
@@ -142,13 +150,16 @@ impl CountExchange {
                     })?
                     .map_err(|status| ClientError::from_status(&server, status))?
                     .ok_or_else(ended)?;
+
                 if let Ok(counts) = request_counts(next.counts) {
                     self.counts.lock().learn(counts);
                 }
+
                 *succeeded = true;
                 self.counts.heard_at.send_replace(Some(Instant::now()));
             }
         };
+
         tokio::select! {
             error = send => Err(error),
             result = receive => result,

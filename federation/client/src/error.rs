@@ -104,10 +104,11 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Converts a status. Codes that may differ between servers, such as `Unimplemented` during an upgrade, become
-    /// [`ClientError::Unavailable`].
+    /// Converts a status. Codes that may differ between servers, such as `Unimplemented` during an
+    /// upgrade, become [`ClientError::Unavailable`].
     pub(crate) fn from_status(server: &str, status: Status) -> Self {
         let server = server.to_owned();
+
         let status = Box::new(status);
         match status.code() {
             Code::InvalidArgument
@@ -146,7 +147,8 @@ impl ClientError {
         }
     }
 
-    /// Whether another publish stream or agent holds the cluster's lease. Reconnecting at once would interrupt it.
+    /// Whether another publish stream or agent holds the cluster's lease. Reconnecting at once
+    /// would interrupt it.
     pub(crate) fn is_displaced(&self) -> bool {
         matches!(self.reason(), Some("fenced" | "held_by_another"))
     }
@@ -159,20 +161,24 @@ impl ClientError {
         }
     }
 
-    /// The error and its causes in one line. Of a failed handshake, only what an operator can do about it.
+    /// The error and its causes in one line. Of a failed handshake, only what an operator can do
+    /// about it.
     pub fn chain(&self) -> String {
         if let Self::Unavailable { server, status } = self
             && let Some(explained) = explain(status.source())
         {
             return format!("{server} is unavailable: {explained}");
         }
+
         let mut text = self.to_string();
         let mut cause = match self {
             Self::Unreachable { last, .. } => return format!("{text}: {}", last.chain()),
-            // The message of a transport error is "transport error"; the details are in its sources.
+            // The message of a transport error is "transport error"; the details are in its
+            // sources.
             Self::Unavailable { status, .. } | Self::Refused { status, .. } => status.source(),
             other => other.source(),
         };
+
         while let Some(error) = cause {
             let message = error.to_string();
             // Many errors repeat the text of their cause, and "transport error" says nothing.
@@ -182,11 +188,13 @@ impl ClientError {
             }
             cause = error.source();
         }
+
         text
     }
 }
 
-/// Explains the TLS error among these causes. An I/O error contains it, but skips it as its `source`.
+/// Explains the TLS error among these causes. An I/O error contains it, but skips it as its
+/// `source`.
 fn explain(mut cause: Option<&(dyn Error + 'static)>) -> Option<String> {
     while let Some(error) = cause {
         let inner = error
@@ -197,6 +205,7 @@ fn explain(mut cause: Option<&(dyn Error + 'static)>) -> Option<String> {
         }
         cause = error.source();
     }
+
     None
 }
 
@@ -216,6 +225,7 @@ mod tests {
             time: time(1_000_000),
             not_before: time(1_000_120),
         };
+
         let io = std::io::Error::other(rustls::Error::InvalidCertificate(error));
         let error = ClientError::from_status("east:7400", Status::from_error(Box::new(io)));
         assert_eq!(

@@ -7,6 +7,7 @@ use federation_api::federation as wire;
 use federation_model::{Bundle, SpiffeId, TrustDomain};
 use federation_trust::authorize::FederationServers;
 use federation_trust::infra::agent_id;
+use federation_trust::owner::endorse_key;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::{BundleSet, Identity, JoinTokenText, PrivateKey};
 use rustls_pki_types::{CertificateDer, UnixTime};
@@ -30,10 +31,11 @@ pub struct JoinedCluster {
     pub servers: Vec<String>,
 }
 
-/// Joins through the first server that responds. The server must have a certificate from the CA whose hash is in the
-/// token.
+/// Joins through the first server that responds. The server must have a certificate from the CA
+/// whose hash is in the token.
 ///
-/// Keep the key until this succeeds: if a response is lost, only the same key can use the token again.
+/// Keep the key until this succeeds: if a response is lost, only the same key can use the token
+/// again.
 ///
 /// # Errors
 /// Retry unless the error [is final](ClientError::is_final).
@@ -43,31 +45,59 @@ pub async fn join(
     key: &PrivateKey,
     timing: &Timing,
 ) -> Result<JoinedCluster, ClientError> {
+    join_as_owner(servers, token, key, None, timing).await
+}
+
+/// Like [`join`]. If the cluster has joined before, the agent's `previous` identity proves that it
+/// owns the cluster. The certificate may have expired.
+///
+/// # Errors
+/// See [`join`].
+pub async fn join_as_owner(
+    servers: &Servers,
+    token: &JoinTokenText,
+    key: &PrivateKey,
+    previous: Option<&Identity>,
+    timing: &Timing,
+) -> Result<JoinedCluster, ClientError> {
     let server = ServerAuth::Pinned {
         ca_sha256: *token.ca_sha256(),
         authorize: Arc::new(FederationServers { clusterset: None }),
     };
-    let tls = client_config(ClientTls {
+    let tls = &client_config(ClientTls {
         identity: None,
         server,
         alpn: alpn(),
     })?;
-    let (csr, tls) = (&key.csr()?.0, &tls);
+
+    let mut request = wire::JoinRequest {
+        token_secret: token.secret_text().to_string(),
+        cluster: token.cluster().to_string(),
+        csr: key.csr()?.0,
+        ..wire::JoinRequest::default()
+    };
+    if let Some(previous) = previous {
+        // The servers have the CA, and accept only small requests before authentication.
+        request.previous_certificate = previous
+            .chain()
+            .first()
+            .map(|leaf| leaf.to_vec())
+            .unwrap_or_default();
+        request.endorsement = endorse_key(previous, key.public_hash())?;
+    }
+
+    let request = &request;
     first_response(&servers.get(), |server| async move {
-        let request = wire::JoinRequest {
-            token_secret: token.secret_text().to_string(),
-            cluster: token.cluster().to_string(),
-            csr: csr.clone(),
-        };
         let (channel, activity) = channel(timing, &server, servers.proxy(), tls);
         let mut stub = federation_stub(channel);
         let response = call(
             &server,
             &activity,
             timing.response_timeout,
-            stub.join(request),
+            stub.join(request.clone()),
         )
         .await?;
+
         check_response(&server, response, token, key)
     })
     .await
@@ -89,15 +119,18 @@ fn check_response(
         .parse()
         .map_err(|_| violation("the clusterset name is invalid"))?;
     let bundle = check_bundle(server, response.bundle, &clusterset)?;
+
     let is_pinned = |der: &[u8]| Sha256::digest(der).as_slice() == token.ca_sha256();
     if !bundle.authorities.iter().any(|ca| is_pinned(&ca.0)) {
         return Err(violation(
             "the bundle does not contain the CA of the join token",
         ));
     }
+
     let expected = agent_id(&clusterset, token.cluster());
     let identity = check_certificate(server, response.chain, key, &expected, &bundle)?;
     Servers::new(response.servers.clone())?;
+
     Ok(JoinedCluster {
         identity,
         bundle,
@@ -116,6 +149,7 @@ pub(crate) fn check_bundle(
         server: server.to_owned(),
         problem,
     };
+
     let bundle: Bundle = bundle
         .ok_or_else(|| violation("the response has no bundle"))?
         .try_into()
@@ -123,6 +157,7 @@ pub(crate) fn check_bundle(
             server: server.to_owned(),
             error,
         })?;
+
     if &bundle.trust_domain == clusterset {
         Ok(bundle)
     } else {
@@ -142,6 +177,7 @@ pub(crate) fn check_certificate(
         server: server.to_owned(),
         problem,
     };
+
     let chain = chain.into_iter().map(CertificateDer::from).collect();
     let identity = Identity::new(chain, key).map_err(|error| invalid(error.to_string()))?;
     if identity.id() != expected {
@@ -150,6 +186,7 @@ pub(crate) fn check_certificate(
             identity.id()
         )));
     }
+
     let (bundles, _) = BundleSet::from_bundles([bundle]);
     identity
         .verify(&bundles, now())

@@ -1,6 +1,7 @@
 //! Saves the last complete view to disk, so that an agent can restart while no server is reachable.
 //!
-//! File format: magic (8 bytes), version (1 byte), SHA-256 of the rest (32 bytes), then MessagePack with named fields.
+//! File format: magic (8 bytes), version (1 byte), SHA-256 of the rest (32 bytes), then MessagePack
+//! with named fields.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -58,9 +59,7 @@ pub enum LoadError {
     OtherCluster {
         /// The file.
         path: PathBuf,
-        /// Its clusterset.
         clusterset: TrustDomain,
-        /// Its cluster.
         cluster: ClusterId,
     },
 }
@@ -112,6 +111,7 @@ impl Store {
             cluster: &self.cluster,
             view,
         };
+
         let body = rmp_serde::to_vec_named(&content)?;
         let mut bytes = Vec::with_capacity(HEADER + body.len());
         bytes.extend_from_slice(MAGIC);
@@ -128,6 +128,7 @@ impl Store {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error.into()),
         };
+
         let path = || self.path.clone();
         let rest = bytes
             .strip_prefix(MAGIC)
@@ -135,6 +136,7 @@ impl Store {
         let (version, rest) = rest
             .split_first()
             .ok_or_else(|| LoadError::Damaged(path()))?;
+
         match *version {
             0 => return Err(LoadError::Damaged(path())),
             1..=VERSION => {}
@@ -145,24 +147,28 @@ impl Store {
                 });
             }
         }
+
         let (checksum, body) = rest
             .split_first_chunk::<32>()
             .ok_or_else(|| LoadError::Damaged(path()))?;
         if Sha256::digest(body).as_slice() != checksum {
             return Err(LoadError::Damaged(path()));
         }
+
         let content: Content = rmp_serde::from_slice(body).map_err(|source| LoadError::Decode {
             path: path(),
             source,
         })?;
         if content.clusterset != self.clusterset || content.cluster != self.cluster {
-            let (clusterset, cluster) = (content.clusterset, content.cluster);
+            let clusterset = content.clusterset;
+            let cluster = content.cluster;
             return Err(LoadError::OtherCluster {
                 path: path(),
                 clusterset,
                 cluster,
             });
         }
+
         Ok(Some(content.view))
     }
 }

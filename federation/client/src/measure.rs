@@ -31,9 +31,11 @@ pub(crate) struct Measurer {
 }
 
 impl Measurer {
-    /// Sends each report once. A report that no server accepted is lost; the next one contains newer measurements.
+    /// Sends each report once. A report that no server accepted is lost; the next one contains
+    /// newer measurements.
     pub(crate) async fn run(&mut self) {
         let mut connections = self.connector.connections();
+
         let mut succeeded = false;
         loop {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
@@ -42,15 +44,18 @@ impl Measurer {
                 mut stub,
                 activity,
             } = connection;
+
             loop {
                 // The sender is dropped when the agent stops.
                 let Some(measurements) = self.measurements.recv().await else {
                     return;
                 };
+
                 let request = wire::MeasureRequest {
                     instance: self.publication.borrow().registration.instance.to_string(),
                     measurements: Some((&measurements).into()),
                 };
+
                 let limit = self.connector.timing.response_timeout
                     + transfer_time(MAX_ROUND_TRIP, request.encoded_len());
                 let response = match call(&server, &activity, limit, stub.measure(request)).await {
@@ -61,6 +66,7 @@ impl Measurer {
                         break;
                     }
                 };
+
                 match rooms_from_wire(response.rooms) {
                     Ok(rooms) => {
                         let received = ReceivedRooms {
@@ -71,6 +77,7 @@ impl Measurer {
                     }
                     Err(error) => tracing::debug!(server, %error, "ignoring invalid rooms"),
                 }
+
                 succeeded = true;
             }
         }

@@ -1,7 +1,7 @@
 //! Publishes the cluster's registration, trust bundle and exports.
 //!
-//! The tracker compares the current [`Publication`] with what the servers have, and decides which message comes next.
-//! The publisher sends the messages and switches servers when one fails.
+//! The tracker compares the current [`Publication`] with what the servers have, and decides which
+//! message comes next. The publisher sends the messages and switches servers when one fails.
 
 mod generations;
 mod offers;
@@ -26,7 +26,7 @@ pub struct Publication {
     pub registration: Registration,
     /// Trust bundle of the cluster's trust domain; absent until it has a CA.
     pub bundle: Option<Bundle>,
-    /// The exported services. The publisher sets the generations. Share unchanged exports with the previous value: they
-    /// are then not compared.
+    /// The exported services. The publisher sets the generations. Share unchanged exports with the
+    /// previous value: they are then not compared.
     pub exports: BTreeMap<ServiceId, Arc<Export>>,
 }

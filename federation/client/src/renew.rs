@@ -31,7 +31,8 @@ pub struct RenewedIdentity {
     pub servers: Vec<String>,
 }
 
-/// Renews a certificate with a new key after half of its lifetime, and when the CAs or servers of the clusterset change.
+/// Renews a certificate with a new key after half of its lifetime, and when the CAs or servers of
+/// the clusterset change.
 #[derive(Debug)]
 pub(crate) struct Renewer {
     pub(crate) connector: Connector,
@@ -60,17 +61,22 @@ impl Renewer {
                     &self.connector.servers.get(),
                 )
             };
+
             let changed = async {
                 tokio::time::sleep_until(earliest).await;
                 wait_until(&mut self.lease, has_changes).await;
             };
+
             // Either reason starts a renewal.
             let has_changed = tokio::time::timeout(delay_until_renewal(&identity), changed)
                 .await
                 .is_ok();
-            // Another server may answer the renewal with other addresses, which would start the next one.
+
+            // Another server may answer the renewal with other addresses, which would start the
+            // next one.
             let reported = Some(servers_since(&self.lease.borrow(), earliest).to_vec())
                 .filter(|all| has_changed && !all.is_empty());
+
             match self.renew(&identity, reported).await {
                 Ok(renewed) => {
                     backoff.reset();
@@ -94,12 +100,15 @@ impl Renewer {
         servers: Option<Vec<String>>,
     ) -> Result<RenewedIdentity, ClientError> {
         let key = PrivateKey::generate()?;
-        let (csr, key) = (&key.csr()?.0, &key);
+        let csr = &key.csr()?.0;
+        let key = &key;
         let timing = &self.connector.timing;
+
         let mut renewed = first_response(&self.connector.servers.get(), |server| async move {
             let (channel, activity) = self.connector.channels.connect(timing, &server);
             let mut stub = federation_stub(channel);
             let request = wire::RenewRequest { csr: csr.clone() };
+
             let response = call(
                 &server,
                 &activity,
@@ -107,8 +116,10 @@ impl Renewer {
                 stub.renew(request),
             )
             .await?;
+
             let bundle = check_bundle(&server, response.bundle, &self.clusterset)?;
             let identity = check_certificate(&server, response.chain, key, old.id(), &bundle)?;
+
             Ok(RenewedIdentity {
                 identity,
                 bundle,
@@ -116,6 +127,7 @@ impl Renewer {
             })
         })
         .await?;
+
         renewed.servers = servers.unwrap_or(renewed.servers);
         self.bundles
             .set(BundleSet::from_bundles([&renewed.bundle]).0);
@@ -125,8 +137,8 @@ impl Renewer {
     }
 }
 
-/// The servers that a working stream has reported since `earliest`. An older list can name servers that are gone, and would replace the
-/// only list that works.
+/// The servers that a working stream has reported since `earliest`. An older list can name servers
+/// that are gone, and would replace the only list that works.
 fn servers_since(lease: &LeaseStatus, earliest: Instant) -> &[String] {
     let is_current =
         lease.problem.is_none() && lease.last_message_at.is_some_and(|at| at >= earliest);
@@ -138,8 +150,9 @@ fn differs<T: PartialEq>(reported: &[T], known: &[T]) -> bool {
     !reported.is_empty() && reported != known
 }
 
-/// Up to 10 % earlier than half of the lifetime, so that agents that joined together do not renew together. At least
-/// one second, in case a server issues certificates that are due for renewal already.
+/// Up to 10 % earlier than half of the lifetime, so that agents that joined together do not renew
+/// together. At least one second, in case a server issues certificates that are due for renewal
+/// already.
 fn delay_until_renewal(identity: &Identity) -> Duration {
     let left = identity
         .renew_at()
@@ -161,8 +174,10 @@ mod tests {
             last_message_at: Some(now),
             ..LeaseStatus::default()
         };
+
         assert_eq!(servers_since(&lease, now), ["a:1"]);
         assert!(servers_since(&lease, now + MIN_INTERVAL).is_empty());
+
         let interrupted = LeaseStatus {
             problem: Some("connection refused".to_owned()),
             ..lease

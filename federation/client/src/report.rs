@@ -1,8 +1,9 @@
-//! Renews the cluster's lease and reports its progress. Uses its own stream, so that large publish and watch messages
-//! cannot delay renewals.
+//! Renews the cluster's lease and reports its progress. Uses its own stream, so that large publish
+//! and watch messages cannot delay renewals.
 //!
-//! A lease is too short to wait for a timeout and then connect over a long link. So if a renewal is unanswered when the next one
-//! is due, the agent also asks the next server, and keeps the stream that answers first.
+//! A lease is too short to wait for a timeout and then connect over a long link. So if a renewal is
+//! unanswered when the next one is due, the agent also asks the next server, and keeps the stream
+//! that answers first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,8 @@ const MAX_ATTEMPTS: usize = 3;
 /// Status of the cluster's lease.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LeaseStatus {
-    /// When the lease expires unless renewed, by the leader's clock; absent before the first response.
+    /// When the lease expires unless renewed, by the leader's clock; absent before the first
+    /// response.
     pub until: Option<UnixMillis>,
     /// When the last response was received.
     pub last_message_at: Option<Instant>,
@@ -67,6 +69,7 @@ struct ReportStream {
 impl Reporter {
     pub(crate) async fn run(&mut self) {
         let mut connections = self.connector.connections();
+
         let mut current = None;
         loop {
             let stream = self.renew(current, &mut connections).await;
@@ -90,21 +93,25 @@ impl Reporter {
             .into_iter()
             .map(|stream| self.send(stream).boxed())
             .collect();
+
         let patience = self
             .connector
             .timing
             .report_interval
             .max(self.connector.timing.response_timeout / 2);
+
         let mut next_attempt_at = if succeeded {
             Instant::now() + patience
         } else {
             Instant::now()
         };
+
         loop {
             let next_connection = async {
                 sleep_until(next_attempt_at).await;
                 connections.next(std::mem::take(&mut succeeded)).await
             };
+
             tokio::select! {
                 biased;
                 Some(result) = attempts.next() => match result {
@@ -131,19 +138,23 @@ impl Reporter {
             stub,
             activity,
         } = &mut connection;
+
         let (requests, receiver) = mpsc::channel(1);
-        let (mut failover_inputs, sent_at) = (self.failover_inputs.clone(), Instant::now());
+        let mut failover_inputs = self.failover_inputs.clone();
+        let sent_at = Instant::now();
         let outlook = Some(failover_inputs.borrow_and_update().as_ref().into());
         let first = wire::ReportRequest {
             outlook,
             ..self.report()
         };
         let limit = self.response_timeout(&first);
+
         requests
             .try_send(first)
             .map_err(|_| ClientError::StreamEnded {
                 server: server.clone(),
             })?;
+
         let responses = call(
             server,
             activity,
@@ -151,6 +162,7 @@ impl Reporter {
             stub.report(ReceiverStream::new(receiver)),
         )
         .await?;
+
         self.receive(
             ReportStream {
                 connection,
@@ -166,10 +178,13 @@ impl Reporter {
 
     async fn send(&self, mut stream: ReportStream) -> Result<ReportStream, ClientError> {
         let mut report = self.report();
-        // Sent with the next regular report only: these inputs change often, and the servers do not act on them.
+
+        // Sent with the next regular report only: these inputs change often, and the servers do not
+        // act on them.
         if stream.failover_inputs.has_changed().unwrap_or(false) {
             report.outlook = Some(stream.failover_inputs.borrow_and_update().as_ref().into());
         }
+
         let limit = self.response_timeout(&report);
         let ended = |_| ClientError::StreamEnded {
             server: stream.connection.server.clone(),
@@ -187,6 +202,7 @@ impl Reporter {
         let Connection {
             server, activity, ..
         } = &stream.connection;
+
         let response = activity
             .timeout(limit, stream.responses.message())
             .await
@@ -198,6 +214,7 @@ impl Reporter {
             .ok_or_else(|| ClientError::StreamEnded {
                 server: server.clone(),
             })?;
+
         self.status.send_replace(LeaseStatus {
             until: Some(UnixMillis(response.lease_until_unix_millis)),
             last_message_at: Some(Instant::now()),
@@ -209,6 +226,7 @@ impl Reporter {
             servers: response.servers,
             problem: None,
         });
+
         Ok(stream)
     }
 
@@ -218,15 +236,18 @@ impl Reporter {
 
     fn report(&self) -> wire::ReportRequest {
         let applied = *self.applied.view.borrow();
-        // A view keeps its revision while its content does not change. A cluster that has applied the latest view has
-        // therefore applied everything that the watch has received.
+
+        // A view keeps its revision while its content does not change. A cluster that has applied
+        // the latest view has therefore applied everything that the watch has received.
         let latest = self.view.borrow().revision;
         let received = self.watch.borrow().revision;
+
         let applied = if applied == latest {
             received.max(applied)
         } else {
             applied
         };
+
         wire::ReportRequest {
             instance: self.publication.borrow().registration.instance.to_string(),
             applied_revision: applied.0,

@@ -11,7 +11,8 @@ use federation_kit::http_proxy::HttpProxy;
 /// Maximum number of servers.
 pub const MAX_SERVERS: usize = 64;
 
-/// A non-empty list of `host:port` addresses. Clones share the list and see updates from the servers.
+/// A non-empty list of `host:port` addresses. Clones share the list and see updates from the
+/// servers.
 #[derive(Debug, Clone)]
 pub struct Servers {
     list: Arc<ArcSwap<Vec<String>>>,
@@ -57,12 +58,14 @@ impl Servers {
         {
             return Err(InvalidServers::Address(invalid.clone()));
         }
+
         self.overrides = Arc::new(overrides);
         self.set(self.get().to_vec())?;
         Ok(self)
     }
 
-    /// Makes an agent connect through `proxy` to the servers that it applies to. The list remains shared.
+    /// Makes an agent connect through `proxy` to the servers that it applies to. The list remains
+    /// shared.
     #[must_use]
     pub fn with_proxy(self, proxy: Option<HttpProxy>) -> Self {
         Self { proxy, ..self }
@@ -102,9 +105,11 @@ fn validate(addresses: &[String]) -> Result<Vec<String>, InvalidServers> {
     if addresses.is_empty() {
         return Err(InvalidServers::Empty);
     }
+
     if addresses.len() > MAX_SERVERS {
         return Err(InvalidServers::TooMany(addresses.len()));
     }
+
     match addresses.iter().find(|address| !is_host_port(address)) {
         Some(invalid) => Err(InvalidServers::Address(
             invalid.chars().take(MAX_HOST_PORT).collect(),
@@ -129,12 +134,14 @@ mod tests {
             ])
             .is_ok()
         );
+
         assert_eq!(*list(&["a:1", " b:2 ", ""]).unwrap().get(), ["a:1", "b:2"]);
         assert_eq!(list(&[""]).unwrap_err(), InvalidServers::Empty);
         assert_eq!(
             list(&["a:1"; MAX_SERVERS + 1]).unwrap_err(),
             InvalidServers::TooMany(MAX_SERVERS + 1)
         );
+
         for invalid in [
             "a",
             "a:",
@@ -160,10 +167,12 @@ mod tests {
         };
         let servers = with("local:2").unwrap();
         assert_eq!(*servers.get(), ["local:2"]);
+
         servers
             .set(vec!["b:1".to_owned(), "lb:1".to_owned()])
             .unwrap();
         assert_eq!(*servers.get(), ["b:1", "local:2"]);
+
         with("local").unwrap_err();
     }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use federation_kit::grpc::ChannelTimeouts;
 
-/// Timeouts and intervals of the client. Timeouts for responses count the time without data, and grow with the round trip.
+/// Timeouts and intervals of the client. Timeouts for responses count the time without data, and
+/// grow with the round trip.
 #[derive(Debug, Clone, Copy)]
 pub struct Timing {
     /// Timeouts of connecting and of HTTP/2 keep-alive.
@@ -13,8 +14,8 @@ pub struct Timing {
     pub response_timeout: Duration,
     /// Timeout for the next message of a watch. A healthy server sends one every second.
     pub watch_idle_timeout: Duration,
-    /// Timeout for an advance of the leader's clock on a watch. A server without a leader keeps sending messages, but
-    /// with the same leader time.
+    /// Timeout for an advance of the leader's clock on a watch. A server without a leader keeps
+    /// sending messages, but with the same leader time.
     pub leader_stall_timeout: Duration,
     /// Interval of lease renewals. A lease lasts 10 s, so two renewals may fail.
     pub report_interval: Duration,

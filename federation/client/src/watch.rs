@@ -1,6 +1,7 @@
 //! Receives the part of the catalog that the cluster may see.
 //!
-//! The assembler combines messages into complete views. The watcher keeps a stream open and publishes each view.
+//! The assembler combines messages into complete views. The watcher keeps a stream open and
+//! publishes each view.
 
 mod assembler;
 mod coalesce;

@@ -1,9 +1,9 @@
-//! The admin endpoint of a daemon: read-only HTTP without authentication. Probes and metrics are open to all clients,
-//! the other pages only to clients on the same machine or in the same pod.
+//! The admin endpoint of a daemon: read-only HTTP without authentication. Probes and metrics are
+//! open to all clients, the other pages only to clients on the same machine or in the same pod.
 //!
-//! `/livez` responds while the process runs. `/readyz` returns 503 with the reasons while the process is not ready or
-//! drains. `/metrics` is in OpenMetrics format. `/config` shows the effective configuration without secrets. The
-//! endpoint stays available during a drain.
+//! `/livez` responds while the process runs. `/readyz` returns 503 with the reasons while the
+//! process is not ready or drains. `/metrics` is in OpenMetrics format. `/config` shows the
+//! effective configuration without secrets. The endpoint stays available during a drain.
 
 mod local_only;
 
@@ -41,6 +41,7 @@ impl AdminServer {
         let listener = bind::tcp(address).await?;
         let local = bind::bound(&listener, address)?;
         let router = Router::new().route("/livez", get(async || "ok\n"));
+
         Ok(Self {
             listener,
             local,
@@ -100,11 +101,13 @@ impl AdminServer {
             .router
             .merge(ready)
             .layer(from_fn_with_state(self.local, local_only::check));
+
         let service = router.into_make_service_with_connect_info::<SocketAddr>();
         let served = axum::serve(self.listener, service).with_graceful_shutdown({
             let drain = drain.clone();
             async move { drain.finished().await }
         });
+
         // Stop at the end of the drain, even if idle keep-alive connections remain.
         tokio::select! {
             biased;
@@ -122,10 +125,12 @@ async fn readyz(State((readiness, drain)): State<(Readiness, DrainObserver)>) ->
     if drain.is_draining() {
         return (StatusCode::SERVICE_UNAVAILABLE, "draining\n").into_response();
     }
+
     let pending = readiness.pending();
     if pending.is_empty() {
         return "ready\n".into_response();
     }
+
     let waiting: String = pending
         .iter()
         .map(|condition| format!("waiting for {condition}\n"))
@@ -182,7 +187,8 @@ mod tests {
             (response.status().as_u16(), response.text().await.unwrap())
         };
         // A sidecar forwards the connections of other pods from this address.
-        let (remote, local) = ([127, 0, 0, 6], [127, 0, 0, 1]);
+        let remote = [127, 0, 0, 6];
+        let local = [127, 0, 0, 1];
 
         for path in ["/livez", "/readyz", "/metrics", "/metrics?format=text"] {
             assert_eq!(get(remote, "agent.example", path).await.0, 200, "{path}");
@@ -194,6 +200,7 @@ mod tests {
                 status == 403 && text.contains(&command),
                 "{path}: {status} {text}"
             );
+
             assert_eq!(get(local, "rebound.example", path).await.0, 421);
             assert_eq!(
                 get(local, "localhost:8080", path).await,

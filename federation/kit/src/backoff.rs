@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use rand::Rng;
 
-/// Computes retry delays. Each delay is random between half of a ceiling and the ceiling, which doubles from `min` to
-/// `max`. Clients that failed at the same time therefore do not retry at the same time.
+/// Computes retry delays. Each delay is random between half of a ceiling and the ceiling, which
+/// doubles from `min` to `max`. Clients that failed at the same time therefore do not retry at the
+/// same time.
 #[derive(Debug, Clone)]
 pub struct Backoff {
     min: Duration,
@@ -14,7 +15,8 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The ceiling starts at `min` and ends at `max`. A `max` below `min` is raised to `min`; a `min` of zero to 1 ms.
+    /// The ceiling starts at `min` and ends at `max`. A `max` below `min` is raised to `min`; a
+    /// `min` of zero to 1 ms.
     #[must_use]
     pub fn new(min: Duration, max: Duration) -> Self {
         let min = min.max(Duration::from_millis(1));
@@ -49,8 +51,10 @@ mod tests {
 
     #[test]
     fn delays_grow_up_to_maximum() {
-        let (min, max) = (Duration::from_millis(100), Duration::from_secs(1));
+        let min = Duration::from_millis(100);
+        let max = Duration::from_secs(1);
         let mut backoff = Backoff::new(min, max);
+
         for ceiling in [100, 200, 400, 800, 1000, 1000].map(Duration::from_millis) {
             let delay = backoff.next_delay();
             assert!(
@@ -58,6 +62,7 @@ mod tests {
                 "{delay:?} for a ceiling of {ceiling:?}"
             );
         }
+
         backoff.reset();
         assert!(backoff.next_delay() <= min);
     }

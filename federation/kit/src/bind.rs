@@ -26,6 +26,7 @@ impl BindError {
             io::ErrorKind::PermissionDenied => " (permission denied for this user)",
             _ => "",
         };
+
         Self {
             address: address.to_string(),
             hint,

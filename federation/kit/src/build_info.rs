@@ -30,6 +30,7 @@ pub fn register(registry: &mut Registry, component: &'static str) {
         ("version", VERSION),
         ("commit", COMMIT.unwrap_or("unknown")),
     ];
+
     registry.register(
         "isthmus_build",
         "Version of the running binary",

@@ -2,7 +2,8 @@
 
 use tokio::sync::watch;
 
-/// Sends `value` if it differs from the current one, and returns whether it did. An equal `Arc` keeps its pointer.
+/// Sends `value` if it differs from the current one, and returns whether it did. An equal `Arc`
+/// keeps its pointer.
 pub fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) -> bool {
     sender.send_if_modified(|last| {
         let changed = *last != value;
@@ -13,8 +14,8 @@ pub fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) -> boo
     })
 }
 
-/// Waits until `state` fulfills `condition`, and then runs `work` as long as it does. Returns `None` if `work` was canceled. The last
-/// state of a closed channel stays in force.
+/// Waits until `state` fulfills `condition`, and then runs `work` as long as it does. Returns
+/// `None` if `work` was canceled. The last state of a closed channel stays in force.
 pub async fn run_while<S, T>(
     state: &mut watch::Receiver<S>,
     condition: impl Fn(&S) -> bool,
@@ -48,6 +49,7 @@ mod tests {
             run_while(&mut state, |on| *on, async {}).now_or_never(),
             None
         );
+
         sender.send_replace(true);
         let mut endless = Box::pin(run_while(
             &mut state,
@@ -55,8 +57,10 @@ mod tests {
             std::future::pending::<()>(),
         ));
         assert_eq!(endless.as_mut().now_or_never(), None);
+
         sender.send_replace(false);
         assert_eq!(endless.now_or_never(), Some(None));
+
         sender.send_replace(true);
         drop(sender);
         assert_eq!(

@@ -50,8 +50,9 @@ impl ConfigError {
     }
 }
 
-/// Reads and parses a configuration file of at most [`MAX_BYTES`]. `T` should use `deny_unknown_fields`, so that a
-/// misspelt key is an error instead of a setting that keeps its default.
+/// Reads and parses a configuration file of at most [`MAX_BYTES`]. `T` should use
+/// `deny_unknown_fields`, so that a misspelt key is an error instead of a setting that keeps its
+/// default.
 ///
 /// # Errors
 /// See [`ConfigError`].

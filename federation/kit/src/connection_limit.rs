@@ -1,7 +1,9 @@
-//! A limit of connections in which each owner, such as a source address or a namespace, has a fair share.
+//! A limit of connections in which each owner, such as a source address or a namespace, has a fair
+//! share.
 //!
-//! At the limit, a new connection evicts the oldest idle connection of the owner with the most. A busy connection is evicted
-//! only for an owner with fewer connections. Otherwise the new connection is rejected, so that a burst always makes progress.
+//! At the limit, a new connection evicts the oldest idle connection of the owner with the most. A
+//! busy connection is evicted only for an owner with fewer connections. Otherwise the new
+//! connection is rejected, so that a burst always makes progress.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::fair_pool::{EntryId, FairPool};
 
-/// The origin of a connection: an IPv4 address, or an IPv6 /64, because one host can use all its addresses.
+/// The origin of a connection: an IPv4 address, or an IPv6 /64, because one host can use all its
+/// addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Source(IpAddr);
 
@@ -76,6 +79,7 @@ impl<O: Ord + Clone> ConnectionLimit<O> {
             let (_, entry) = pool.remove(victim)?;
             entry.evicted.cancel();
         }
+
         let entry = Entry::default();
         Some(Slot {
             limit: self.clone(),
@@ -97,10 +101,12 @@ fn select_victim<O: Ord + Clone>(pool: &FairPool<O, Entry>, new_owner: &O) -> Op
     {
         return Some(idle);
     }
+
     // With a difference of one, two owners would evict each other in turns.
     if pool.count(largest) > pool.count(new_owner) + 1 {
         return pool.owned_by(largest).next().map(|(oldest, _)| oldest);
     }
+
     None
 }
 
@@ -128,7 +134,8 @@ impl<O: Ord + Clone> Slot<O> {
         &self.entry.activity
     }
 
-    /// Completes when another connection has taken the slot. The caller must then close its connection.
+    /// Completes when another connection has taken the slot. The caller must then close its
+    /// connection.
     pub async fn evicted(&self) {
         self.entry.evicted.cancelled().await;
     }
@@ -146,8 +153,9 @@ mod tests {
 
     use super::*;
 
-    /// Fills a limit with one connection for each letter, which is its owner. Capitals are busy. Returns whether a connection
-    /// of `new_owner` is admitted, and the index of the evicted connection.
+    /// Fills a limit with one connection for each letter, which is its owner. Capitals are busy.
+    /// Returns whether a connection of `new_owner` is admitted, and the index of the evicted
+    /// connection.
     fn admit_at_limit(connections: &str, new_owner: char) -> (bool, Option<usize>) {
         let limit = ConnectionLimit::new(connections.len());
         let open = |letter: char| {
@@ -156,6 +164,7 @@ mod tests {
         };
         let slots: Vec<_> = connections.chars().map(open).collect();
         let is_admitted = limit.admit(new_owner).is_some();
+
         (
             is_admitted,
             slots
@@ -202,6 +211,7 @@ mod tests {
             source("[2001:db8::1]:1"),
             source("[2001:db8::ffff:0:0:2]:2")
         );
+
         assert_ne!(source("[2001:db8::1]:1"), source("[2001:db8:0:1::1]:1"));
         assert_eq!(source("[::ffff:192.0.2.1]:1"), source("192.0.2.1:2"));
         assert_ne!(

@@ -1,8 +1,8 @@
 //! The lifecycle of a daemon.
 //!
-//! The daemon parses the command line, loads the configuration (`--check-config` stops here), sets up logs, calls
-//! `start` to bind all listeners and spawn all tasks, and runs until SIGTERM, SIGINT or a failed task. It then drains
-//! and exits.
+//! The daemon parses the command line, loads the configuration (`--check-config` stops here), sets
+//! up logs, calls `start` to bind all listeners and spawn all tasks, and runs until SIGTERM, SIGINT
+//! or a failed task. It then drains and exits.
 //!
 //! ```no_run
 //! use std::process::ExitCode;
@@ -87,7 +87,8 @@ pub struct Daemon {
 pub struct Process {
     /// Name of the binary.
     pub name: &'static str,
-    /// All tasks of the process. A task that panics or fails ends the process with [`Exit::Internal`].
+    /// All tasks of the process. A task that panics or fails ends the process with
+    /// [`Exit::Internal`].
     pub tasks: Tasks,
     /// Clone this into all work that must finish before the process ends.
     pub drain: DrainWatcher,
@@ -96,7 +97,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// A process without signal handling, for tests and for programs that run several daemons. The trigger drains it.
+    /// A process without signal handling, for tests and for programs that run several daemons. The
+    /// trigger drains it.
     #[must_use]
     pub fn new(name: &'static str) -> (DrainTrigger, Self) {
         let (trigger, drain) = drain::channel();
@@ -115,8 +117,8 @@ impl Process {
 impl Daemon {
     /// Runs the daemon with the arguments of the process and returns its exit code.
     ///
-    /// `load` reads the configuration file. `start` binds all listeners, spawns all tasks into [`Process::tasks`] and
-    /// returns. A signal cancels `start`.
+    /// `load` reads the configuration file. `start` binds all listeners, spawns all tasks into
+    /// [`Process::tasks`] and returns. A signal cancels `start`.
     pub fn run<C, E, S>(self, load: impl FnOnce(&Path) -> Result<C, E>, start: S) -> ExitCode
     where
         E: Into<Failure>,
@@ -145,13 +147,16 @@ impl Daemon {
         let Some(args) = self.parse(args)? else {
             return Ok(());
         };
+
         let Some(file) = args.config.as_deref() else {
             return Err(Failure::new(
                 Exit::Usage,
                 "--config FILE is required (see --help)",
             ));
         };
+
         let config = load(file).map_err(Into::into)?;
+
         if args.check_config {
             // A closed pipe is no failure; `println!` would panic.
             let _ = writeln!(
@@ -162,23 +167,29 @@ impl Daemon {
             );
             return Ok(());
         }
+
         telemetry::init(&args.log).or_exit(Exit::Internal)?;
         raise_file_limit();
+
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
             .build()
             .or_exit(Exit::Internal)?;
+
         let result = runtime.block_on(self.run_until_stopped(
             config,
             start,
             Duration::from_secs(args.drain_seconds.into()),
         ));
-        // All async work is drained. A blocking call that is stuck in the kernel must not delay the exit.
+
+        // All async work is drained. A blocking call that is stuck in the kernel must not delay the
+        // exit.
         runtime.shutdown_timeout(TASK_GRACE);
         result
     }
 
-    /// Returns `None` for `--help`, `--version` and `completions`, which are complete after parsing.
+    /// Returns `None` for `--help`, `--version` and `completions`, which are complete after
+    /// parsing.
     fn parse(
         self,
         args: impl IntoIterator<Item = std::ffi::OsString>,
@@ -189,6 +200,7 @@ impl Daemon {
             .about(self.about)
             .after_help(self.examples)
             .version(build_info::version());
+
         let matches = command.clone().try_get_matches_from(args);
         match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
             Ok(CommandLine {
@@ -226,18 +238,22 @@ impl Daemon {
     {
         let stop = signal::shutdown().or_exit(Exit::Internal)?;
         tokio::pin!(stop);
+
         let (trigger, process) = Process::new(self.name);
         let tasks = process.tasks.clone();
+
         tracing::info!(
             daemon = self.name,
             version = build_info::version(),
             "starting"
         );
+
         let run = async {
             start(config, &process).await?;
             tracing::info!("started");
             Err::<std::convert::Infallible, _>(Failure::new(Exit::Internal, tasks.failed().await))
         };
+
         let result = tokio::select! {
             Err(failure) = run => Err(failure),
             signal = &mut stop => {
@@ -245,6 +261,7 @@ impl Daemon {
                 Ok(())
             }
         };
+
         drop(process);
         shut_down(trigger, &tasks, deadline).await;
         result
@@ -282,6 +299,7 @@ mod tests {
         let args = std::iter::once("sample")
             .chain(args.iter().copied())
             .map(Into::into);
+
         let start =
             async |_: Config, _: &Process| Err(Failure::new(Exit::Unavailable, "port taken"));
         match SAMPLE.execute(args, config::load::<Config>, start) {
@@ -293,13 +311,12 @@ mod tests {
     #[test]
     fn command_line_determines_exit_code() {
         let directory = tempfile::tempdir().unwrap();
-        let (good, bad) = (
-            directory.path().join("good.toml"),
-            directory.path().join("bad.toml"),
-        );
+        let good = directory.path().join("good.toml");
+        let bad = directory.path().join("bad.toml");
         std::fs::write(&good, "").unwrap();
         std::fs::write(&bad, "color = 1\n").unwrap();
-        let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
+        let good = good.to_str().unwrap();
+        let bad = bad.to_str().unwrap();
 
         assert_eq!(exit_of(&["--help"]).0, Exit::Success);
         assert_eq!(exit_of(&["--version"]).0, Exit::Success);
@@ -336,12 +353,14 @@ mod tests {
                 .spawn_fallible("broken", async { Err::<(), _>("no disk") });
             Ok(())
         };
+
         let failure = SAMPLE
             .run_until_stopped((), start, Duration::from_secs(5))
             .await
             .unwrap_err();
         assert_eq!(failure.exit(), Exit::Internal);
         assert_eq!(failure.to_string(), "task broken failed: no disk");
+
         was_drained.await.unwrap();
     }
 }

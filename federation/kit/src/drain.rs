@@ -1,5 +1,5 @@
-//! Graceful shutdown: a trigger starts the drain, and watchers delay its end until their work is done or a deadline
-//! passes.
+//! Graceful shutdown: a trigger starts the drain, and watchers delay its end until their work is
+//! done or a deadline passes.
 
 use std::future::Future;
 use std::time::Duration;
@@ -35,7 +35,8 @@ pub enum Drained {
     },
 }
 
-/// Starts the drain. Dropping the trigger counts as a forced drain, so that no watcher waits forever.
+/// Starts the drain. Dropping the trigger counts as a forced drain, so that no watcher waits
+/// forever.
 #[derive(Debug)]
 pub struct DrainTrigger {
     phase: watch::Sender<Phase>,
@@ -49,7 +50,8 @@ pub struct DrainWatcher {
     _held: TaskTrackerToken,
 }
 
-/// Signals the drain without delaying it, for components that outlive the work, such as the admin endpoint.
+/// Signals the drain without delaying it, for components that outlive the work, such as the admin
+/// endpoint.
 #[derive(Debug, Clone)]
 pub struct DrainObserver {
     phase: watch::Receiver<Phase>,
@@ -70,11 +72,12 @@ pub fn channel() -> (DrainTrigger, DrainWatcher) {
 }
 
 impl DrainTrigger {
-    /// Signals all watchers, and waits until they are dropped or `deadline` has passed. The caller must not hold a
-    /// watcher, or the drain always takes until the deadline.
+    /// Signals all watchers, and waits until they are dropped or `deadline` has passed. The caller
+    /// must not hold a watcher, or the drain always takes until the deadline.
     pub async fn drain(self, deadline: Duration) -> Drained {
         self.phase.send_replace(Phase::Draining);
         self.holders.close();
+
         let outcome = match tokio::time::timeout(deadline, self.holders.wait()).await {
             Ok(()) => Drained::Complete,
             Err(_) => {
@@ -83,6 +86,7 @@ impl DrainTrigger {
                 Drained::Forced { held }
             }
         };
+
         self.phase.send_replace(Phase::Drained);
         outcome
     }
@@ -105,8 +109,9 @@ impl DrainWatcher {
         self.observer.is_draining()
     }
 
-    /// Returns a future that ends when the drain begins. It delays the drain until then only. Where work continues
-    /// after the signal, as with `serve_with_incoming_shutdown`, keep the watcher as well.
+    /// Returns a future that ends when the drain begins. It delays the drain until then only. Where
+    /// work continues after the signal, as with `serve_with_incoming_shutdown`, keep the watcher as
+    /// well.
     pub fn signaled(&self) -> impl Future<Output = ()> + Send + 'static {
         let watcher = self.clone();
         async move { watcher.wait().await }

@@ -103,6 +103,7 @@ impl<T, E: Into<Box<dyn Error + Send + Sync>>> OrExit<T> for Result<T, E> {
 pub fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl fmt::Display + 'a {
     fmt::from_fn(move |f| {
         let mut text = error.to_string();
+
         let mut cause = error.source();
         while let Some(inner) = cause {
             let message = inner.to_string();
@@ -113,6 +114,7 @@ pub fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl fmt::Display + 'a {
             }
             cause = inner.source();
         }
+
         f.write_str(&text)
     })
 }

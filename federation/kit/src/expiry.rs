@@ -11,8 +11,8 @@ use prometheus_client::registry::{Registry, Unit};
 
 type ExpiryFn = Box<dyn Fn() -> Option<SystemTime> + Send + Sync>;
 
-/// `isthmus_certificate_remaining_seconds{certificate}`. The value is computed for each scrape, is negative after
-/// expiry, and is absent while the certificate does not exist.
+/// `isthmus_certificate_remaining_seconds{certificate}`. The value is computed for each scrape, is
+/// negative after expiry, and is absent while the certificate does not exist.
 #[derive(Default)]
 pub struct ExpiryMetrics(Vec<(&'static str, ExpiryFn)>);
 
@@ -46,18 +46,18 @@ pub fn remaining(until: SystemTime) -> f64 {
 
 impl Collector for ExpiryMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (name, help) = (
-            "isthmus_certificate_remaining",
-            "Remaining lifetime of a certificate of this process",
-        );
+        let name = "isthmus_certificate_remaining";
+        let help = "Remaining lifetime of a certificate of this process";
         let mut family =
             encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
+
         for (certificate, until) in &self.0 {
             if let Some(until) = until() {
                 let labels = [("certificate", *certificate)];
                 ConstGauge::new(remaining(until)).encode(family.encode_family(&labels)?)?;
             }
         }
+
         Ok(())
     }
 }
@@ -86,15 +86,18 @@ mod tests {
                 Some(now - Duration::from_secs(1_000_000))
             })
             .certificate("none", || None);
+
         expiries.register(&mut registry);
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+
         let value = |certificate: &str| {
             let start =
                 format!("isthmus_certificate_remaining_seconds{{certificate=\"{certificate}\"}} ");
             let line = text.lines().find_map(|line| line.strip_prefix(&start));
             line.map(|number| number.parse::<f64>().unwrap())
         };
+
         assert!(
             value("long").is_some_and(|left| (999_000.0..1_000_001.0).contains(&left)),
             "{text}"

@@ -77,6 +77,7 @@ impl<O: Ord + Clone, V> FairPool<O, V> {
         if let Some(oldest) = ids.first() {
             self.ranks.remove(&(ids.len(), Reverse(*oldest)));
         }
+
         change(&mut ids);
         if let Some(oldest) = ids.first() {
             self.ranks.insert((ids.len(), Reverse(*oldest)));
@@ -95,12 +96,14 @@ mod tests {
         for (value, owner) in ['b', 'a', 'c', 'c', 'a', 'c'].into_iter().enumerate() {
             pool.insert(owner, value);
         }
+
         let mut evicted = Vec::new();
         while let Some(owner) = pool.largest_owner() {
             let (id, _) = pool.owned_by(owner).next().unwrap();
             evicted.push(pool.remove(id).unwrap());
             assert_eq!(pool.remove(id), None);
         }
+
         assert_eq!(
             evicted,
             [('c', 2), ('a', 1), ('c', 3), ('b', 0), ('a', 4), ('c', 5)]

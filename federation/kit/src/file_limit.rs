@@ -19,6 +19,7 @@ pub fn raise_file_limit() -> u64 {
     if soft >= hard {
         return soft;
     }
+
     match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
         Ok(()) => {
             tracing::info!(from = soft, to = hard, "raised the limit of open files");

@@ -1,4 +1,5 @@
-//! Atomic file writes and reads of limited size. These calls block: use them for small files or in `spawn_blocking`.
+//! Atomic file writes and reads of limited size. These calls block: use them for small files or in
+//! `spawn_blocking`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -33,30 +34,54 @@ impl FileError {
     }
 }
 
-/// Replaces `path` with a file that contains `bytes` and has the permission bits `mode`. Readers see the complete old
-/// or the complete new file, also after a crash: the bytes go to a temporary file, which is flushed and renamed, and
-/// then the directory is flushed.
+/// Replaces `path` with a file that contains `bytes` and has the permission bits `mode`. Readers
+/// see the complete old or the complete new file, also after a crash: the bytes go to a temporary
+/// file, which is flushed and renamed, and then the directory is flushed.
 ///
 /// # Errors
-/// The failed step and its path. The old file is then unchanged. Only if flushing the directory failed, the new file is
-/// in place but may be lost in a power failure.
+/// The failed step and its path. The old file is then unchanged. Only if flushing the directory
+/// failed, the new file is in place but may be lost in a power failure.
 pub fn write_atomic(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
-    let directory = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
+    let directory = parent_of(path);
     let temporary = temporary_name(directory, path);
     let written = write_new(&temporary, bytes, mode)
         .map_err(FileError::at("write", &temporary))
         .and_then(|()| fs::rename(&temporary, path).map_err(FileError::at("replace", path)));
+
     if written.is_err() {
         // Best effort: the error above matters.
         let _ = fs::remove_file(&temporary);
     }
+
     written?;
-    File::open(directory)
-        .and_then(|open| open.sync_all())
-        .map_err(FileError::at("flush directory", directory))
+    sync_parent(path).map_err(FileError::at("flush directory", directory))
+}
+
+/// Flushes the directory that contains `path`. Only then does its creation, renaming or removal
+/// survive a power failure.
+///
+/// # Errors
+/// When the directory cannot be opened or flushed.
+pub fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(parent_of(path))?.sync_all()
+}
+
+/// Creates `path` and its parents so that they survive a power failure.
+///
+/// # Errors
+/// When a directory cannot be created or flushed.
+pub fn create_dir_synced(path: &Path) -> io::Result<()> {
+    let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    fs::create_dir_all(path)?;
+    missing.into_iter().try_for_each(sync_parent)
+}
+
+fn parent_of(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
+        _ => Path::new("."),
+    }
 }
 
 /// Appends `bytes` to an existing file, and flushes it.
@@ -82,14 +107,17 @@ pub fn read_bounded(path: &Path, max: u64) -> Result<Vec<u8>, FileError> {
         File::open(path)?
             .take(max.saturating_add(1))
             .read_to_end(&mut bytes)?;
+
         if u64::try_from(bytes.len()).is_ok_and(|length| length <= max) {
             return Ok(bytes);
         }
+
         Err(io::Error::new(
             io::ErrorKind::FileTooLarge,
             format!("the file is longer than {max} bytes"),
         ))
     };
+
     read().map_err(FileError::at("read", path))
 }
 
@@ -98,18 +126,23 @@ pub fn read_bounded(path: &Path, max: u64) -> Result<Vec<u8>, FileError> {
 /// # Errors
 /// When it cannot be created, or belongs to another user.
 pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
-    fs::create_dir_all(path)
+    create_dir_synced(path)
         .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(0o700)))
         .map_err(FileError::at("create directory", path))
 }
 
 fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    // A crash can have left this name behind: in a container, each process has the same id.
+    let _ = fs::remove_file(path);
+
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(path)?;
-    // Set on the open file, so that the umask does not apply and the permissions are never wider than requested.
+
+    // Set on the open file, so that the umask does not apply and the permissions are never wider
+    // than requested.
     file.set_permissions(fs::Permissions::from_mode(mode))?;
     file.write_all(bytes)?;
     file.sync_all()
@@ -136,6 +169,45 @@ pub fn update(path: &Path, text: &str, mode: u32) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use federation_testkit::disks::{Disks, WriteCache, can_mount};
+
+    #[test]
+    fn written_files_survive_a_power_failure() {
+        if !can_mount() {
+            return;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let disks = Disks::create(directory.path(), 1, 32).unwrap();
+        let data = disks.volumes[0].path().join("agent/data");
+        create_private_dir(&data).unwrap();
+        write_atomic(&data.join("key"), b"old", 0o600).unwrap();
+        write_atomic(&data.join("key"), b"new", 0o600).unwrap();
+        let read = |name: &str| {
+            let copies = disks.after_power_failure(WriteCache::Lost).unwrap();
+            fs::read(copies[0].path().join("agent/data").join(name)).unwrap()
+        };
+        assert_eq!(read("key"), b"new");
+
+        append(&data.join("key"), b"er").unwrap();
+        assert_eq!(read("key"), b"newer");
+
+        // The control. A sync of the whole machine can save one attempt.
+        let is_lost = |name: &str| {
+            fs::write(data.join(name), b"unsynced").unwrap();
+            disks.volumes[0].commit_journal().unwrap();
+            read(name).is_empty()
+        };
+        assert!(["a", "b", "c"].into_iter().any(is_lost));
+    }
+
+    #[test]
+    fn temporary_file_of_a_crashed_process_is_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(".key.1.0.tmp");
+        fs::write(&path, b"unfinished").unwrap();
+        write_new(&path, b"new", 0o600).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"new");
+    }
 
     #[test]
     fn write_replaces_content_and_mode() {
@@ -144,6 +216,7 @@ mod tests {
         write_atomic(&path, b"old and long", 0o644).unwrap();
         write_atomic(&path, b"new", 0o600).unwrap();
         assert_eq!(read_bounded(&path, 3).unwrap(), b"new");
+
         assert_eq!(
             fs::metadata(&path).unwrap().permissions().mode() & 0o777,
             0o600
@@ -156,6 +229,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("big");
         fs::write(&path, [0; 9]).unwrap();
+
         let error = read_bounded(&path, 8).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
         assert!(error.to_string().ends_with("/big"), "{error}");

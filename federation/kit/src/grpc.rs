@@ -1,7 +1,8 @@
-//! Sockets for tonic: listeners that accept TLS, Unix and loopback connections, and channels that reconnect.
+//! Sockets for tonic: listeners that accept TLS, Unix and loopback connections, and channels that
+//! reconnect.
 //!
-//! Listeners are streams for `serve_with_incoming_shutdown`. Each request carries information about the peer in its
-//! extensions.
+//! Listeners are streams for `serve_with_incoming_shutdown`. Each request carries information about
+//! the peer in its extensions.
 
 mod accept;
 mod activity;
@@ -11,6 +12,7 @@ mod connect;
 mod handshake_metrics;
 mod host_port;
 mod local;
+mod read_budget;
 #[cfg(test)]
 mod tests;
 mod tls_incoming;

@@ -1,8 +1,9 @@
-//! Process infrastructure that all daemons share: start-up and shutdown, command line, configuration file, logs, exit
-//! codes, admin endpoint, the TLS and Unix sockets under gRPC, tunnels through HTTP proxies, and UDP sockets.
+//! Process infrastructure that all daemons share: start-up and shutdown, command line,
+//! configuration file, logs, exit codes, admin endpoint, the TLS and Unix sockets under gRPC,
+//! tunnels through HTTP proxies, and UDP sockets.
 //!
-//! This crate knows no clusters, services or SPIFFE ids, makes no trust decisions (callers pass the TLS
-//! configurations), and depends on no other crate of the workspace.
+//! This crate knows no clusters, services or SPIFFE ids, makes no trust decisions (callers pass the
+//! TLS configurations), and depends on no other crate of the workspace.
 //!
 //! Start with [`daemon`]: a daemon's `main.rs` is a [`daemon::Daemon`] value.
 
@@ -27,8 +28,8 @@ pub mod metrics;
 #[cfg(target_os = "linux")]
 pub mod netns;
 pub mod readiness;
+pub mod request_headers;
 pub mod signal;
 pub mod tasks;
 pub mod telemetry;
-pub mod testing;
 pub mod udp;

@@ -40,7 +40,8 @@ impl Network {
         Self::at(process.join("ns/net"))
     }
 
-    /// Creates a namespace that has only loopback and these rules, for the self-test of a node. It ends when it is dropped.
+    /// Creates a namespace that has only loopback and these rules, for the self-test of a node. It
+    /// ends when it is dropped.
     ///
     /// # Errors
     /// With the cause and the next step.
@@ -49,11 +50,13 @@ impl Network {
             enable_loopback()?;
             Self::open(Path::new("/proc/thread-self"))
         });
+
         let network = network.map_err(|error| {
             format!(
                 "cannot create a network namespace: {error}; allow the capabilities SYS_ADMIN and NET_ADMIN"
             )
         })?;
+
         network.nft(rules).map_err(|error| {
             // The first error, and the rule that it is about.
             let first: Vec<_> = error.lines().take(2).map(str::trim).collect();
@@ -63,10 +66,12 @@ impl Network {
                 first.join(": ")
             )
         })?;
+
         Ok(network)
     }
 
-    /// Opens the namespace at a path in `/proc`, or at one to which a container runtime has bound it.
+    /// Opens the namespace at a path in `/proc`, or at one to which a container runtime has bound
+    /// it.
     ///
     /// # Errors
     /// If its process has ended.
@@ -84,7 +89,8 @@ impl Network {
         fs::metadata(&self.path).is_ok_and(|now| now.ino() == self.id)
     }
 
-    /// Runs `work` on this thread in the namespace. Sockets and child processes that it creates stay there.
+    /// Runs `work` on this thread in the namespace. Sockets and child processes that it creates
+    /// stay there.
     ///
     /// # Errors
     /// Those of `work`, or without the capability `SYS_ADMIN`.
@@ -114,7 +120,8 @@ impl Network {
     }
 }
 
-/// Runs `work` with another root directory, such as `/proc/1/root`. Absolute links and child processes then behave as on the node.
+/// Runs `work` with another root directory, such as `/proc/1/root`. Absolute links and child
+/// processes then behave as on the node.
 ///
 /// # Errors
 /// Those of `work`, or without the capability `SYS_CHROOT`.
@@ -144,14 +151,19 @@ fn on_own_thread<T: Send>(
 
 /// Does `ip link set lo up`. The kernel handles the request before the write returns.
 fn enable_loopback() -> io::Result<()> {
-    let (length, set_link, is_request, index, up) =
-        (32_u32, 19_u16, 1_u16, 1_u32, 1_u32.to_ne_bytes());
+    let length = 32_u32;
+    let set_link = 19_u16;
+    let is_request = 1_u16;
+    let index = 1_u32;
+    let up = 1_u32.to_ne_bytes();
+
     let header: [&[u8]; 4] = [
         &length.to_ne_bytes(),
         &set_link.to_ne_bytes(),
         &is_request.to_ne_bytes(),
         &[0; 8],
     ];
+
     let link: [&[u8]; 4] = [&[0; 4], &index.to_ne_bytes(), &up, &up];
     let kernel = socket(
         AddressFamily::Netlink,
@@ -170,9 +182,11 @@ fn run_nft(rules: &str) -> io::Result<Output> {
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()?;
+
     let input = nft.stdin.take();
     thread::scope(|scope| {
-        // The errors of nft can fill their pipe before it has read all rules. If it ends early, its output has the cause.
+        // The errors of nft can fill their pipe before it has read all rules. If it ends early, its
+        // output has the cause.
         scope.spawn(|| input.map(|mut input| writeln!(input, "{rules}")));
         nft.wait_with_output()
     })
@@ -190,8 +204,9 @@ impl Drop for Restore {
     }
 }
 
-/// Finds the network namespaces of pods by the control groups of their processes. The oldest process decides: the pause
-/// process, if the runtime has one. Without it, a pod is found only while one of its containers runs.
+/// Finds the network namespaces of pods by the control groups of their processes. The oldest
+/// process decides: the pause process, if the runtime has one. Without it, a pod is found only
+/// while one of its containers runs.
 pub fn find<'a>(
     uids: impl Iterator<Item = &'a String>,
     node: NetworkId,
@@ -205,34 +220,42 @@ pub fn find<'a>(
             )
         })
         .collect();
+
     if wanted.is_empty() {
         return BTreeMap::new();
     }
+
     let mut found = BTreeMap::<String, (u64, Network)>::new();
+
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     for process in processes.map(|entry| entry.path()) {
         let Ok(groups) = fs::read_to_string(process.join("cgroup")) else {
             continue;
         };
+
         let Some((uid, _)) = wanted
             .iter()
             .find(|(_, names)| names.iter().any(|name| groups.contains(name)))
         else {
             continue;
         };
+
         // Process ids wrap around, so they do not tell which one is the first.
         let started = start_time(&process)
             .filter(|time| found.get(*uid).is_none_or(|(first, _)| time < first));
+
         // If the process has ended, its number may belong to another one.
         let network = Network::open(&process)
             .ok()
             .filter(|network| network.id != node);
+
         if let Some(first) = started.zip(network)
             && fs::read_to_string(process.join("cgroup")).is_ok_and(|now| now == groups)
         {
             found.insert((*uid).clone(), first);
         }
     }
+
     found
         .into_iter()
         .map(|(uid, (_, network))| (uid, network))

@@ -17,8 +17,8 @@ struct Pending {
     waiting: BTreeMap<u64, String>,
 }
 
-/// Keeps the process not ready until it is dropped. Register it before the work starts, so that the process is not
-/// reported ready too early.
+/// Keeps the process not ready until it is dropped. Register it before the work starts, so that the
+/// process is not reported ready too early.
 #[derive(Debug)]
 #[must_use = "the process becomes ready when the gate is dropped"]
 pub struct ReadinessGate {
@@ -43,6 +43,7 @@ impl Readiness {
             pending.next += 1;
             pending.waiting.insert(key, condition.into());
         });
+
         ReadinessGate {
             key,
             pending: Arc::clone(&self.pending),
@@ -93,8 +94,10 @@ mod tests {
         let first = readiness.register("a certificate");
         let second = readiness.register("a snapshot");
         assert_eq!(readiness.pending(), ["a certificate", "a snapshot"]);
+
         drop(first);
         assert!(!readiness.is_ready());
+
         let waiter = tokio::spawn({
             let readiness = readiness.clone();
             async move { readiness.ready().await }

@@ -5,9 +5,11 @@ use std::io;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Returns a future that ends with the name of the signal when the process receives SIGTERM or SIGINT.
+/// Returns a future that ends with the name of the signal when the process receives SIGTERM or
+/// SIGINT.
 ///
-/// The call itself installs the handlers, so a signal that arrives before the first poll is not lost.
+/// The call itself installs the handlers, so a signal that arrives before the first poll is not
+/// lost.
 ///
 /// # Errors
 /// When the handlers cannot be installed.

@@ -11,8 +11,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// The tasks of a process or of a part of it. Clones share the set. When the last clone is dropped, all tasks are
-/// cancelled at their next await. A task that runs forever must therefore not hold a clone of its own set.
+/// The tasks of a process or of a part of it. Clones share the set. When the last clone is dropped,
+/// all tasks are cancelled at their next await. A task that runs forever must therefore not hold a
+/// clone of its own set.
 #[derive(Debug, Clone, Default)]
 pub struct Tasks {
     inner: Arc<Inner>,
@@ -54,7 +55,8 @@ impl Tasks {
         self.spawn_fallible(name, work.map(Ok::<(), std::convert::Infallible>));
     }
 
-    /// Like [`Tasks::spawn`], but an error also counts as a failure. For work that the process cannot run without.
+    /// Like [`Tasks::spawn`], but an error also counts as a failure. For work that the process
+    /// cannot run without.
     pub fn spawn_fallible<F, E>(&self, name: &'static str, work: F)
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
@@ -62,6 +64,7 @@ impl Tasks {
     {
         // A future that contains another one often needs twice its size.
         let work = Box::pin(work);
+
         let signals = Arc::clone(&self.inner.signals);
         self.inner.running.spawn(async move {
             // No state of a panicked task is used again, so a broken invariant cannot spread.
@@ -69,11 +72,13 @@ impl Tasks {
             let Some(ended) = signals.cancel.run_until_cancelled(work).await else {
                 return;
             };
+
             let outcome = match ended {
                 Ok(Ok(())) => return,
                 Ok(Err(error)) => format!("failed: {error}"),
                 Err(panic) => format!("panicked: {}", panic_message(&*panic)),
             };
+
             tracing::error!(task = name, outcome, "task failed");
             signals.failure.send_if_modified(|first| {
                 let unset = first.is_none();
@@ -94,7 +99,8 @@ impl Tasks {
             .map(|seen| seen.clone())
         {
             Ok(Some(failed)) => failed,
-            // Cannot happen: the sender is in `self`, so the channel stays open until a value is set.
+            // Cannot happen: the sender is in `self`, so the channel stays open until a value is
+            // set.
             _ => std::future::pending().await,
         }
     }
@@ -105,8 +111,8 @@ impl Tasks {
         self.inner.running.len()
     }
 
-    /// Waits up to `grace` for all tasks to end, cancels the remaining ones, and returns their number. Tasks that are
-    /// spawned later are cancelled immediately.
+    /// Waits up to `grace` for all tasks to end, cancels the remaining ones, and returns their
+    /// number. Tasks that are spawned later are cancelled immediately.
     pub async fn stop(&self, grace: Duration) -> usize {
         self.inner.running.close();
         let in_time = tokio::time::timeout(grace, self.inner.running.wait())
@@ -167,6 +173,7 @@ mod tests {
             std::future::pending::<()>().await;
             drop(running_task);
         });
+
         tasks.spawn("ends", async {});
         assert_eq!(tasks.stop(Duration::from_secs(5)).await, 1);
         assert!(cancelled.await.is_err());

@@ -6,9 +6,9 @@ use std::str::FromStr;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Default filters for noisy libraries; the user's filter can override them. openraft logs each step of an election and
-/// repeats that a peer is unreachable, and kube warns about each failed request. `federation-raft` and
-/// `agent-kubernetes` report these events once.
+/// Default filters for noisy libraries; the user's filter can override them. openraft logs each
+/// step of an election and repeats that a peer is unreachable, and kube warns about each failed
+/// request. `federation-raft` and `agent-kubernetes` report these events once.
 const QUIET: &str = "openraft=off,kube_client=off";
 
 /// Format of the log lines.
@@ -78,6 +78,7 @@ pub fn init(args: &LogArgs) -> Result<(), TelemetryError> {
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
+
     match args.log_format {
         LogFormat::Text => lines
             .with_ansi(std::io::stderr().is_terminal())

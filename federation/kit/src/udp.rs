@@ -1,5 +1,5 @@
-//! UDP sockets that answer from the address that was asked. On `0.0.0.0` the kernel would choose the source address, and clients
-//! drop answers from another one than they asked.
+//! UDP sockets that answer from the address that was asked. On `0.0.0.0` the kernel would choose
+//! the source address, and clients drop answers from another one than they asked.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
@@ -13,7 +13,6 @@ const BUFFER_BYTES: usize = 65_536;
 /// A bound UDP socket that serves many clients. It never blocks.
 #[derive(Debug)]
 pub struct DatagramSocket<S> {
-    /// The socket.
     pub socket: S,
     state: UdpSocketState,
 }
@@ -55,8 +54,8 @@ impl<S: AsFd> DatagramSocket<S> {
     /// Receives the datagrams that have arrived.
     ///
     /// # Errors
-    /// `WouldBlock` if there are none, and `ConnectionRefused` if the client of an earlier response is gone. The socket still works
-    /// after both.
+    /// `WouldBlock` if there are none, and `ConnectionRefused` if the client of an earlier response
+    /// is gone. The socket still works after both.
     pub fn receive<'a>(
         &self,
         batch: &'a mut Batch,
@@ -69,6 +68,7 @@ impl<S: AsFd> DatagramSocket<S> {
         let count = self
             .state
             .recv((&self.socket).into(), &mut slices, received)?;
+
         let datagrams = |(meta, buffer): (&RecvMeta, &'a [u8; BUFFER_BYTES])| {
             let RecvMeta {
                 addr,
@@ -77,10 +77,12 @@ impl<S: AsFd> DatagramSocket<S> {
                 dst_ip,
                 ..
             } = *meta;
+
             let client = Client {
                 address: addr,
                 asked: dst_ip,
             };
+
             // A datagram can be empty, so there is always a first one.
             let (first, rest) = buffer
                 .get(..len)
@@ -90,6 +92,7 @@ impl<S: AsFd> DatagramSocket<S> {
                 .chain(rest.chunks(stride.max(1)))
                 .map(move |datagram| (client, datagram))
         };
+
         Ok(received
             .iter()
             .zip(buffers.iter())
@@ -106,6 +109,7 @@ impl<S: AsFd> DatagramSocket<S> {
             address: destination,
             asked: src_ip,
         } = client;
+
         let datagram = Transmit {
             destination,
             ecn: None,

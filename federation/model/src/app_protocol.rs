@@ -1,4 +1,5 @@
-//! The application protocol of a port: from `appProtocol`, else from the prefix of the port's name, as in Istio.
+//! The application protocol of a port: from `appProtocol`, else from the prefix of the port's name,
+//! as in Istio.
 
 use std::fmt;
 
@@ -20,17 +21,19 @@ pub enum AppProtocol {
 }
 
 impl ServicePort {
-    /// The protocol that a proxy may assume. An unknown `appProtocol` means plain TCP, also if the name says HTTP: the
-    /// explicit field wins.
+    /// The protocol that a proxy may assume. An unknown `appProtocol` means plain TCP, also if the
+    /// name says HTTP: the explicit field wins.
     pub fn application_protocol(&self) -> AppProtocol {
         if self.protocol != Protocol::Tcp {
             return AppProtocol::Tcp;
         }
+
         let prefix = || {
             self.name
                 .as_ref()
                 .and_then(|name| name.as_str().split('-').next())
         };
+
         match &self.app_protocol {
             Some(declared) => from_name(&declared.to_ascii_lowercase()).unwrap_or(AppProtocol::Tcp),
             None => prefix()
@@ -68,6 +71,7 @@ mod tests {
     #[test]
     fn app_protocol_field_wins_over_port_name() {
         use AppProtocol::{Http, Http2, Tcp, Undeclared};
+
         let cases = [
             (Some("http"), None, Http),
             (Some("HTTP"), None, Http),
@@ -86,6 +90,7 @@ mod tests {
             (None, Some("web"), Undeclared),
             (None, None, Undeclared),
         ];
+
         for (declared, name, expected) in cases {
             let port = ServicePort {
                 name: name.map(|n: &str| n.parse().unwrap()),
@@ -93,11 +98,13 @@ mod tests {
                 app_protocol: declared.map(str::to_owned),
                 port: 80.try_into().unwrap(),
             };
+
             assert_eq!(
                 port.application_protocol(),
                 expected,
                 "{declared:?} {name:?}"
             );
+
             let udp = ServicePort {
                 protocol: Protocol::Udp,
                 ..port

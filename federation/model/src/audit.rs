@@ -1,19 +1,19 @@
 //! The audit log: changes with time and actor. It is part of the replicated state and of snapshots.
 
-use std::collections::VecDeque;
+mod rings;
+
 use std::fmt;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::rings::Audit;
 use crate::drain::{DrainScope, Traffic};
 use crate::global_host::GlobalHost;
 use crate::ids::{ClusterId, Revision, ServerId, ServiceId, UnixMillis};
 use crate::revocation::Revoked;
 use crate::trust_domain::TrustDomain;
 
-/// Maximum number of records per ring. Endpoint changes have a ring of their own, because they are frequent.
-const KEPT: usize = 8_192;
 /// Longest operator name, in bytes.
 const MAX_NAME: usize = 128;
 
@@ -36,7 +36,7 @@ impl Operator {
 
 fn take(length: &mut usize, c: char) -> Option<char> {
     *length += c.len_utf8();
-    (*length <= MAX_NAME).then_some(c)
+    if *length <= MAX_NAME { Some(c) } else { None }
 }
 
 impl fmt::Display for Operator {
@@ -50,44 +50,26 @@ impl fmt::Display for Operator {
 pub enum Actor {
     /// The agent of this cluster, or a client that joined as this cluster.
     Agent(ClusterId),
-    /// An operator.
     Operator(Operator),
-    /// The servers.
     Servers,
     /// The log entry comes from a version that did not record the author.
     NotRecorded,
 }
 
-/// A change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// An agent registered its cluster, changed the registration, or reconnected.
     ClusterRegistered,
     /// The lease of a cluster expired.
-    LeaseExpired {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    LeaseExpired { cluster: ClusterId },
     /// A cluster exported a service.
-    ExportAdded {
-        /// The service.
-        service: ServiceId,
-    },
+    ExportAdded { service: ServiceId },
     /// A cluster changed an export.
-    ExportChanged {
-        /// The service.
-        service: ServiceId,
-    },
+    ExportChanged { service: ServiceId },
     /// Only the endpoints of an export changed.
-    EndpointsChanged {
-        /// The service.
-        service: ServiceId,
-    },
+    EndpointsChanged { service: ServiceId },
     /// A cluster withdrew an export.
-    ExportRemoved {
-        /// The service.
-        service: ServiceId,
-    },
+    ExportRemoved { service: ServiceId },
     /// A bundle was published.
     BundlePublished {
         /// The trust domain of the bundle.
@@ -109,11 +91,15 @@ pub enum Change {
     },
     /// A cluster joined with its token.
     TokenRedeemed,
+    /// An operator allowed a join token to replace the owner of a cluster.
+    ReplacementAllowed { cluster: ClusterId },
+    /// An agent joined with such a token, and replaced the owner.
+    OwnerReplaced,
+    /// The agent of a cluster without an owner became its owner.
+    OwnerRecorded,
     /// An operator assigned a trust domain to a cluster, or to its join token.
     TrustDomainAssigned {
-        /// The cluster.
         cluster: ClusterId,
-        /// The trust domain.
         trust_domain: TrustDomain,
     },
     /// The VIP ranges were changed.
@@ -142,7 +128,6 @@ pub enum Change {
     },
     /// An operator revoked an identity or certificate, or lifted the revocation.
     Revoked {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The identity or certificate.
         what: Revoked,
@@ -151,27 +136,21 @@ pub enum Change {
     },
     /// An operator federated with a trust domain, or changed its bundle endpoint.
     Federated {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The URL of the bundle endpoint.
         endpoint: String,
     },
     /// An operator ended the federation with a trust domain.
-    FederationEnded {
-        /// The trust domain.
-        trust_domain: TrustDomain,
-    },
+    FederationEnded { trust_domain: TrustDomain },
     /// An operator drained or undrained a cluster.
     #[serde(rename = "DrainAsked")]
     DrainRequested {
-        /// The cluster.
         cluster: ClusterId,
         /// Its traffic at the end.
         to: Traffic,
     },
     /// An operator drained or undrained a service or zone of a cluster.
     PartialDrainRequested {
-        /// The cluster.
         cluster: ClusterId,
         /// The service or zone.
         scope: DrainScope,
@@ -180,7 +159,6 @@ pub enum Change {
     },
     /// The servers ended a drain, because it caused errors.
     DrainAborted {
-        /// The cluster.
         cluster: ClusterId,
         /// What the drain covered.
         scope: DrainScope,
@@ -191,7 +169,6 @@ pub enum Change {
     },
     /// An operator granted a global host, or revoked its grants.
     HostGranted {
-        /// The host.
         host: GlobalHost,
         /// The clusters that may serve it from now on.
         clusters: Vec<ClusterId>,
@@ -207,10 +184,7 @@ pub enum Change {
         to: Traffic,
     },
     /// An operator removed a cluster.
-    ClusterRemoved {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    ClusterRemoved { cluster: ClusterId },
     /// An operator changed the servers.
     #[serde(rename = "Operated")]
     ServerOperation(Operation),
@@ -262,6 +236,9 @@ impl Change {
             Self::TokenCreated { .. } => "token_created",
             Self::TokenRevoked { .. } => "token_revoked",
             Self::TokenRedeemed => "token_redeemed",
+            Self::ReplacementAllowed { .. } => "replacement_allowed",
+            Self::OwnerReplaced => "owner_replaced",
+            Self::OwnerRecorded => "owner_recorded",
             Self::TrustDomainAssigned { .. } => "trust_domain_assigned",
             Self::VipsConfigured => "vips_configured",
             Self::RotationRequested { .. } => "rotation_asked",
@@ -292,6 +269,7 @@ impl Change {
             Self::LeaseExpired { cluster }
             | Self::TokenCreated { cluster, .. }
             | Self::TokenRevoked { cluster }
+            | Self::ReplacementAllowed { cluster }
             | Self::RotationAborted { cluster }
             | Self::ClusterRemoved { cluster } => cluster.to_string(),
             Self::RotationRequested { cluster, skipped } if skipped.is_empty() => {
@@ -362,13 +340,11 @@ impl Change {
             ) => format!("server {server}"),
             Self::ClusterRegistered
             | Self::TokenRedeemed
+            | Self::OwnerReplaced
+            | Self::OwnerRecorded
             | Self::VipsConfigured
             | Self::ServerOperation(Operation::BackupSaved) => String::new(),
         }
-    }
-
-    fn is_endpoint_change(&self) -> bool {
-        matches!(self, Self::EndpointsChanged { .. })
     }
 }
 
@@ -383,143 +359,12 @@ pub struct Record {
     pub at: UnixMillis,
     /// The author.
     pub actor: Actor,
-    /// The change.
     pub change: Change,
-}
-
-/// The latest records, in two bounded rings.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Audit {
-    last: u64,
-    #[serde(rename = "lasting")]
-    general: VecDeque<Record>,
-    #[serde(rename = "passing")]
-    endpoints: VecDeque<Record>,
-}
-
-impl Audit {
-    pub(crate) fn record(
-        &mut self,
-        revision: Revision,
-        at: UnixMillis,
-        actor: Actor,
-        change: Change,
-    ) {
-        self.last = self.last.saturating_add(1);
-        let ring = if change.is_endpoint_change() {
-            &mut self.endpoints
-        } else {
-            &mut self.general
-        };
-        if ring.len() >= KEPT {
-            ring.pop_front();
-        }
-        ring.push_back(Record {
-            number: self.last,
-            revision,
-            at,
-            actor,
-            change,
-        });
-    }
-
-    /// The number of the last record; zero if there is none.
-    pub fn last(&self) -> u64 {
-        self.last
-    }
-
-    /// Records before this number, latest first.
-    pub fn before(&self, number: u64) -> impl Iterator<Item = &Record> {
-        let mut rings = [&self.general, &self.endpoints].map(|ring| {
-            ring.range(..ring.partition_point(|record| record.number < number))
-                .rev()
-                .peekable()
-        });
-        std::iter::from_fn(move || {
-            let next = rings
-                .iter_mut()
-                .filter_map(|ring| Some((ring.peek()?.number, ring)));
-            next.max_by_key(|(number, _)| *number)
-                .and_then(|(_, ring)| ring.next())
-        })
-    }
-
-    /// Records after this number, oldest first.
-    pub fn after(&self, number: u64) -> impl Iterator<Item = &Record> {
-        let mut rings = [&self.general, &self.endpoints].map(|ring| {
-            ring.range(ring.partition_point(|record| record.number <= number)..)
-                .peekable()
-        });
-        std::iter::from_fn(move || {
-            let next = rings
-                .iter_mut()
-                .filter_map(|ring| Some((ring.peek()?.number, ring)));
-            next.min_by_key(|(number, _)| *number)
-                .and_then(|(_, ring)| ring.next())
-        })
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn numbers(audit: &Audit, after: u64) -> Vec<u64> {
-        audit.after(after).map(|record| record.number).collect()
-    }
-
-    fn record(audit: &mut Audit, change: Change) {
-        audit.record(Revision(1), UnixMillis(1), Actor::Servers, change);
-    }
-
-    #[test]
-    fn records_are_read_in_order_from_any_number() {
-        let mut audit = Audit::default();
-        let endpoints = Change::EndpointsChanged {
-            service: "demo/a".parse().unwrap(),
-        };
-        for change in [
-            Change::VipsConfigured,
-            endpoints.clone(),
-            Change::ClusterRegistered,
-            endpoints,
-        ] {
-            record(&mut audit, change);
-        }
-        assert_eq!(numbers(&audit, 0), [1, 2, 3, 4]);
-        assert_eq!(numbers(&audit, 2), [3, 4]);
-        assert_eq!((numbers(&audit, 4), audit.last()), (vec![], 4));
-        let before = |number| {
-            audit
-                .before(number)
-                .map(|record| record.number)
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(
-            (before(5), before(3), before(1)),
-            (vec![4, 3, 2, 1], vec![2, 1], vec![])
-        );
-    }
-
-    #[test]
-    fn endpoint_changes_do_not_displace_other_records() {
-        let mut audit = Audit::default();
-        record(&mut audit, Change::VipsConfigured);
-        for _ in 0..2 * KEPT {
-            record(
-                &mut audit,
-                Change::EndpointsChanged {
-                    service: "demo/a".parse().unwrap(),
-                },
-            );
-        }
-        assert_eq!(audit.after(0).count(), KEPT + 1);
-        assert_eq!(numbers(&audit, 0).first(), Some(&1));
-        for _ in 0..KEPT {
-            record(&mut audit, Change::ClusterRegistered);
-        }
-        assert_eq!(audit.after(0).count(), 2 * KEPT);
-    }
 
     #[test]
     fn operator_name_is_truncated_between_characters() {

@@ -7,8 +7,8 @@
 //! <SHA-256 of everything before, in hexadecimal>
 //! ```
 //!
-//! A backup contains no private keys and only hashes of join tokens. It contains nothing about the servers, so that
-//! it can be restored on others.
+//! A backup contains no private keys and only hashes of join tokens. It contains nothing about the
+//! servers, so that it can be restored on others.
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -23,8 +23,8 @@ const FORMAT: u32 = 1;
 pub const MAX_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 /// The file in a server's data directory from which it restores the state at first start.
 pub const RESTORE_FILE: &str = "restore.backup";
-/// Added to the revision on restore. The result is higher than any revision after the backup, so that agents load the
-/// state again and never confuse two changes with the same revision.
+/// Added to the revision on restore. The result is higher than any revision after the backup, so
+/// that agents load the state again and never confuse two changes with the same revision.
 const REVISION_GAP: u64 = 1_000_000_000_000;
 const MAGIC: &[u8] = b"isthmus backup ";
 /// Length of the checksum line: SHA-256 in hexadecimal between two line breaks.
@@ -50,9 +50,7 @@ pub struct Header {
 /// A backup of the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
-    /// The header.
     pub header: Header,
-    /// The state.
     pub state: State,
 }
 
@@ -88,7 +86,8 @@ pub enum BackupError {
 impl Backup {
     /// A backup of `state` as it was at `at`, written by a server of this `version`.
     pub fn of(state: State, clusterset: TrustDomain, at: UnixMillis, version: String) -> Self {
-        let (clusters, exports) = (state.clusters().count(), state.exports().count());
+        let clusters = state.clusters().count();
+        let exports = state.exports().count();
         let header = Header {
             clusterset,
             revision: state.revision(),
@@ -97,12 +96,14 @@ impl Backup {
             clusters,
             exports,
         };
+
         Self { header, state }
     }
 
     /// The state that all servers load on restore.
     pub fn into_restored(self) -> State {
-        let (mut state, taken_at) = (self.state, self.header.revision);
+        let mut state = self.state;
+        let taken_at = self.header.revision;
         state.restored(
             Revision(taken_at.0.saturating_add(REVISION_GAP)),
             self.header.at,
@@ -131,17 +132,20 @@ impl Backup {
             let found = String::from_utf8_lossy(format.get(..16).unwrap_or(format)).into_owned();
             return Err(BackupError::Format { found });
         }
+
         let (content, trailer) = bytes
             .split_at_checked(bytes.len().saturating_sub(CHECKSUM_LINE))
             .ok_or(BackupError::Damaged)?;
         if trailer != format!("\n{}\n", hex::encode(Sha256::digest(content))).as_bytes() {
             return Err(BackupError::Damaged);
         }
+
         let (_, rest) = line(content).ok_or(BackupError::Damaged)?;
         let (header, state) = line(rest).ok_or(BackupError::Damaged)?;
         let header: Header = serde_json::from_slice(header).map_err(BackupError::Header)?;
         let state: State = rmp_serde::from_slice(state).map_err(BackupError::State)?;
         let mut violations = state.violations();
+
         if state.revision() != header.revision {
             violations.push(format!(
                 "the state has revision {}, the header {}",
@@ -149,6 +153,7 @@ impl Backup {
                 header.revision
             ));
         }
+
         match violations.into_iter().next() {
             Some(violation) => Err(BackupError::Contradiction(violation)),
             None => Ok(Self { header, state }),
@@ -176,6 +181,7 @@ mod tests {
             expires: UnixMillis(9),
             by: None,
         };
+
         state.apply(
             Revision(4),
             &Batch {
@@ -183,6 +189,7 @@ mod tests {
                 commands: vec![command],
             },
         );
+
         Backup::of(
             state,
             "lab".parse().unwrap(),
@@ -207,6 +214,7 @@ mod tests {
             assert!(Backup::from_bytes(&flipped).is_err(), "byte {at}");
             assert!(Backup::from_bytes(&bytes[..at]).is_err(), "cut at {at}");
         }
+
         let longer = [bytes.as_slice(), b"\n"].concat();
         assert!(matches!(
             Backup::from_bytes(&longer),
@@ -224,6 +232,7 @@ mod tests {
             Backup::from_bytes(b""),
             Err(BackupError::NotABackup)
         ));
+
         let newer = Backup::from_bytes(b"isthmus backup 2\nunknown").unwrap_err();
         assert_eq!(
             newer.to_string(),

@@ -16,8 +16,8 @@ pub const MAX_CA_CERTIFICATE_BYTES: usize = 8 * 1024;
 /// Maximum number of retired CAs in one bundle.
 pub const MAX_RETIRED: usize = 16;
 
-/// A SPIFFE bundle: the CA certificates (X.509 authorities) of a trust domain. Without any, the whole trust domain is
-/// revoked.
+/// A SPIFFE bundle: the CA certificates (X.509 authorities) of a trust domain. Without any, the
+/// whole trust domain is revoked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bundle {
     /// The only trust domain for which these CAs may sign.
@@ -31,7 +31,8 @@ pub struct Bundle {
     /// During a rotation: the CA that replaces the others.
     #[serde(default)]
     pub incoming: Option<CaId>,
-    /// CAs that were rotated out. They are no longer trusted for new connections; existing connections continue.
+    /// CAs that were rotated out. They are no longer trusted for new connections; existing
+    /// connections continue.
     #[serde(default)]
     pub retired: BTreeSet<CaId>,
     /// The progress of the CA rotation. Set by the servers; ignored in what a cluster publishes.
@@ -40,8 +41,8 @@ pub struct Bundle {
     /// Revoked identities and certificates. Set by the servers.
     #[serde(default)]
     pub revoked: BTreeSet<Revoked>,
-    /// Whether the trust domain is outside of the clusterset (SPIFFE Federation). Its workloads can be authenticated,
-    /// and have no access by default. Set by the servers.
+    /// Whether the trust domain is outside of the clusterset (SPIFFE Federation). Its workloads can
+    /// be authenticated, and have no access by default. Set by the servers.
     #[serde(default)]
     #[serde(rename = "foreign")]
     pub federated: bool,
@@ -55,8 +56,11 @@ impl Bundle {
         sequence: u64,
         refresh_hint: u32,
     ) -> Self {
-        let (incoming, rotation) = (None, None);
-        let (retired, revoked) = (BTreeSet::new(), BTreeSet::new());
+        let incoming = None;
+        let rotation = None;
+        let retired = BTreeSet::new();
+        let revoked = BTreeSet::new();
+
         Self {
             trust_domain,
             authorities,
@@ -82,8 +86,8 @@ impl fmt::Debug for CaCertificate {
     }
 }
 
-/// Identifies a CA: SHA-256 of its subject and public key. All certificates with the same subject and key belong to
-/// the same CA. Computed by `federation-trust`.
+/// Identifies a CA: SHA-256 of its subject and public key. All certificates with the same subject
+/// and key belong to the same CA. Computed by `federation-trust`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct CaId(pub [u8; 32]);

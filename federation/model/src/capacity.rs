@@ -1,4 +1,5 @@
-//! Capacity and load of services, for spill-over. A call is a request, or a connection whose requests no proxy counts.
+//! Capacity and load of services, for spill-over. A call is a request, or a connection whose
+//! requests no proxy counts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,7 +36,8 @@ pub static NO_LOADS: ClientLoads = BTreeMap::new();
 pub struct ClientLoad {
     /// The calls of its own clients.
     pub demand: Rate,
-    /// The part of each exporter's capacity that the other clusters leave to it. [`Utilization::TARGET`] where it is missing.
+    /// The part of each exporter's capacity that the other clusters leave to it.
+    /// [`Utilization::TARGET`] where it is missing.
     pub room: BTreeMap<ClusterId, Utilization>,
 }
 
@@ -86,7 +88,8 @@ impl Rate {
 impl Utilization {
     /// The whole capacity.
     pub const FULL: Self = Self(1_000_000);
-    /// An exporter takes this much before traffic spills over. The rest absorbs bursts and the delay of the measurement.
+    /// An exporter takes this much before traffic spills over. The rest absorbs bursts and the
+    /// delay of the measurement.
     pub const TARGET: Self = Self(850_000);
 
     /// The part of `capacity` that `load` uses, rounded up.
@@ -139,6 +142,7 @@ impl FromStr for Rate {
             .or_else(|| text.strip_suffix("/s"))
             .unwrap_or(&text)
             .trim_end();
+
         let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
         if decimals.len() > 3
             || !whole
@@ -148,6 +152,7 @@ impl FromStr for Rate {
         {
             return Err(InvalidRate);
         }
+
         match format!("{whole}{decimals:0<3}").parse() {
             Ok(millis) if (1..=Self::MAX.0).contains(&millis) => Ok(Self(millis)),
             _ => Err(InvalidRate),
@@ -175,6 +180,7 @@ mod tests {
                 "{text}"
             );
         }
+
         for wrong in [
             "",
             "rps",
@@ -201,6 +207,7 @@ mod tests {
                 .sum::<Rate>(),
             Rate::MAX
         );
+
         assert_eq!(
             Utilization::of(Rate::MAX, Rate::ZERO),
             Utilization(u32::MAX)

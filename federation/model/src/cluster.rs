@@ -99,7 +99,8 @@ impl Cluster {
         }
     }
 
-    /// The share of normal traffic that the drains of the cluster and of `service` leave to its export.
+    /// The share of normal traffic that the drains of the cluster and of `service` leave to its
+    /// export.
     pub fn traffic_of(&self, service: &ServiceId) -> Traffic {
         if self.partial_traffic.is_empty() {
             return self.traffic;
@@ -113,20 +114,22 @@ impl Cluster {
         self.gateways.iter().chain(self.private_gateways())
     }
 
-    /// The weight of each address of its `gateways`, reduced by drains. Fully drained gateways are left out unless all are
-    /// drained.
+    /// The weight of each address of its `gateways`, reduced by drains. Fully drained gateways are
+    /// left out unless all are drained.
     pub fn gateway_weights(&self, gateways: &[Gateway]) -> BTreeMap<SocketAddr, u32> {
         let mut weights: BTreeMap<SocketAddr, u32> = BTreeMap::new();
         for gateway in gateways.iter().take(MAX_GATEWAYS) {
             let weight = weights.entry(gateway.address).or_default();
             *weight = weight.saturating_add(gateway.weight.max(1));
         }
+
         let traffic = |address: &SocketAddr| {
             self.gateway_traffic
                 .get(address)
                 .copied()
                 .unwrap_or_default()
         };
+
         if weights
             .keys()
             .any(|address| traffic(address) != Traffic::NONE)
@@ -136,6 +139,7 @@ impl Cluster {
                 *weight > 0
             });
         }
+
         weights
     }
 
@@ -150,6 +154,7 @@ impl Cluster {
             ) => instance == other,
             (lease, other) => lease == other,
         };
+
         same_lease
             && Self {
                 lease: other.lease.clone(),
@@ -183,6 +188,7 @@ mod tests {
             zone: None,
             weight,
         };
+
         let cluster = |traffic: &[(u8, u8)]| Cluster {
             // One gateway is listed twice.
             gateways: vec![gateway(1, 1), gateway(2, 2), gateway(1, 1)],
@@ -192,6 +198,7 @@ mod tests {
                 .collect(),
             ..testing::cluster("west")
         };
+
         for (traffic, expected) in [
             (&[][..], vec![(at(1), 200), (at(2), 200)]),
             (&[(1, 50)], vec![(at(1), 100), (at(2), 200)]),

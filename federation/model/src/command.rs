@@ -20,9 +20,10 @@ use crate::ids::{
     StreamId, UnixMillis, Zone,
 };
 use crate::named_gateway::NamedGateway;
+use crate::owner::Owner;
 use crate::relationship::Relationship;
 use crate::revocation::Revoked;
-use crate::token::{KeyHash, TokenHash};
+use crate::token::{Join, KeyHash, TokenHash};
 use crate::trust_domain::TrustDomain;
 use crate::vip::VipRanges;
 
@@ -35,8 +36,8 @@ pub struct Batch {
     pub commands: Vec<Command>,
 }
 
-/// A change of the state. Servers authorize it by client certificate before they propose it. `apply` checks what
-/// depends on the state.
+/// A change of the state. Servers authorize it by client certificate before they propose it.
+/// `apply` checks what depends on the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Sets the VIP ranges. Ignored once a VIP was assigned.
@@ -44,18 +45,20 @@ pub enum Command {
         /// The new ranges.
         vips: VipRanges,
     },
-    /// Registers a cluster, as written before sessions existed. Rejected once the cluster has a session.
+    /// Registers a cluster, as written before sessions existed. Rejected once the cluster has a
+    /// session.
     RegisterCluster(Registration),
     /// Registers a cluster, takes its lease and ends all other sessions of the cluster.
     OpenSession {
-        /// A number above that of all earlier sessions; the present number if the same stream registers again.
+        /// A number above that of all earlier sessions; the present number if the same stream
+        /// registers again.
         session: SessionNumber,
         /// The publish stream.
         stream: StreamId,
-        /// Counts the registrations of the stream, so that an older one does not replace a newer one.
+        /// Counts the registrations of the stream, so that an older one does not replace a newer
+        /// one.
         #[serde(rename = "hello")]
         registration_seq: u64,
-        /// The registration.
         registration: Registration,
     },
     /// Renews the lease of an agent: its heartbeat.
@@ -77,7 +80,7 @@ pub enum Command {
         /// The export. `apply` replaces `first_seen` and `recovery`.
         export: Box<Export>,
     },
-    /// Updates an export that lists its endpoints. Since [`COMMAND_SET`] 2.
+    /// Updates an export without repeating its unchanged endpoints. Since [`COMMAND_SET`] 2.
     PatchExport {
         /// The publishing agent.
         instance: InstanceId,
@@ -97,21 +100,18 @@ pub enum Command {
         /// The session of the agent.
         #[serde(default)]
         session: SessionNumber,
-        /// The service.
         service: ServiceId,
         /// The generation of the withdrawal. An export with a higher generation stays.
         generation: Generation,
     },
     /// Publishes the CA bundle of a cluster's own trust domain.
     PutBundle {
-        /// The cluster.
         cluster: ClusterId,
         /// The publishing agent.
         instance: InstanceId,
         /// The session of the agent.
         #[serde(default)]
         session: SessionNumber,
-        /// The bundle.
         bundle: Bundle,
     },
     /// Creates a join token.
@@ -126,7 +126,23 @@ pub enum Command {
         #[serde(default)]
         by: Option<Operator>,
     },
-    /// Redeems a join token.
+    /// Lets a join token replace the owner of its cluster. Since [`OWNERS_COMMAND_SET`].
+    AllowReplacement {
+        /// Hash of the secret.
+        hash: TokenHash,
+        /// The operator.
+        by: Operator,
+    },
+    /// Redeems a join token, and records the owner of the cluster. Since [`OWNERS_COMMAND_SET`].
+    JoinCluster(Join),
+    /// Records the owner of a cluster that joined without [`Self::JoinCluster`]. Since
+    /// [`OWNERS_COMMAND_SET`].
+    AdoptCluster {
+        cluster: ClusterId,
+        /// The owner in the certificate of its agent.
+        owner: Owner,
+    },
+    /// Redeems a join token, while a server lacks [`Self::JoinCluster`].
     RedeemToken {
         /// Hash of the secret.
         hash: TokenHash,
@@ -139,7 +155,8 @@ pub enum Command {
     Rotate {
         /// The cluster whose CA is rotated.
         cluster: ClusterId,
-        /// The sequence of the bundle to replace. A repeated command has no effect after the rotation.
+        /// The sequence of the bundle to replace. A repeated command has no effect after the
+        /// rotation.
         sequence: u64,
         /// Disconnected clusters that need not confirm.
         without: BTreeSet<ClusterId>,
@@ -148,14 +165,12 @@ pub enum Command {
     },
     /// Aborts a CA rotation: the old CA stays.
     AbortRotation {
-        /// The cluster.
         cluster: ClusterId,
         /// The operator.
         by: Operator,
     },
     /// Confirms that a cluster's agent, gateways and proxies applied all bundles of a revision.
     ConfirmTrust {
-        /// The cluster.
         cluster: ClusterId,
         /// The agent.
         instance: InstanceId,
@@ -165,7 +180,6 @@ pub enum Command {
     /// Updates the failover inputs of a cluster.
     #[serde(rename = "PutOutlook")]
     PutFailoverInputs {
-        /// The cluster.
         cluster: ClusterId,
         /// The agent.
         instance: InstanceId,
@@ -175,7 +189,6 @@ pub enum Command {
     },
     /// Revokes an identity or certificate, or lifts a revocation.
     Revoke {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The identity or certificate.
         what: Revoked,
@@ -186,7 +199,6 @@ pub enum Command {
     },
     /// Federates with a trust domain outside of the clusterset, or changes its bundle endpoint.
     Federate {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// Its bundle endpoint.
         relationship: Relationship,
@@ -197,20 +209,15 @@ pub enum Command {
     },
     /// Ends the federation with a trust domain.
     EndRelationship {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The operator.
         by: Operator,
     },
     /// Stores the bundle fetched from a federated trust domain.
     #[serde(rename = "PutForeignBundle")]
-    PutFederatedBundle {
-        /// The bundle.
-        bundle: Bundle,
-    },
+    PutFederatedBundle { bundle: Bundle },
     /// Drains or undrains a cluster, while a server lacks [`Self::StartDrain`].
     Drain {
-        /// The cluster.
         cluster: ClusterId,
         /// Its traffic at the end.
         to: Traffic,
@@ -224,7 +231,6 @@ pub enum Command {
     },
     /// Drains or undrains a cluster or a part of it. Since [`GEO_FAILOVER_COMMAND_SET`].
     StartDrain {
-        /// The cluster.
         cluster: ClusterId,
         /// What the drain covers.
         scope: DrainScope,
@@ -234,14 +240,15 @@ pub enum Command {
         duration_ms: u64,
         /// What happens later.
         options: DrainOptions,
-        /// The `drain_sequence` of the state in which the server checked the drain. Rejected if another drain has started since.
+        /// The `drain_sequence` of the state in which the server checked the drain. Rejected if
+        /// another drain has started since.
         checked_at: Option<u64>,
         /// The operator.
         by: Operator,
     },
-    /// Ends a drain at once, because it causes errors. Proposed by the leader. Since [`GEO_FAILOVER_COMMAND_SET`].
+    /// Ends a drain at once, because it causes errors. Proposed by the leader. Since
+    /// [`GEO_FAILOVER_COMMAND_SET`].
     AbortDrain {
-        /// The cluster.
         cluster: ClusterId,
         /// What the drain covers.
         scope: DrainScope,
@@ -277,12 +284,12 @@ pub enum Command {
     },
     /// Removes a cluster with all of its data.
     RemoveCluster {
-        /// The cluster.
         cluster: ClusterId,
         /// The operator.
         by: Operator,
     },
-    /// Takes the VIPs back of services that no cluster has exported for `keep_ms`. Since [`COMMAND_SET`] 1.
+    /// Takes the VIPs back of services that no cluster has exported for `keep_ms`. Since
+    /// [`COMMAND_SET`] 1.
     ReleaseUnusedVips {
         /// The time in milliseconds. The leader shortens it when VIPs are scarce.
         keep_ms: u64,
@@ -298,7 +305,6 @@ pub enum Command {
     AssignTrustDomain {
         /// The cluster. It need not be registered.
         cluster: ClusterId,
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// If set, the assignment begins when the cluster redeems this join token.
         token: Option<TokenHash>,
@@ -315,15 +321,15 @@ pub enum Command {
     RecordOperation {
         /// The operator.
         by: Operator,
-        /// The operation.
         operation: Operation,
     },
 }
 
-/// The newest set of commands that this release can apply. Servers propose a command only when all members know it,
-/// because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 6;
-/// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another catalog.
+/// The newest set of commands that this release can apply. Servers propose a command only when all
+/// members know it, because the others could not read the log entry.
+pub const COMMAND_SET: u32 = 7;
+/// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
+/// catalog.
 pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
 /// The first set whose servers store the host names of gateways.
 pub const NAMED_GATEWAYS_COMMAND_SET: u32 = 3;
@@ -331,11 +337,17 @@ pub const NAMED_GATEWAYS_COMMAND_SET: u32 = 3;
 pub const ASSIGNED_DOMAINS_COMMAND_SET: u32 = 4;
 /// The first set whose servers store the [`Connectivity`] of clusters.
 pub const CONNECTIVITY_COMMAND_SET: u32 = 5;
-/// The first set whose servers store the options and scopes of drains, the capacity of exports, and global hosts.
+/// The first set whose servers store the options and scopes of drains, the capacity of exports, and
+/// global hosts.
 pub const GEO_FAILOVER_COMMAND_SET: u32 = 6;
+/// The first set whose servers store the [`Owner`] of each cluster.
+pub const OWNERS_COMMAND_SET: u32 = 7;
+/// The first set whose servers apply patches to the addresses of headless exports.
+pub const ADDRESS_PATCHES_COMMAND_SET: u32 = 7;
 
 impl Command {
-    /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a server sends it.
+    /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a
+    /// server sends it.
     pub fn agent_of(&self) -> Option<&ClusterId> {
         match self {
             Self::RegisterCluster(registration) | Self::OpenSession { registration, .. } => {
@@ -344,6 +356,7 @@ impl Command {
             Self::PutExport { export, .. } => Some(&export.cluster),
             Self::PatchExport { patch, .. } => Some(&patch.export.cluster),
             Self::RenewLease { cluster, .. }
+            | Self::AdoptCluster { cluster, .. }
             | Self::RemoveExport { cluster, .. }
             | Self::PutBundle { cluster, .. }
             | Self::ConfirmTrust { cluster, .. }
@@ -352,7 +365,8 @@ impl Command {
         }
     }
 
-    /// The export that this command puts or patches. That of a patch lists only the changed endpoints.
+    /// The export that this command puts or patches. That of a patch lists only the changed
+    /// endpoints.
     pub fn export(&self) -> Option<&Export> {
         match self {
             Self::PutExport { export, .. } => Some(export),
@@ -365,19 +379,15 @@ impl Command {
 /// What an agent reports about its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// The cluster.
     pub cluster: ClusterId,
     /// The agent.
     pub instance: InstanceId,
     /// The network of its endpoints.
     pub network: NetworkId,
-    /// Its region.
     pub region: Option<Region>,
-    /// Its zone.
     pub zone: Option<Zone>,
     /// The trust domain of its workloads.
     pub trust_domain: TrustDomain,
-    /// Its gateways.
     pub gateways: Vec<Gateway>,
     /// The host names of its gateways. Since [`NAMED_GATEWAYS_COMMAND_SET`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -391,22 +401,18 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// Removes the fields that servers with this command set do not store. Returns the first set that stores one of them.
-    pub fn restrict_to(&mut self, command_set: u32) -> Option<u32> {
-        let mut needed = None;
-        if command_set < GEO_FAILOVER_COMMAND_SET
-            && !std::mem::take(&mut self.ingress_hosts).is_empty()
-        {
-            needed = Some(GEO_FAILOVER_COMMAND_SET);
+    /// Removes the fields that servers with this command set do not store.
+    pub fn restrict_to(&mut self, command_set: u32) {
+        if command_set < GEO_FAILOVER_COMMAND_SET {
+            self.ingress_hosts.clear();
         }
-        if command_set < CONNECTIVITY_COMMAND_SET && self.connectivity.take().is_some() {
-            needed = Some(CONNECTIVITY_COMMAND_SET);
+
+        if command_set < CONNECTIVITY_COMMAND_SET {
+            self.connectivity = None;
         }
-        if command_set < NAMED_GATEWAYS_COMMAND_SET
-            && !std::mem::take(&mut self.named_gateways).is_empty()
-        {
-            needed = Some(NAMED_GATEWAYS_COMMAND_SET);
+
+        if command_set < NAMED_GATEWAYS_COMMAND_SET {
+            self.named_gateways.clear();
         }
-        needed
     }
 }

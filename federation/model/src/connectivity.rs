@@ -1,6 +1,8 @@
-//! The paths from one cluster to the east-west gateways of another: direct, through a reverse session, or through a relay.
+//! The paths from one cluster to the east-west gateways of another: direct, through a reverse
+//! session, or through a relay.
 //!
-//! All components derive the paths from the catalog with these functions, so both ends and the relay agree.
+//! All components derive the paths from the catalog with these functions, so both ends and the
+//! relay agree.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -37,7 +39,8 @@ pub enum Path {
     Direct,
     /// The client connects to a gateway of its own cluster, with which they have a reverse session.
     Reverse,
-    /// The client connects to a gateway of this third cluster, with which they have a reverse session.
+    /// The client connects to a gateway of this third cluster, with which they have a reverse
+    /// session.
     Relay(ClusterId),
 }
 
@@ -90,7 +93,8 @@ impl Cluster {
             .map_or(&[], |it| &it.private_gateways)
     }
 
-    /// The gateways that `caller` dials; `None` if it cannot connect directly. Earlier releases know no private addresses.
+    /// The gateways that `caller` dials; `None` if it cannot connect directly. Earlier releases
+    /// know no private addresses.
     pub fn gateways_for(&self, caller: &Self) -> Option<&[Gateway]> {
         if caller.connectivity.is_some()
             && caller.network == self.network
@@ -98,10 +102,15 @@ impl Cluster {
         {
             return Some(self.private_gateways());
         }
-        (!self.has_no_inbound()).then_some(&self.gateways)
+        if self.has_no_inbound() {
+            return None;
+        }
+
+        Some(&self.gateways)
     }
 
-    /// Whether it forwards the connections of third clusters to `exporter`. Both must have opted in.
+    /// Whether it forwards the connections of third clusters to `exporter`. Both must have opted
+    /// in.
     pub fn relays_for(&self, exporter: &Self) -> bool {
         self.id != exporter.id
             && self.is_relay()
@@ -122,18 +131,21 @@ impl Cluster {
         } else if self.has_reverse_path_from(caller) {
             paths.push(Path::Reverse);
         }
+
         if caller.connectivity.is_some() {
             let is_usable = |relay: &&Self| {
                 relay.id != caller.id
                     && relay.relays_for(self)
                     && relay.gateways_for(caller).is_some()
             };
+
             let relays = self
                 .named_relays()
                 .filter_map(|relay| clusters.get(relay))
                 .filter(is_usable);
             paths.extend(relays.map(|relay| Path::Relay(relay.id.clone())));
         }
+
         paths
     }
 

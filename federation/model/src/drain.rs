@@ -1,4 +1,5 @@
-//! Drains: gradual changes of the traffic of a cluster, a part of it or a gateway, requested by operators.
+//! Drains: gradual changes of the traffic of a cluster, a part of it or a gateway, requested by
+//! operators.
 
 pub mod error_watch;
 mod scope;
@@ -12,7 +13,8 @@ use crate::ids::UnixMillis;
 
 /// Longest duration of a drain in milliseconds: one day.
 pub const MAX_OVER_MILLIS: u64 = 24 * 3_600 * 1_000;
-/// Maximum number of drained services and zones of one cluster. Each is part of the record that all clusters receive.
+/// Maximum number of drained services and zones of one cluster. Each is part of the record that all
+/// clusters receive.
 pub const MAX_PARTIAL_DRAINS: usize = 256;
 /// Smallest change of traffic, in percentage points. Each change is sent to all clusters.
 const STEP: u64 = 5;
@@ -58,7 +60,8 @@ impl fmt::Display for Traffic {
     }
 }
 
-/// A gradual change of traffic. The current value follows from the time, so no server needs a timer.
+/// A gradual change of traffic. The current value follows from the time, so no server needs a
+/// timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drain {
     /// When it started.
@@ -75,13 +78,16 @@ pub struct Drain {
     pub options: DrainOptions,
 }
 
-/// What happens after the start of a drain. Since [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
+/// What happens after the start of a drain. Since
+/// [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DrainOptions {
-    /// The traffic begins to return this long after the start, and takes as long as it took to leave.
+    /// The traffic begins to return this long after the start, and takes as long as it took to
+    /// leave.
     pub expires_after_ms: Option<u64>,
-    /// The drain is aborted if the failed calls of a service rise by more than this, in thousandths of its calls.
+    /// The drain is aborted if the failed calls of a service rise by more than this, in thousandths
+    /// of its calls.
     pub max_error_increase: Option<u32>,
     /// The east-west gateways close the remaining connections this long after the last step.
     pub close_after_ms: Option<u64>,
@@ -114,7 +120,11 @@ impl Drain {
     /// When the remaining connections are closed. Only a full drain closes them.
     pub fn closes_at(&self) -> Option<UnixMillis> {
         let delay = self.options.close_after_ms?;
-        (self.to == Traffic::NONE).then(|| self.at.plus(self.duration_ms).plus(delay))
+        if self.to == Traffic::NONE {
+            Some(self.at.plus(self.duration_ms).plus(delay))
+        } else {
+            None
+        }
     }
 
     /// The drain itself, or the return of the traffic if the drain has expired at `now`.
@@ -134,8 +144,11 @@ impl Drain {
         if elapsed >= self.duration_ms {
             return self.to;
         }
-        let (from, to) = (u64::from(self.from.0), u64::from(self.to.0));
+
+        let from = u64::from(self.from.0);
+        let to = u64::from(self.to.0);
         let moved = from.abs_diff(to) * elapsed / self.duration_ms.max(1) / STEP * STEP;
+
         let now = if from < to {
             from + moved
         } else {
@@ -157,10 +170,12 @@ mod tests {
             to: Traffic::ALL,
             ..drain
         };
+
         let immediate = Drain {
             duration_ms: 0,
             ..drain
         };
+
         // Time, remaining traffic of the drain, traffic of the undrain.
         for (now, drained, undrained) in [
             (0, 100, 30),
@@ -179,6 +194,7 @@ mod tests {
                 "{now}"
             );
         }
+
         assert_eq!(immediate.traffic(UnixMillis(1_000)), Traffic::NONE);
     }
 
@@ -192,6 +208,7 @@ mod tests {
             options,
             ..Drain::new(UnixMillis(0), 10_000, Traffic::ALL, Traffic::NONE)
         };
+
         for (now, expected) in [
             (5_000, 50),
             (59_999, 0),

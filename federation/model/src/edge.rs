@@ -1,6 +1,8 @@
-//! The traffic from one workload to another, as a cluster reports it. [`crate::graph`] combines the edges of all clusters.
+//! The traffic from one workload to another, as a cluster reports it. [`crate::graph`] combines the
+//! edges of all clusters.
 //!
-//! Exactly one proxy reports a request or connection: the client's Envoy, else the server's sidecar, else the client's east-west gateway.
+//! Exactly one proxy reports a request or connection: the client's Envoy, else the server's
+//! sidecar, else the client's east-west gateway.
 
 use serde::Serialize;
 use smol_str::SmolStr;
@@ -31,15 +33,14 @@ pub struct Edge {
 /// A workload, as far as it is known.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WorkloadId {
-    /// Its cluster.
     pub cluster: Option<ClusterId>,
-    /// Its namespace.
     pub namespace: Name<MAX_LABEL>,
     /// Its Deployment or other controller.
     pub name: Name<MAX_LABEL>,
 }
 
-/// At most `MAX` letters, digits and `._-*`, so that it is safe in terminals. Empty if it is unknown.
+/// At most `MAX` letters, digits and `._-*`, so that it is safe in terminals. Empty if it is
+/// unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name<const MAX: usize>(SmolStr);
 
@@ -109,7 +110,8 @@ impl WorkloadId {
 }
 
 impl Security {
-    /// For a connection between a workload of the trust domain `local` and a peer with this certificate.
+    /// For a connection between a workload of the trust domain `local` and a peer with this
+    /// certificate.
     pub fn with_peer(peer: Option<&SpiffeId>, local: &TrustDomain) -> Self {
         match peer {
             Some(peer) if !peer.is_gateway() => Self::Mtls,
@@ -120,7 +122,8 @@ impl Security {
 }
 
 impl Edge {
-    /// For a proxy that knows only the cluster of the server. The security is that of an east-west gateway.
+    /// For a proxy that knows only the cluster of the server. The security is that of an east-west
+    /// gateway.
     pub fn to_import(
         source: WorkloadId,
         (service, target): &ImportKey,
@@ -131,10 +134,10 @@ impl Edge {
             Some(_) if *target == source.cluster => Security::Plaintext,
             Some(_) => Security::Gateway,
         };
-        let (host, destination) = (
-            Name::new(&service.host()),
-            WorkloadId::unknown(target.clone()),
-        );
+
+        let host = Name::new(&service.host());
+        let destination = WorkloadId::unknown(target.clone());
+
         Self {
             source,
             host,
@@ -149,6 +152,7 @@ impl Edge {
         if !self.host.as_str().ends_with(IMPORT_SUFFIX) {
             return None;
         }
+
         let (namespace, name) = self.service()?;
         let service = ServiceId {
             namespace: namespace.parse().ok()?,
@@ -161,12 +165,17 @@ impl Edge {
     pub fn service(&self) -> Option<(&str, &str)> {
         let (name, rest) = self.host.as_str().split_once('.')?;
         let (namespace, domain) = rest.split_once('.')?;
-        domain.starts_with("svc.").then_some((namespace, name))
+        if domain.starts_with("svc.") {
+            Some((namespace, name))
+        } else {
+            None
+        }
     }
 }
 
-/// Whether the proxy of a client reports the edge, so that the proxy of the server must not. A client with telemetry has a `description` in its
-/// certificate. An Envoy without telemetry reports only its traffic to imported services.
+/// Whether the proxy of a client reports the edge, so that the proxy of the server must not. A
+/// client with telemetry has a `description` in its certificate. An Envoy without telemetry reports
+/// only its traffic to imported services.
 pub fn is_reported_by_client(
     client: Option<&SpiffeId>,
     description: Option<&str>,

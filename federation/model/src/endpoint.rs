@@ -20,7 +20,8 @@ pub struct Endpoint {
     pub zone: Option<Zone>,
     /// Whether it accepts traffic.
     pub ready: bool,
-    /// The exported service in the same namespace whose VIP leads to this endpoint, for clients in other networks.
+    /// The exported service in the same namespace whose VIP leads to this endpoint, for clients in
+    /// other networks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vip_service: Option<ServiceName>,
 }

@@ -1,5 +1,5 @@
-//! The endpoints behind the east-west gateways of an exporter, so that clients in other clusters balance between them. Their addresses
-//! stay in their cluster.
+//! The endpoints behind the east-west gateways of an exporter, so that clients in other clusters
+//! balance between them. Their addresses stay in their cluster.
 
 mod patch;
 mod table;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use self::patch::ExportPatch;
+pub use self::patch::{EndpointKey, ExportPatch, PatchSupport};
 use crate::ids::{PortName, Zone};
 use crate::spiffe_id::SpiffeId;
 
@@ -20,7 +20,8 @@ use crate::spiffe_id::SpiffeId;
 pub const MAX_LISTED_ENDPOINTS: usize = 1_000;
 /// Maximum number of labels of an endpoint.
 pub const MAX_ENDPOINT_LABELS: usize = 64;
-/// See [`EndpointClass::keeps_connections`]. Unlike a field, a label passes through servers of earlier releases.
+/// See [`EndpointClass::keeps_connections`]. Unlike a field, a label passes through servers of
+/// earlier releases.
 const KEEPS_CONNECTIONS_LABEL: &str = "isthmus.dev/keeps-connections";
 
 /// Identifies an endpoint within its export, as long as its pod exists.
@@ -81,14 +82,16 @@ impl EndpointState {
 pub struct EndpointClass {
     /// The identity of their sidecars.
     pub identity: Option<SpiffeId>,
-    /// The labels of their pods that may leave the cluster, and the label for [`Self::keeps_connections`].
+    /// The labels of their pods that may leave the cluster, and the label for
+    /// [`Self::keeps_connections`].
     pub labels: BTreeMap<String, String>,
     /// The TCP ports of the service that they serve.
     pub ports: BTreeSet<NonZeroU16>,
 }
 
 impl EndpointClass {
-    /// Whether an idle HTTP/1.1 connection of an Envoy stays open when the application closes its own.
+    /// Whether an idle HTTP/1.1 connection of an Envoy stays open when the application closes its
+    /// own.
     pub fn keeps_connections(&self) -> bool {
         self.labels.contains_key(KEEPS_CONNECTIONS_LABEL)
     }
@@ -149,6 +152,7 @@ impl EndpointList {
     /// Approximate size in memory, in bytes.
     pub fn estimated_bytes(&self) -> usize {
         const ELEMENT: usize = 48;
+
         let class = |class: &Arc<EndpointClass>| {
             let labels = class
                 .labels
@@ -164,6 +168,7 @@ impl EndpointList {
 impl FromIterator<(EndpointId, ListedEndpoint)> for EndpointList {
     fn from_iter<T: IntoIterator<Item = (EndpointId, ListedEndpoint)>>(endpoints: T) -> Self {
         let mut classes: HashSet<Arc<EndpointClass>> = HashSet::new();
+
         // Most endpoints already share their class, and need no hash of its labels.
         let mut interned: HashSet<*const EndpointClass> = HashSet::new();
         let intern = |(id, mut endpoint): (EndpointId, ListedEndpoint)| {
@@ -176,8 +181,10 @@ impl FromIterator<(EndpointId, ListedEndpoint)> for EndpointList {
                     }
                 }
             }
+
             (id, endpoint)
         };
+
         Self(Arc::new(endpoints.into_iter().map(intern).collect()))
     }
 }

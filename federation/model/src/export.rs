@@ -24,12 +24,13 @@ pub const MAX_NAMES: usize = 1_024;
 pub const MAX_TRAFFIC_DISTRIBUTION: usize = 128;
 /// Maximum number of exported labels, and of exported annotations.
 pub const MAX_METADATA: usize = 256;
-/// Longest key of an exported label or annotation, and longest `appProtocol`, in bytes: a prefix of 253, a slash and
-/// a name of 63 (Kubernetes qualified names).
+/// Longest key of an exported label or annotation, and longest `appProtocol`, in bytes: a prefix of
+/// 253, a slash and a name of 63 (Kubernetes qualified names).
 pub const MAX_QUALIFIED_NAME: usize = 317;
 /// Longest value of an exported label, in bytes (Kubernetes, label values).
 pub const MAX_LABEL_VALUE: usize = 63;
-/// Longest value of an exported annotation, in bytes. Stricter than Kubernetes, to keep exports small.
+/// Longest value of an exported annotation, in bytes. Stricter than Kubernetes, to keep exports
+/// small.
 pub const MAX_ANNOTATION_VALUE: usize = 4_096;
 /// Maximum number of shared policies of an export.
 pub const MAX_POLICIES: usize = 32;
@@ -43,8 +44,8 @@ pub struct Export {
     pub cluster: ClusterId,
     /// The exported service.
     pub service: ServiceId,
-    /// When the servers first saw this export; the oldest export wins conflicts. Set by `apply`, because clocks of
-    /// clusters are not comparable.
+    /// When the servers first saw this export; the oldest export wins conflicts. Set by `apply`,
+    /// because clocks of clusters are not comparable.
     pub first_seen: UnixMillis,
     /// A counter that the exporter increases with each change.
     pub generation: Generation,
@@ -57,7 +58,8 @@ pub struct Export {
     /// `internalTrafficPolicy` of the Service.
     #[serde(default)]
     pub internal_traffic_policy: InternalTrafficPolicy,
-    /// `trafficDistribution` of the Service: any value of at most [`MAX_TRAFFIC_DISTRIBUTION`] bytes.
+    /// `trafficDistribution` of the Service: any value of at most [`MAX_TRAFFIC_DISTRIBUTION`]
+    /// bytes.
     #[serde(default)]
     pub traffic_distribution: Option<String>,
     /// `ipFamilies` of the Service; empty if unknown.
@@ -75,7 +77,8 @@ pub struct Export {
     pub localities: Vec<Locality>,
     /// The addresses of the endpoints; empty unless headless.
     pub endpoints: Vec<Endpoint>,
-    /// The endpoints behind the gateways. Without a list, clients know only their number, and the gateways select one.
+    /// The endpoints behind the gateways. Without a list, clients know only their number, and the
+    /// gateways select one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint_list: Option<EndpointList>,
     /// Whether all endpoints failed before. Set by `apply`.
@@ -84,7 +87,8 @@ pub struct Export {
     /// Policies about its pods in all clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<SharedPolicy>,
-    /// What one ready endpoint can take. Since [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
+    /// What one ready endpoint can take. Since
+    /// [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Rate>,
 }
@@ -110,11 +114,8 @@ pub enum ExportKind {
 /// A transport protocol. DNS and imports support all of them, gateways only TCP and UDP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Protocol {
-    /// TCP.
     Tcp,
-    /// UDP.
     Udp,
-    /// SCTP.
     Sctp,
 }
 
@@ -123,7 +124,6 @@ pub enum Protocol {
 pub struct ServicePort {
     /// Its name; optional if it is the only port.
     pub name: Option<PortName>,
-    /// Its protocol.
     pub protocol: Protocol,
     /// `appProtocol` of the Service port.
     pub app_protocol: Option<String>,
@@ -174,10 +174,11 @@ pub enum ExportScope {
 pub enum MtlsMode {
     /// At the exporter's gateway, for pods without a proxy.
     Gateway,
-    /// At the proxy of the pod, to which the gateway forwards by SNI. If the identities include the gateway's, also at the gateway.
+    /// At the proxy of the pod, to which the gateway forwards by SNI. If the identities include the
+    /// gateway's, also at the gateway.
     EndToEnd {
-        /// Accepted SPIFFE ids of the pods. Empty: any workload in the service's namespace and the exporter's trust
-        /// domain.
+        /// Accepted SPIFFE ids of the pods. Empty: any workload in the service's namespace and the
+        /// exporter's trust domain.
         identities: BTreeSet<SpiffeId>,
     },
 }
@@ -243,8 +244,8 @@ impl Export {
         self.scope.includes_others(&self.cluster)
     }
 
-    /// Whether the exporter's gateways forward datagrams to the endpoints. They decrypt them, so the export must accept their
-    /// identity.
+    /// Whether the exporter's gateways forward datagrams to the endpoints. They decrypt them, so
+    /// the export must accept their identity.
     pub fn has_datagrams_from(&self, gateway: &SpiffeId) -> bool {
         match &self.mtls {
             MtlsMode::Gateway => true,
@@ -274,16 +275,19 @@ impl Export {
     /// Approximate size in memory, in bytes.
     pub fn estimated_bytes(&self) -> usize {
         const ELEMENT: usize = 16;
+
         fn texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> usize {
             texts.into_iter().map(|text| ELEMENT + text.len()).sum()
         }
         fn zone(zone: Option<&Zone>) -> usize {
             zone.map_or(0, |zone| zone.as_str().len())
         }
+
         let scope = match &self.scope {
             ExportScope::All => 0,
             ExportScope::Clusters(named) => texts(named.iter().map(ClusterId::as_str)),
         };
+
         let identities = match &self.mtls {
             MtlsMode::Gateway => 0,
             MtlsMode::EndToEnd { identities } => identities
@@ -291,10 +295,12 @@ impl Export {
                 .map(|id| ELEMENT + id.to_string().len())
                 .sum(),
         };
+
         let port = |port: &ServicePort| {
             let name = port.name.as_ref().map_or(0, |name| name.as_str().len());
             ELEMENT + name + port.app_protocol.as_ref().map_or(0, String::len)
         };
+
         let endpoint = |endpoint: &Endpoint| {
             let hostname = endpoint
                 .hostname
@@ -302,7 +308,9 @@ impl Export {
                 .map_or(0, |hostname| hostname.as_str().len());
             2 * ELEMENT + hostname + zone(endpoint.zone.as_ref())
         };
+
         let metadata = self.labels.iter().chain(&self.annotations);
+
         texts([
             self.cluster.as_str(),
             self.service.namespace.as_str(),
@@ -364,6 +372,7 @@ impl Export {
             policies,
             capacity,
         } = self;
+
         cluster == &other.cluster
             && service == &other.service
             && kind == &other.kind
@@ -390,6 +399,7 @@ impl Export {
             MtlsMode::Gateway => 0,
             MtlsMode::EndToEnd { identities } => identities.len(),
         };
+
         check_limits(&[
             ("ports", self.ports.len(), MAX_PORTS),
             ("localities", self.localities.len(), MAX_LOCALITIES),

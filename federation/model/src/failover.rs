@@ -1,7 +1,9 @@
-//! Failover: ranks the exporters of a service for one client cluster and divides its traffic among them. Used by the
-//! agent's plan, `isthmus explain`, `isthmus failover simulate`, the check of a drain and the answers for global hosts.
+//! Failover: ranks the exporters of a service for one client cluster and divides its traffic among
+//! them. Used by the agent's plan, `isthmus explain`, `isthmus failover simulate`, the check of a
+//! drain and the answers for global hosts.
 //!
-//! Reading order: `candidate` (tiers) → `share` → `spill` (capacities) → [`routing`] (all client clusters) → [`scenario`] → `guard` → `hosts`.
+//! Reading order: `candidate` (tiers) → `share` → `spill` (capacities) → [`routing`] (all client
+//! clusters) → [`scenario`] → `guard` → `hosts`.
 
 mod candidate;
 mod guard;
@@ -38,7 +40,6 @@ use crate::view::FederationView;
 /// The client cluster, and the data by which it chooses exporters.
 #[derive(Debug, Clone, Copy)]
 pub struct Caller<'a> {
-    /// Its id.
     pub cluster: &'a ClusterId,
     /// All clusters.
     pub clusters: &'a SharedMap<ClusterId, Cluster>,
@@ -68,14 +69,16 @@ pub struct RankedExporter {
     pub cluster: ClusterId,
     /// The tier: zero is tried first, and there are no gaps.
     pub tier: u8,
-    /// Its share of traffic in thousandths; the sum over all exporters is [`TOTAL_SHARE`] or zero. Exporters without a
-    /// share are tried in the order of their tiers if all others are unreachable.
+    /// Its share of traffic in thousandths; the sum over all exporters is [`TOTAL_SHARE`] or zero.
+    /// Exporters without a share are tried in the order of their tiers if all others are
+    /// unreachable.
     pub share: u32,
     /// The share that it would have if no exporter declared a capacity.
     pub preferred_share: u32,
     /// The reason for its tier.
     pub reason: RankReason,
-    /// The paths to it that the policy allows, the one in use first. Empty for the client cluster itself.
+    /// The paths to it that the policy allows, the one in use first. Empty for the client cluster
+    /// itself.
     pub paths: Vec<Path>,
     /// The median round trip to its gateways, if measured.
     pub round_trip: Option<RoundTrip>,
@@ -106,20 +109,23 @@ impl Ranking {
 }
 
 impl Caller<'_> {
-    /// Ranks the exporters that serve `port` of the merged import of `service`. Exporters whose port conflicts
-    /// (KEP-1645) are left out. If TCP and UDP use the same number, the TCP port is used, because gateways support only
-    /// TCP.
+    /// Ranks the exporters that serve `port` of the merged import of `service`. Exporters whose
+    /// port conflicts (KEP-1645) are left out. If TCP and UDP use the same number, the TCP port is
+    /// used, because gateways support only TCP.
     pub fn rank(&self, view: &FederationView, service: &ServiceId, port: NonZeroU16) -> Ranking {
         let Some(exports) = view.exports.get(service) else {
             return Ranking::default();
         };
+
         let exports = || exports.values().map(AsRef::as_ref);
         let Some(import) = Import::merge(exports()) else {
             return Ranking::default();
         };
+
         let Some(port) = import_port(&import, port) else {
             return Ranking::default();
         };
+
         self.rank_port(service, exports(), port)
     }
 
@@ -142,40 +148,15 @@ impl Caller<'_> {
             .filter_map(|(_, candidate)| candidate.next_change_at)
             .min();
         let preferred = shares(&offers, rules);
-        let spilled = self.loads.get(service).and_then(|load| {
-            let limit = |(_, candidate): &(u8, Candidate<'_>)| {
-                let id = &candidate.export.cluster;
-                let room = load.room.get(id).copied().unwrap_or(Utilization::TARGET);
-                // Local clients come first, also before the servers have told the other clusters.
-                let room = if id == self.cluster {
-                    room.max(Utilization::TARGET)
-                } else {
-                    room
-                };
-                Some(Limit {
-                    capacity: candidate.capacity()?,
-                    room,
-                })
-            };
-            if candidates
-                .iter()
-                .any(|(_, candidate)| candidate.export.session_affinity.is_client_ip())
-            {
-                return None;
-            }
-            spill::spill_over(
-                load.demand,
-                &offers,
-                rules,
-                &Vec::from_iter(candidates.iter().map(limit)),
-            )
-        });
+        let spilled = self.spilled_shares(service, &candidates, &offers, rules);
         let shares = spilled
             .unwrap_or_else(|| preferred.clone())
             .into_iter()
             .zip(preferred);
-        let exporters = candidates.into_iter().zip(shares).map(
-            |((tier, candidate), (share, preferred_share))| RankedExporter {
+
+        let mut exporters = Vec::with_capacity(candidates.len());
+        for ((tier, candidate), (share, preferred_share)) in candidates.into_iter().zip(shares) {
+            exporters.push(RankedExporter {
                 cluster: candidate.export.cluster.clone(),
                 tier,
                 share,
@@ -186,13 +167,55 @@ impl Caller<'_> {
                 round_trip: candidate.round_trip,
                 ramp_up: candidate.ramp_up,
                 lease_expired_at: candidate.lease_expired_at,
-            },
-        );
+            });
+        }
+
         Ranking {
-            exporters: exporters.collect(),
+            exporters,
             policy: scope,
             next_change_at,
         }
+    }
+
+    /// Returns the shares within the declared capacities, or `None` if the preferred shares apply.
+    fn spilled_shares(
+        &self,
+        service: &ServiceId,
+        candidates: &[(u8, Candidate<'_>)],
+        offers: &[Offer],
+        rules: Rules,
+    ) -> Option<Vec<u32>> {
+        let load = self.loads.get(service)?;
+
+        // Shares that follow the load would move the clients of a service with session affinity.
+        if candidates
+            .iter()
+            .any(|(_, candidate)| candidate.export.session_affinity.is_client_ip())
+        {
+            return None;
+        }
+
+        let mut limits = Vec::with_capacity(candidates.len());
+        for (_, candidate) in candidates {
+            let exporter = &candidate.export.cluster;
+            let mut room = load
+                .room
+                .get(exporter)
+                .copied()
+                .unwrap_or(Utilization::TARGET);
+            // Local clients come first, also before the servers have told the other clusters.
+            if exporter == self.cluster {
+                room = room.max(Utilization::TARGET);
+            }
+
+            limits.push(
+                candidate
+                    .capacity()
+                    .map(|capacity| Limit { capacity, room }),
+            );
+        }
+
+        spill::spill_over(load.demand, offers, rules, &limits)
     }
 
     fn evaluate<'e>(
@@ -206,12 +229,14 @@ impl Caller<'_> {
         let exports = exports
             .into_iter()
             .filter(|export| port.clusters.contains(&export.cluster));
+
         let candidates = assign_tiers(exports.map(|export| evaluator.evaluate(export)).collect());
         let healthy = candidates
             .iter()
             .filter(|(_, candidate)| candidate.is_healthy())
             .count();
         let panic_mode = healthy < usize::from(evaluator.policy().min_clusters);
+
         let offer = |(tier, candidate): &(u8, Candidate<'_>)| {
             if panic_mode {
                 candidate.offer_in_panic_mode()
@@ -219,6 +244,7 @@ impl Caller<'_> {
                 candidate.offer(*tier)
             }
         };
+
         let offers = candidates.iter().map(offer).collect();
         Evaluation {
             candidates,
@@ -229,7 +255,8 @@ impl Caller<'_> {
         }
     }
 
-    /// Whether drains and policies allow calls to `service` in `exporter`, regardless of its health.
+    /// Whether drains and policies allow calls to `service` in `exporter`, regardless of its
+    /// health.
     pub fn may_call(&self, service: &ServiceId, exporter: &ClusterId) -> bool {
         let cluster = self.clusters.get(exporter);
         let drained = cluster.is_some_and(|cluster| cluster.traffic_of(service) == Traffic::NONE);
@@ -240,13 +267,13 @@ impl Caller<'_> {
 }
 
 fn import_port(import: &Import, port: NonZeroU16) -> Option<&ImportPort> {
-    let of = |protocol| {
+    let find = |protocol| {
         import
             .ports
             .iter()
             .find(|p| p.port.port == port && p.port.protocol == protocol)
     };
-    of(Protocol::Tcp).or_else(|| of(Protocol::Udp))
+    find(Protocol::Tcp).or_else(|| find(Protocol::Udp))
 }
 
 #[cfg(test)]

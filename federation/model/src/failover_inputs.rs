@@ -1,7 +1,8 @@
-//! What one cluster needs to choose among exporters, besides the catalog: its measured links and its policies.
+//! What one cluster needs to choose among exporters, besides the catalog: its measured links and
+//! its policies.
 //!
-//! The cluster's agent maintains them and works without the servers. The servers store them for `isthmus explain` and
-//! `isthmus failover simulate`, and do not forward them to other clusters.
+//! The cluster's agent maintains them and works without the servers. The servers store them for
+//! `isthmus explain` and `isthmus failover simulate`, and do not forward them to other clusters.
 
 use std::collections::BTreeMap;
 
@@ -37,17 +38,19 @@ impl FailoverInputs {
             .filter(move |cluster| is_reachable(self, cluster) && !is_reachable(earlier, cluster))
     }
 
-    /// The policy for calls to `service`: that of the service, else of its namespace, else of the cluster. Absent if
-    /// none is set.
+    /// The policy for calls to `service`: that of the service, else of its namespace, else of the
+    /// cluster. Absent if none is set.
     pub fn policy(&self, service: &ServiceId) -> Option<(Scope, &FailoverPolicy)> {
         if self.policies.is_empty() {
             return None;
         }
+
         let scopes = [
             Scope::Service(service.clone()),
             Scope::Namespace(service.namespace.clone()),
             Scope::All,
         ];
+
         scopes.into_iter().find_map(|scope| {
             let policy = self.policies.get(&scope)?;
             Some((scope, policy))
@@ -62,6 +65,7 @@ impl FailoverInputs {
                 Order::Clusters(clusters) => clusters.len(),
                 Order::Weights(weights) => weights.len(),
             };
+
             clusters.max(
                 policy
                     .allowed_regions
@@ -69,6 +73,7 @@ impl FailoverInputs {
                     .map_or(0, |regions| regions.len()),
             )
         };
+
         let most_names = self.policies.values().map(names).max().unwrap_or(0);
         let most_relays = self
             .links
@@ -76,6 +81,7 @@ impl FailoverInputs {
             .map(|link| link.relays.len())
             .max()
             .unwrap_or(0);
+
         check_limits(&[
             ("relays of a link", most_relays, MAX_RELAYS),
             ("measured clusters", self.links.len(), MAX_LINKS),
@@ -95,6 +101,7 @@ mod tests {
             threshold,
             ..FailoverPolicy::default()
         };
+
         let policies = [("*", 10), ("shop/*", 20), ("shop/catalog", 30)];
         let policies =
             policies.map(|(scope, threshold)| (scope.parse().unwrap(), policy(threshold)));
@@ -102,10 +109,12 @@ mod tests {
             policies: policies.into(),
             ..FailoverInputs::default()
         };
+
         for (service, expected) in [("shop/catalog", 30), ("shop/cart", 20), ("demo/echo", 10)] {
             let found = inputs.policy(&service.parse().unwrap()).unwrap().1;
             assert_eq!(found.threshold, expected, "{service}");
         }
+
         assert_eq!(
             FailoverInputs::default().policy(&"shop/cart".parse().unwrap()),
             None
@@ -121,6 +130,7 @@ mod tests {
             order: Order::Clusters(clusters),
             ..FailoverPolicy::default()
         };
+
         let inputs = FailoverInputs {
             policies: [(Scope::All, policy)].into(),
             ..FailoverInputs::default()

@@ -1,6 +1,7 @@
 //! Public host names that the ingress gateways of several clusters serve.
 //!
-//! An agent publishes the hosts of its cluster, and an operator grants them. DNS answers need both, so that no cluster can take over a name.
+//! An agent publishes the hosts of its cluster, and an operator grants them. DNS answers need both,
+//! so that no cluster can take over a name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,13 +14,15 @@ use crate::ids::{GatewayHost, InvalidId, check_label};
 
 /// Maximum number of hosts that a cluster publishes, and of its grants.
 pub const MAX_GLOBAL_HOSTS: usize = 256;
-/// Maximum number of addresses of a host in one cluster. More would not fit into a DNS response of 512 bytes.
+/// Maximum number of addresses of a host in one cluster. More would not fit into a DNS response of
+/// 512 bytes.
 pub const MAX_HOST_ADDRESSES: usize = 8;
 /// Longest DNS name as text, in bytes.
 const MAX_NAME: usize = 253;
 const KIND: &str = "host name";
 
-/// A DNS name in lower case without a final dot. `*.example.com` stands for all names below `example.com`.
+/// A DNS name in lower case without a final dot. `*.example.com` stands for all names below
+/// `example.com`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct GlobalHost(String);
@@ -45,7 +48,8 @@ pub type IngressHosts = BTreeMap<GlobalHost, IngressHost>;
 pub struct HostGrant {
     /// The clusters with the lowest number are used while any of them is healthy.
     pub priority: u8,
-    /// Its part of the answers within its priority. Without weights, the nearest cluster gets all answers.
+    /// Its part of the answers within its priority. Without weights, the nearest cluster gets all
+    /// answers.
     pub weight: Option<u32>,
 }
 
@@ -92,6 +96,7 @@ impl FromStr for GlobalHost {
                 max: MAX_NAME,
             });
         }
+
         name.strip_prefix("*.")
             .unwrap_or(&name)
             .split('.')
@@ -130,6 +135,7 @@ mod tests {
             parse::<GlobalHost>("WWW.Example.com.").as_str(),
             "www.example.com"
         );
+
         for wrong in [
             "",
             "*",

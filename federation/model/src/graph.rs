@@ -1,4 +1,5 @@
-//! The service graph of a clusterset: the [edges](crate::edge) of all clusters, added up by namespace, service or workload.
+//! The service graph of a clusterset: the [edges](crate::edge) of all clusters, added up by
+//! namespace, service or workload.
 
 mod node;
 mod time_range;
@@ -23,7 +24,6 @@ pub struct Graph<'a> {
     pub edges: BTreeMap<(Node<'a>, Node<'a>), Traffic>,
 }
 
-/// The traffic of a node.
 #[derive(Debug, Default)]
 pub struct NodeTraffic {
     /// What it serves.
@@ -60,6 +60,7 @@ impl Traffic {
         self.rates.add(stats, interval_ms);
         self.protocols.insert(edge.protocol);
         self.security = self.security.min(edge.security);
+
         let clusters = edge
             .source
             .cluster
@@ -80,18 +81,22 @@ impl<'a> Graph<'a> {
             grouping,
             all_edges(clusters).map(|(edge, stats, _)| (edge, stats)),
         );
+
         let mut graph = Self::default();
         for (edge, stats, interval_ms) in all_edges(clusters) {
-            let (from, to) = (&edge.source.cluster, &edge.destination.cluster);
+            let from = &edge.source.cluster;
+            let to = &edge.destination.cluster;
             if cluster.is_some() && ![from.as_ref(), to.as_ref()].contains(&cluster) {
                 continue;
             }
+
             let (source, destination) = grouper.ends(edge);
             graph
                 .edges
                 .entry((source, destination))
                 .or_default()
                 .add(edge, stats, interval_ms);
+
             let source = graph.nodes.entry(source).or_default();
             source.outbound.add(edge, stats, interval_ms);
             source.clusters.extend(from.clone());
@@ -99,6 +104,7 @@ impl<'a> Graph<'a> {
             destination.inbound.add(edge, stats, interval_ms);
             destination.clusters.extend(to.clone());
         }
+
         graph
     }
 }

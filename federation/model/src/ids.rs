@@ -1,7 +1,7 @@
 //! Newtypes for names and numbers, so that they cannot be confused.
 //!
-//! Text ids are validated when they are parsed or deserialized. Short ones are stored inline, which makes cloning and
-//! map lookups fast. They are serialized as plain strings.
+//! Text ids are validated when they are parsed or deserialized. Short ones are stored inline, which
+//! makes cloning and map lookups fast. They are serialized as plain strings.
 
 use std::fmt;
 use std::str::FromStr;
@@ -60,6 +60,7 @@ pub fn check_label(kind: &'static str, text: &str) -> Result<(), InvalidId> {
         "lower-case letters, digits and '-'",
         |c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-',
     )?;
+
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
     if edge(text.chars().next()) && edge(text.chars().next_back()) {
         Ok(())
@@ -78,6 +79,7 @@ pub(crate) fn check_chars(
     if text.is_empty() {
         return Err(InvalidId::Empty { kind });
     }
+
     if text.len() > max {
         return Err(InvalidId::TooLong {
             kind,
@@ -85,6 +87,7 @@ pub(crate) fn check_chars(
             max,
         });
     }
+
     match text.char_indices().find(|(_, c)| !accept(*c)) {
         Some((at, found)) => Err(InvalidId::Character {
             kind,
@@ -123,6 +126,7 @@ fn check_instance(kind: &'static str, text: &str) -> Result<(), InvalidId> {
         "hex digits",
         |c| matches!(c, '0'..='9' | 'a'..='f'),
     )?;
+
     if text.len() == 32 {
         Ok(())
     } else {
@@ -226,18 +230,17 @@ text_id!(
     Zone, "zone", check_topology
 );
 text_id!(
-    /// An installation of an agent: 32 lower-case hex digits. Stays the same over restarts; a reinstalled agent gets
-    /// another one.
+    /// An installation of an agent: 32 lower-case hex digits. Stays the same over restarts; a
+    /// reinstalled agent gets another one.
     InstanceId, "instance id", check_instance
 );
 
-/// A service of the clusterset. Services with the same namespace and name are the same service in all clusters
-/// (KEP-1645, namespace sameness). Written as `namespace/name`, also when serialized, so that it can be a map key in
-/// every format.
+/// A service of the clusterset. Services with the same namespace and name are the same service in
+/// all clusters (KEP-1645, namespace sameness). Written as `namespace/name`, also when serialized,
+/// so that it can be a map key in every format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ServiceId {
-    /// The namespace.
     pub namespace: Namespace,
     /// The name in the namespace.
     pub name: ServiceName,
@@ -275,6 +278,7 @@ impl FromStr for ServiceId {
                 text.chars().take(MAX_LABEL).collect(),
             ));
         };
+
         Ok(Self {
             namespace: namespace.parse()?,
             name: name.parse()?,
@@ -317,8 +321,9 @@ number_id!(
     Revision
 );
 number_id!(
-    /// Identifies a history of revisions. It increases when a federation is bootstrapped again and revisions restart,
-    /// so that (incarnation, revision) always increases. Zero in data from before incarnations existed.
+    /// Identifies a history of revisions. It increases when a federation is bootstrapped again and
+    /// revisions restart, so that (incarnation, revision) always increases. Zero in data from
+    /// before incarnations existed.
     Incarnation
 );
 number_id!(
@@ -326,17 +331,16 @@ number_id!(
     Generation
 );
 number_id!(
-    /// The number of a publish session of a cluster. Zero for commands from before sessions existed.
+    /// The number of a publish session of a cluster. Zero for commands from before sessions
+    /// existed.
     SessionNumber
 );
 number_id!(
-    /// A random id that distinguishes publish streams which request the same session number. Retries keep it.
+    /// A random id that distinguishes publish streams which request the same session number.
+    /// Retries keep it.
     StreamId
 );
-number_id!(
-    /// The id of a server.
-    ServerId
-);
+number_id!(ServerId);
 number_id!(
     /// Milliseconds since the Unix epoch, by the Raft leader's clock unless stated otherwise.
     UnixMillis

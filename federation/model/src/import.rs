@@ -1,5 +1,5 @@
-//! Merges the exports of one service into an import, by the rules of KEP-1645 ("Constraints and Conflict
-//! Resolution").
+//! Merges the exports of one service into an import, by the rules of KEP-1645 ("Constraints and
+//! Conflict Resolution").
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,6 @@ use crate::ids::{ClusterId, ServiceId};
 /// An imported service. Where exporters conflict, the oldest export wins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Import {
-    /// The service.
     pub service: ServiceId,
     /// Whether it has a VIP or is headless.
     pub kind: ExportKind,
@@ -35,10 +34,8 @@ pub struct Import {
     pub conflicts: BTreeMap<Conflict, BTreeSet<ClusterId>>,
 }
 
-/// A port of an import.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportPort {
-    /// The port.
     pub port: ServicePort,
     /// The clusters that serve this port, oldest first.
     pub clusters: Vec<ClusterId>,
@@ -63,8 +60,8 @@ pub enum Conflict {
     InternalTrafficPolicyConflict,
     /// `trafficDistribution` differs.
     TrafficDistributionConflict,
-    /// Headless exports have different IP families, so that a client of one family reaches only some endpoints.
-    /// Behind a VIP, gateways translate between families.
+    /// Headless exports have different IP families, so that a client of one family reaches only
+    /// some endpoints. Behind a VIP, gateways translate between families.
     IPFamilyConflict,
 }
 
@@ -86,8 +83,8 @@ impl Conflict {
 }
 
 impl Import {
-    /// Merges the exports of one service, in any order; `None` if there are none. Among exports of the same age, the
-    /// cluster that sorts first wins.
+    /// Merges the exports of one service, in any order; `None` if there are none. Among exports of
+    /// the same age, the cluster that sorts first wins.
     pub fn merge<'a>(exports: impl IntoIterator<Item = &'a Export>) -> Option<Self> {
         let mut exports: Vec<&Export> = exports.into_iter().collect();
         exports.sort_by(|a, b| (a.first_seen, &a.cluster).cmp(&(b.first_seen, &b.cluster)));
@@ -126,13 +123,14 @@ impl Import {
     }
 }
 
-/// The conflicts of `other` with the oldest export. IP families are compared only if both are headless and both are
-/// known.
+/// The conflicts of `other` with the oldest export. IP families are compared only if both are
+/// headless and both are known.
 fn conflicts_of(oldest: &Export, other: &Export) -> impl Iterator<Item = Conflict> {
     let affinity = |e: &Export| matches!(e.session_affinity, SessionAffinity::ClientIp { .. });
     let headless = oldest.kind == ExportKind::Headless && other.kind == ExportKind::Headless;
     let families_known = !oldest.ip_families.is_empty() && !other.ip_families.is_empty();
     let same_affinity = affinity(oldest) == affinity(other);
+
     [
         (port_set(other) != port_set(oldest), Conflict::PortConflict),
         (other.kind != oldest.kind, Conflict::TypeConflict),
@@ -163,8 +161,8 @@ fn conflicts_of(oldest: &Export, other: &Export) -> impl Iterator<Item = Conflic
     .filter_map(|(differs, conflict)| differs.then_some(conflict))
 }
 
-/// Merges ports by protocol and number, also if their names differ: the oldest name wins. Names must be unique in an
-/// import, so a port whose name already belongs to another number is left out.
+/// Merges ports by protocol and number, also if their names differ: the oldest name wins. Names
+/// must be unique in an import, so a port whose name already belongs to another number is left out.
 fn merge_ports(oldest_first: &[&Export]) -> Vec<ImportPort> {
     let mut merged: Vec<ImportPort> = Vec::new();
     for export in oldest_first {
@@ -172,6 +170,7 @@ fn merge_ports(oldest_first: &[&Export]) -> Vec<ImportPort> {
             let is_same =
                 |m: &ImportPort| (m.port.protocol, m.port.port) == (port.protocol, port.port);
             let has_new_name = merged.iter().all(|merged| merged.port.name != port.name);
+
             if let Some(same) = merged.iter_mut().find(|merged| is_same(merged)) {
                 if same.clusters.last() != Some(&export.cluster) {
                     same.clusters.push(export.cluster.clone());
@@ -187,6 +186,7 @@ fn merge_ports(oldest_first: &[&Export]) -> Vec<ImportPort> {
             }
         }
     }
+
     merged
 }
 

@@ -14,7 +14,6 @@ use crate::vip::Vip;
 /// Identifies an item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ItemKey {
-    /// A cluster.
     Cluster(ClusterId),
     /// The bundle of a trust domain.
     Bundle(TrustDomain),
@@ -31,13 +30,10 @@ pub enum ItemKey {
     reason = "items exist only on their way to a view"
 )]
 pub enum Item {
-    /// A cluster.
     Cluster(Cluster),
-    /// A bundle.
     Bundle(Bundle),
     /// A service's VIP.
     Vip(ServiceId, Vip),
-    /// An export.
     Export(Arc<Export>),
 }
 

@@ -1,7 +1,8 @@
-//! The data model of a clusterset: the replicated catalog of clusters and exports, and pure functions on it.
+//! The data model of a clusterset: the replicated catalog of clusters and exports, and pure
+//! functions on it.
 //!
-//! This crate has no I/O, clock, randomness or async runtime. Time and ids are arguments, and results never depend on
-//! the order of a hash map, so that all servers compute the same state.
+//! This crate has no I/O, clock, randomness or async runtime. Time and ids are arguments, and
+//! results never depend on the order of a hash map, so that all servers compute the same state.
 //!
 //! | topic | modules |
 //! |---|---|
@@ -19,7 +20,8 @@
 //! | collections | [`shared_map`], [`sorted_lookup`], [`turns`] |
 //! | sample values for tests | [`testing`] |
 //!
-//! Unit tests are beside each module. `tests/it` checks [`state::invariants`] after random sequences of commands.
+//! Unit tests are beside each module. `tests/it` checks [`state::invariants`] after random
+//! sequences of commands.
 
 mod app_protocol;
 pub mod audit;
@@ -47,6 +49,7 @@ pub mod link;
 pub mod link_traffic;
 pub mod measurements;
 pub mod named_gateway;
+pub mod owner;
 pub mod policy;
 pub mod recovery;
 pub mod rejection;
@@ -79,7 +82,7 @@ pub use command::{Batch, Command};
 pub use connectivity::{Connectivity, Path};
 pub use drain::{Drain, DrainOptions, DrainScope, Traffic};
 pub use endpoint::Endpoint;
-pub use endpoint_list::{EndpointId, EndpointList, ExportPatch};
+pub use endpoint_list::{EndpointId, EndpointList, ExportPatch, PatchSupport};
 pub use export::{Export, ExportKind, ExportScope, MtlsMode, ServicePort};
 pub use failover_inputs::FailoverInputs;
 pub use global_host::GlobalHost;
@@ -92,6 +95,7 @@ pub use ip_family::IpFamily;
 pub use item::{Item, ItemKey};
 pub use link::Link;
 pub use named_gateway::NamedGateway;
+pub use owner::Owner;
 pub use policy::FailoverPolicy;
 pub use recovery::Recovery;
 pub use rejection::Rejection;

@@ -12,11 +12,12 @@ use crate::round_trip::RoundTrip;
 
 /// Smallest reported change of the loss, in percentage points.
 const LOSS_STEP: u8 = 10;
-/// A relay stays the preferred one until another is faster by a quarter and this time. A change replaces the connections of Envoys.
+/// A relay stays the preferred one until another is faster by a quarter and this time. A change
+/// replaces the connections of Envoys.
 const RELAY_TOLERANCE: Duration = Duration::from_millis(5);
 
-/// The link from one cluster to another, as reported to the servers. Small variations do not change it, so that
-/// jitter causes no updates.
+/// The link from one cluster to another, as reported to the servers. Small variations do not change
+/// it, so that jitter causes no updates.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     /// Round-trip times of the last answered probes; absent before the first answer.
@@ -26,7 +27,8 @@ pub struct Link {
     pub loss_percent: u8,
     /// Whether any gateway of the other cluster is reachable.
     pub recovery: Recovery,
-    /// The working relays if no other path works, the preferred one first. The round trip is then that of the nearest one.
+    /// The working relays if no other path works, the preferred one first. The round trip is then
+    /// that of the nearest one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub relays: Vec<ClusterId>,
 }
@@ -65,13 +67,16 @@ impl Link {
             loss_percent,
             relays,
         } = measured;
+
         let known = previous.and_then(|previous| previous.round_trip);
         let recovery = previous.map_or(Recovery::Stable, |previous| previous.recovery);
+
         let recovery = match recovery.observe(*reachable, now) {
             // The first answer of a new cluster is no recovery: it needs no ramp-up.
             Recovery::Recovered { .. } if known.is_none() => Recovery::Stable,
             recovery => recovery,
         };
+
         let round_trip = match (known, round_trip) {
             (known, None) => known,
             (None, Some(Percentiles { p50, p90, p99 })) => Some(Percentiles {
@@ -85,16 +90,19 @@ impl Link {
                 p99: known.p99.update(*p99),
             }),
         };
+
         let unchanged = |reported: &u8| {
             reported.abs_diff(*loss_percent) < LOSS_STEP && (*reported == 0) == (*loss_percent == 0)
         };
         let reported = previous
             .map(|previous| previous.loss_percent)
             .filter(unchanged);
+
         let relays = order_relays(
             relays,
             previous.and_then(|previous| previous.relays.first()),
         );
+
         Self {
             round_trip,
             loss_percent: reported.unwrap_or(*loss_percent).min(100),
@@ -126,12 +134,14 @@ fn order_relays(
     else {
         return Vec::new();
     };
+
     let limit = *fastest + *fastest / 4 + RELAY_TOLERANCE;
     let is_near = |relay: &&ClusterId| {
         measured
             .get(*relay)
             .is_some_and(|round_trip| *round_trip <= limit)
     };
+
     let first = preferred.filter(is_near).unwrap_or(nearest);
     std::iter::once(first)
         .chain(measured.keys().filter(|relay| *relay != first))
@@ -189,6 +199,7 @@ mod tests {
             )
         );
         assert_eq!(down.round_trip, up.round_trip);
+
         let recovered = Link::update(Some(&down), &measured(180, 30), UnixMillis(7));
         assert_eq!(
             recovered.recovery,
@@ -206,6 +217,7 @@ mod tests {
             let relays = relays
                 .map(|(id, millis)| (id.parse().unwrap(), Duration::from_millis(millis)))
                 .into();
+
             let next = Link::update(
                 link.as_ref(),
                 &LinkMeasurement {
@@ -215,8 +227,10 @@ mod tests {
                 UnixMillis(1),
             );
             assert_eq!((next.relays[0].as_str(), next.relays.len()), (expected, 2));
+
             link = Some(next);
         }
+
         assert_eq!(
             Link::update(link.as_ref(), &measured(80, 0), UnixMillis(2)).relays,
             []

@@ -10,7 +10,8 @@ use crate::traffic::TrafficStats;
 /// The time that reported [`LinkCounters`] cover, in seconds.
 pub const WINDOW_SECONDS: u64 = 60;
 
-/// What the east-west gateways of one cluster count on their TCP connections with another cluster, inbound and outbound.
+/// What the east-west gateways of one cluster count on their TCP connections with another cluster,
+/// inbound and outbound.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct LinkCounters {
     /// Bytes to the other cluster.
@@ -56,20 +57,23 @@ impl LinkCounters {
     }
 }
 
-/// The data that flows from one cluster to another: the requests of its clients, and the responses of its services.
+/// The data that flows from one cluster to another: the requests of its clients, and the responses
+/// of its services.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Flow {
     /// Bytes per second, as the gateways of either cluster count them.
     at_gateways: u64,
     /// Bytes per second, as the proxies of the clients count them.
     at_clients: u64,
-    /// Retransmitted segments per million that the gateways sent; `None` if they report no segments.
+    /// Retransmitted segments per million that the gateways sent; `None` if they report no
+    /// segments.
     pub retransmitted_ppm: Option<u32>,
 }
 
 impl Flow {
-    /// A lower bound of the throughput. Gateways cannot attribute TLS that they relay to a sidecar, and clients count neither UDP nor
-    /// the target cluster of an Envoy's TCP connections. The two counts overlap, so their sum would be too high.
+    /// A lower bound of the throughput. Gateways cannot attribute TLS that they relay to a sidecar,
+    /// and clients count neither UDP nor the target cluster of an Envoy's TCP connections. The two
+    /// counts overlap, so their sum would be too high.
     pub fn bytes_per_second(&self) -> u64 {
         self.at_gateways.max(self.at_clients)
     }
@@ -85,6 +89,7 @@ impl Flows {
         if counters == LinkCounters::default() {
             return;
         }
+
         for (from, to, bytes) in [
             (cluster, peer, counters.sent_bytes),
             (peer, cluster, counters.received_bytes),
@@ -92,6 +97,7 @@ impl Flows {
             let flow = self.entry(from, to);
             flow.at_gateways = flow.at_gateways.max(bytes.div_ceil(WINDOW_SECONDS));
         }
+
         self.entry(cluster, peer).retransmitted_ppm = counters.retransmitted_ppm();
     }
 
@@ -106,6 +112,7 @@ impl Flows {
         if caller == target || !calls.has_calls() {
             return;
         }
+
         for (from, to, bytes) in [
             (caller, target, calls.bytes_sent),
             (target, caller, calls.bytes_received),
@@ -130,7 +137,9 @@ mod tests {
 
     #[test]
     fn flow_counts_bytes_once_that_several_proxies_report() {
-        let (east, west, mut flows) = (parse("east"), parse("west"), Flows::default());
+        let east = parse("east");
+        let west = parse("west");
+        let mut flows = Flows::default();
         let figures = |flows: &Flows| {
             Vec::from_iter(
                 flows

@@ -1,5 +1,5 @@
-//! What a cluster's agent, gateways and Envoys measure at present. Not replicated: the servers exchange it directly, so
-//! that it is current and available without a quorum.
+//! What a cluster's agent, gateways and Envoys measure at present. Not replicated: the servers
+//! exchange it directly, so that it is current and available without a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -35,7 +35,8 @@ pub struct Measurements {
     pub agents: BTreeMap<String, AgentReplica>,
     /// Links and failover policies.
     pub inputs: Arc<FailoverInputs>,
-    /// Links to other clusters, as measured. Those in `inputs` are rounded, so that jitter does not change the routing.
+    /// Links to other clusters, as measured. Those in `inputs` are rounded, so that jitter does not
+    /// change the routing.
     pub links: BTreeMap<ClusterId, LinkSample>,
     /// The gateways that have connected to the agent since its start, by name.
     pub gateways: BTreeMap<String, GatewayState>,
@@ -43,32 +44,34 @@ pub struct Measurements {
     pub envoys: u32,
     /// The traffic since the last report.
     pub traffic: TrafficReport,
-    /// The clusters that have recently accepted no connection to a service, and for how long, in milliseconds.
+    /// The clusters that have recently accepted no connection to a service, and for how long, in
+    /// milliseconds.
     pub failing_targets: BTreeMap<(ServiceId, ClusterId), u64>,
-    /// Connected Envoys, by the pod (`namespace/name`) or node id. At most [`MAX_PROXIES`]; those with a problem have
-    /// priority.
+    /// Connected Envoys, by the pod (`namespace/name`) or node id. At most [`MAX_PROXIES`]; those
+    /// with a problem have priority.
     pub proxies: BTreeMap<String, ProxyState>,
-    /// Running pods (`namespace/name`) that should have a sidecar but have none; at most [`MAX_PODS`].
+    /// Running pods (`namespace/name`) that should have a sidecar but have none; at most
+    /// [`MAX_PODS`].
     pub pods_without_sidecar: BTreeSet<String>,
     /// Security policies that are not enforced as written, each with the cause.
     pub policy_problems: Vec<String>,
     /// The failures that the agent knows of.
     pub failures: LocalFailures,
-    /// The rules that sidecars follow for requests to a port of a service of the clusterset, in order. At most [`MAX_RULES`].
+    /// The rules that sidecars follow for requests to a port of a service of the clusterset, in
+    /// order. At most [`MAX_RULES`].
     pub rules: BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>>,
     /// The authorization policies for the pods of exported services. At most [`MAX_RULES`].
     pub access: BTreeMap<ServiceId, Vec<RouteRule>>,
-    /// The calls of its clients to each service with a capacity, as its agent uses them for spill-over. At most
-    /// [`MAX_DEMANDS`](crate::capacity::MAX_DEMANDS).
+    /// The calls of its clients to each service with a capacity, as its agent uses them for
+    /// spill-over. At most [`MAX_DEMANDS`](crate::capacity::MAX_DEMANDS).
     pub demand: BTreeMap<ServiceId, Rate>,
-    /// The connections that its east-west gateways still have to the endpoints of each completed drain.
+    /// The connections that its east-west gateways still have to the endpoints of each completed
+    /// drain.
     pub drained_connections: BTreeMap<DrainScope, u32>,
 }
 
-/// A replica of the agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct AgentReplica {
-    /// Its version.
     pub version: String,
     /// Whether it holds the Lease.
     pub is_leader: bool,
@@ -135,7 +138,8 @@ pub struct ClusterSignals {
     pub gateways_stopped: bool,
     /// The last calls to each service that had failures.
     pub failing_calls: BTreeMap<ServiceId, TrafficStats>,
-    /// The exporting clusters of each service that accept no connection, and since when. Calls may use other clusters.
+    /// The exporting clusters of each service that accept no connection, and since when. Calls may
+    /// use other clusters.
     pub failing_targets: BTreeMap<ServiceId, BTreeMap<ClusterId, UnixMillis>>,
     /// Envoys that reject their configuration, with their errors.
     pub rejecting_proxies: BTreeMap<String, String>,

@@ -1,4 +1,5 @@
-//! East-west gateways behind a host name, as with the load balancers of AWS. Each cluster resolves the name with its own DNS.
+//! East-west gateways behind a host name, as with the load balancers of AWS. Each cluster resolves
+//! the name with its own DNS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +12,8 @@ use crate::cluster::{Cluster, Gateway, MAX_GATEWAYS};
 use crate::drain::Traffic;
 use crate::ids::{GatewayHost, Zone};
 
-/// Maximum number of host names that one cluster publishes. Each name costs DNS queries in all clusters.
+/// Maximum number of host names that one cluster publishes. Each name costs DNS queries in all
+/// clusters.
 pub const MAX_NAMED_GATEWAYS: usize = 8;
 
 /// The last DNS answer for each host in the local cluster. No answer is empty.
@@ -22,7 +24,6 @@ pub type HostAddresses = BTreeMap<GatewayHost, BTreeSet<IpAddr>>;
 pub struct NamedGateway {
     /// The host name.
     pub host: GatewayHost,
-    /// The port.
     pub port: NonZeroU16,
     /// The zone in which they run.
     pub zone: Option<Zone>,
@@ -66,6 +67,7 @@ impl NamedGateway {
                 .map(|it| it.ip())
                 .collect();
         }
+
         let same = last
             .named_gateways
             .iter()
@@ -91,8 +93,9 @@ pub struct OwnGateways {
 }
 
 impl OwnGateways {
-    /// Adds the addresses of the names, within the limits of a registration. A name without an answer keeps its addresses from
-    /// `last`, so that a restart during a DNS outage does not disconnect the cluster.
+    /// Adds the addresses of the names, within the limits of a registration. A name without an
+    /// answer keeps its addresses from `last`, so that a restart during a DNS outage does not
+    /// disconnect the cluster.
     #[must_use]
     pub fn resolve(mut self, answers: &HostAddresses, last: Option<&Cluster>) -> Self {
         for named in &mut self.named {
@@ -100,6 +103,7 @@ impl OwnGateways {
             self.addresses
                 .extend(named.published.iter().map(|ip| named.gateway_at(*ip)));
         }
+
         for named in self
             .named
             .iter_mut()
@@ -108,15 +112,18 @@ impl OwnGateways {
             let mut kept = last
                 .map(|last| named.published_in(last))
                 .unwrap_or_default();
+
             kept.retain(|ip| {
                 self.addresses
                     .iter()
                     .all(|other| other.address != named.socket_address(*ip))
             });
+
             self.addresses
                 .extend(kept.iter().map(|ip| named.gateway_at(*ip)));
             named.published = kept;
         }
+
         self.addresses.truncate(MAX_GATEWAYS);
         self.named.truncate(MAX_NAMED_GATEWAYS);
         self
@@ -124,8 +131,9 @@ impl OwnGateways {
 }
 
 impl Cluster {
-    /// This cluster as a caller dials it: the caller's `answers` replace the published addresses of each name. The published
-    /// addresses stay if the name has no answer, or if all addresses of the answer are unreachable.
+    /// This cluster as a caller dials it: the caller's `answers` replace the published addresses of
+    /// each name. The published addresses stay if the name has no answer, or if all addresses of
+    /// the answer are unreachable.
     #[must_use]
     pub fn resolve_gateways(
         &self,
@@ -137,6 +145,7 @@ impl Cluster {
             let Some(answer) = answers.get(&named.host) else {
                 continue;
             };
+
             if !answer
                 .iter()
                 .all(|ip| is_unreachable(named.socket_address(*ip)))
@@ -146,7 +155,8 @@ impl Cluster {
                     .difference(answer)
                     .map(|ip| named.gateway_at(*ip))
                 {
-                    // Only one entry, because another name or a fixed gateway can have the same address.
+                    // Only one entry, because another name or a fixed gateway can have the same
+                    // address.
                     if let Some(index) = resolved
                         .gateways
                         .iter()
@@ -156,7 +166,9 @@ impl Cluster {
                     }
                 }
             }
+
             let drained_to = self.drained_traffic(named);
+
             for added in answer
                 .difference(&named.published)
                 .map(|ip| named.gateway_at(*ip))
@@ -167,11 +179,13 @@ impl Cluster {
                 resolved.gateways.push(added);
             }
         }
+
         resolved.gateways.truncate(MAX_GATEWAYS);
         resolved
     }
 
-    /// The traffic of a name whose published addresses are all drained. Operators cannot drain addresses that only a caller knows.
+    /// The traffic of a name whose published addresses are all drained. Operators cannot drain
+    /// addresses that only a caller knows.
     fn drained_traffic(&self, named: &NamedGateway) -> Option<Traffic> {
         let traffic = |ip: &IpAddr| {
             self.gateway_traffic
@@ -179,6 +193,7 @@ impl Cluster {
                 .copied()
                 .unwrap_or_default()
         };
+
         named
             .published
             .iter()

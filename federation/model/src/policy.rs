@@ -1,5 +1,5 @@
-//! Failover policies: how the clients of a cluster choose among the exporters of a service. They are part of the
-//! cluster's [`FailoverInputs`](crate::failover_inputs::FailoverInputs).
+//! Failover policies: how the clients of a cluster choose among the exporters of a service. They
+//! are part of the cluster's [`FailoverInputs`](crate::failover_inputs::FailoverInputs).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,14 +20,14 @@ pub const MAX_WEIGHT: u32 = 1_000_000;
 pub struct FailoverPolicy {
     /// The order in which exporters are used.
     pub order: Order,
-    /// Percentage of ready endpoints, 1 to 100, with which a cluster takes all of its traffic. With fewer, it passes
-    /// on traffic in proportion.
+    /// Percentage of ready endpoints, 1 to 100, with which a cluster takes all of its traffic. With
+    /// fewer, it passes on traffic in proportion.
     pub threshold: u8,
-    /// Largest share of traffic for one other cluster, in percent, 1 to 100. Ignored if the remaining clusters cannot
-    /// take the rest.
+    /// Largest share of traffic for one other cluster, in percent, 1 to 100. Ignored if the
+    /// remaining clusters cannot take the rest.
     pub max_share: u8,
-    /// With fewer healthy clusters than this, clusters that seem down are used as well, so that the remaining ones
-    /// are not overloaded. 0: only if no healthy cluster remains.
+    /// With fewer healthy clusters than this, clusters that seem down are used as well, so that the
+    /// remaining ones are not overloaded. 0: only if no healthy cluster remains.
     #[serde(default)]
     pub min_clusters: u8,
     /// Regions that may receive traffic; the cluster itself always may. Absent: all regions.
@@ -37,8 +37,8 @@ pub struct FailoverPolicy {
     pub ramp_up: RampUp,
 }
 
-/// The order in which exporters are used. The cluster's own endpoints come first, unless the policy gives it a
-/// weight.
+/// The order in which exporters are used. The cluster's own endpoints come first, unless the policy
+/// gives it a weight.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
     /// Its own region first, then other regions; within them by latency.
@@ -65,8 +65,8 @@ impl Default for FailoverPolicy {
     }
 }
 
-/// The services that a policy applies to. The most specific policy is used. Written as `*`, `shop/*` or
-/// `shop/catalog`.
+/// The services that a policy applies to. The most specific policy is used. Written as `*`,
+/// `shop/*` or `shop/catalog`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Scope {
@@ -125,6 +125,7 @@ mod tests {
                 format!("{text:?}")
             );
         }
+
         for wrong in ["", "/*", "shop", "Shop/*", "*/catalog", "a/b/*"] {
             assert!(wrong.parse::<Scope>().is_err(), "{wrong}");
         }

@@ -1,5 +1,5 @@
-//! Ramp-up after a failure. A recovered cluster gets its traffic back step by step, so that one which keeps failing
-//! never gets its full share in between.
+//! Ramp-up after a failure. A recovered cluster gets its traffic back step by step, so that one
+//! which keeps failing never gets its full share in between.
 
 use serde::{Deserialize, Serialize};
 
@@ -62,7 +62,8 @@ impl Recovery {
         }
     }
 
-    /// The state after the number of ready endpoints changed. The first ready endpoints of a service are no recovery.
+    /// The state after the number of ready endpoints changed. The first ready endpoints of a
+    /// service are no recovery.
     #[must_use]
     pub fn observe_endpoints(self, ready_before: u32, ready: u32, now: UnixMillis) -> Self {
         let never_ready = ready_before == 0 && self == Self::Stable;
@@ -86,15 +87,18 @@ impl RampUp {
             Recovery::Down { .. } => return (Traffic::NONE, None),
             Recovery::Recovered { since } => since,
         };
+
         let ramp_start = since.plus(self.hold_ms);
         if now < ramp_start {
             return (Traffic::NONE, Some(ramp_start));
         }
+
         let step = (self.ramp_ms / STEPS).max(1);
         let steps = now.since(ramp_start) / step + 1;
         if steps >= STEPS || now.since(ramp_start) >= self.ramp_ms {
             return (Traffic::ALL, None);
         }
+
         let percent = u8::try_from(steps * 100 / STEPS).map_or(Traffic::ALL, Traffic::percent);
         (percent, Some(ramp_start.plus(steps * step)))
     }
@@ -134,6 +138,7 @@ mod tests {
             Recovery::Stable.observe_endpoints(3, 1, at(1)),
             Recovery::Stable
         );
+
         let down = Recovery::Stable.observe_endpoints(1, 0, at(1));
         assert_eq!(down, Recovery::Down { since: at(1) });
         assert_eq!(
@@ -149,7 +154,9 @@ mod tests {
             ramp_ms: 500,
         };
         let recovered = Recovery::Recovered { since: at(10_000) };
-        let (mut now, mut steps) = (at(9_000), Vec::new());
+        let mut now = at(9_000);
+        let mut steps = Vec::new();
+
         loop {
             let (traffic, next) = ramp_up.allowed_traffic(recovered, now);
             steps.push((now.0, traffic.get()));
@@ -157,6 +164,7 @@ mod tests {
             assert!(next > now, "{now}");
             now = next;
         }
+
         let ramp = (1..=10_u8).map(|step| (10_950 + 50 * u64::from(step), step * 10));
         assert_eq!(
             steps,
@@ -166,11 +174,13 @@ mod tests {
             ramp_up.allowed_traffic(Recovery::Stable, at(0)),
             (Traffic::ALL, None)
         );
+
         let down = Recovery::Down { since: at(0) };
         assert_eq!(
             ramp_up.allowed_traffic(down, at(99_999)),
             (Traffic::NONE, None)
         );
+
         let immediate = RampUp {
             hold_ms: 0,
             ramp_ms: 0,

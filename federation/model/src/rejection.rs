@@ -12,17 +12,13 @@ use crate::trust_domain::TrustDomain;
 pub enum Rejection {
     /// The cluster is not registered.
     #[error("cluster {cluster} has not registered")]
-    UnknownCluster {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    UnknownCluster { cluster: ClusterId },
     /// Another agent instance holds the cluster's lease.
     #[error(
         "the lease of cluster {cluster} is held by another agent until {until}; stop that agent or wait for its lease to expire"
     )]
     #[serde(rename = "HeldByAnother")]
     LeaseHeld {
-        /// The cluster.
         cluster: ClusterId,
         /// When that lease expires unless renewed.
         until: UnixMillis,
@@ -32,7 +28,6 @@ pub enum Rejection {
         "a newer publish stream is open for cluster {cluster} (session {present}); check that only one agent runs"
     )]
     Fenced {
-        /// The cluster.
         cluster: ClusterId,
         /// The current session.
         present: SessionNumber,
@@ -40,7 +35,6 @@ pub enum Rejection {
     /// The state has a newer generation of the export.
     #[error("generation {given} of {service} is older than {present}")]
     StaleGeneration {
-        /// The service.
         service: ServiceId,
         /// The generation in the command.
         given: Generation,
@@ -50,7 +44,6 @@ pub enum Rejection {
     /// The state has the same or a newer bundle.
     #[error("bundle sequence {given} of {trust_domain} is not newer than {present}")]
     StaleBundle {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The sequence in the command.
         given: u64,
@@ -60,7 +53,6 @@ pub enum Rejection {
     /// Another cluster uses the trust domain.
     #[error("trust domain {trust_domain} belongs to cluster {owner}")]
     TrustDomainTaken {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The cluster that uses it.
         owner: ClusterId,
@@ -69,20 +61,13 @@ pub enum Rejection {
     #[error(
         "trust domain {trust_domain} is federated and cannot belong to a cluster; see: isthmus trust status"
     )]
-    TrustDomainFederated {
-        /// The trust domain.
-        trust_domain: TrustDomain,
-    },
+    TrustDomainFederated { trust_domain: TrustDomain },
     /// The clusterset has no federation relationship with the trust domain.
     #[error("the clusterset does not federate with trust domain {trust_domain}")]
-    NotFederated {
-        /// The trust domain.
-        trust_domain: TrustDomain,
-    },
+    NotFederated { trust_domain: TrustDomain },
     /// A cluster published the bundle of a trust domain that is not its own.
     #[error("cluster {cluster} does not own trust domain {trust_domain}")]
     NotOwner {
-        /// The cluster.
         cluster: ClusterId,
         /// The trust domain of the bundle.
         trust_domain: TrustDomain,
@@ -111,48 +96,40 @@ pub enum Rejection {
         /// The cluster that may use it.
         cluster: ClusterId,
     },
+    /// The cluster has another owner.
+    #[error(
+        "cluster {cluster} is held by another agent; to replace that agent, join with a token from: isthmus token create \
+         --cluster {cluster} --replace"
+    )]
+    ClusterOwned { cluster: ClusterId },
     /// An operator removed the cluster.
     #[error(
         "cluster {cluster} was removed; it can join again with a new token: isthmus token create --cluster {cluster}"
     )]
-    ClusterRemoved {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    ClusterRemoved { cluster: ClusterId },
     /// A rotation can skip only clusters with an expired lease.
     #[error("cluster {cluster} is connected and cannot be skipped; wait until it confirms")]
-    ClusterAlive {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    ClusterAlive { cluster: ClusterId },
     /// A CA rotation of the trust domain is in progress.
     #[error(
         "the CA of {trust_domain} is already being rotated (step: {step}); see: isthmus trust status"
     )]
     RotationUnderWay {
-        /// The trust domain.
         trust_domain: TrustDomain,
         /// The current step.
         step: String,
     },
     /// No CA rotation of the trust domain is in progress.
     #[error("the CA of {trust_domain} is not being rotated")]
-    NoRotation {
-        /// The trust domain.
-        trust_domain: TrustDomain,
-    },
+    NoRotation { trust_domain: TrustDomain },
     /// The rotation can no longer be aborted.
     #[error(
         "the old CA of {trust_domain} is already being removed; start another rotation when this one has finished"
     )]
-    RotationTooFar {
-        /// The trust domain.
-        trust_domain: TrustDomain,
-    },
+    RotationTooFar { trust_domain: TrustDomain },
     /// The cluster has no gateway with this address.
     #[error("{cluster} has no gateway at {gateway}")]
     UnknownGateway {
-        /// The cluster.
         cluster: ClusterId,
         /// The address, as other clusters dial it.
         gateway: SocketAddr,
@@ -162,7 +139,6 @@ pub enum Rejection {
         "{gateway} is the last gateway of {cluster} that is not drained; to drain the cluster: isthmus drain {cluster}"
     )]
     LastGateway {
-        /// The cluster.
         cluster: ClusterId,
         /// The address.
         gateway: SocketAddr,
@@ -173,7 +149,6 @@ pub enum Rejection {
     )]
     #[serde(rename = "LastPlace")]
     LastExporter {
-        /// The cluster.
         cluster: ClusterId,
         /// The number of these services.
         services: u64,
@@ -185,10 +160,7 @@ pub enum Rejection {
     DrainsChanged,
     /// The drain has ended, or another one has replaced it.
     #[error("this drain of {cluster} has ended")]
-    NoDrain {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    NoDrain { cluster: ClusterId },
     /// A list exceeds its limit.
     #[error("{what}: {given} given, at most {max} allowed")]
     TooMany {
@@ -218,7 +190,7 @@ impl Rejection {
     pub fn reason(&self) -> &'static str {
         match self {
             Self::UnknownCluster { .. } => "unknown_cluster",
-            Self::LeaseHeld { .. } => "held_by_another",
+            Self::LeaseHeld { .. } | Self::ClusterOwned { .. } => "held_by_another",
             Self::Fenced { .. } => "fenced",
             Self::StaleGeneration { .. } => "stale_generation",
             Self::StaleBundle { .. } => "stale_bundle",

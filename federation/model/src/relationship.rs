@@ -1,5 +1,5 @@
-//! SPIFFE Federation: trust domains outside of the clusterset, and the endpoints that serve their bundles. Sections
-//! refer to that standard.
+//! SPIFFE Federation: trust domains outside of the clusterset, and the endpoints that serve their
+//! bundles. Sections refer to that standard.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,8 +14,8 @@ pub const MAX_RELATIONSHIPS: usize = 64;
 /// Longest URL of a bundle endpoint, in bytes.
 pub const MAX_URL: usize = 2_048;
 
-/// The bundle endpoint of a federated trust domain. The name of the trust domain is configured separately and never
-/// derived from the URL (section 7.2).
+/// The bundle endpoint of a federated trust domain. The name of the trust domain is configured
+/// separately and never derived from the URL (section 7.2).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Relationship {
     /// The URL of the bundle endpoint.
@@ -74,12 +74,14 @@ impl EndpointUrl {
         if url.scheme() != "https" {
             return Err(InvalidEndpointUrl::NotHttps);
         }
+
         if !url.username().is_empty() || url.password().is_some() {
             return Err(InvalidEndpointUrl::Credentials);
         }
         if url.as_str().len() > MAX_URL {
             return Err(InvalidEndpointUrl::TooLong);
         }
+
         Ok(Self(url))
     }
 
@@ -135,9 +137,11 @@ mod tests {
             "https://partner.example:8443/a?b=c",
             "https://[::1]:8443/",
         ];
+
         for text in good {
             assert!(text.parse::<EndpointUrl>().is_ok(), "{text}");
         }
+
         let long = format!("https://partner.example/{}", "a".repeat(MAX_URL));
         for (text, expected) in [
             ("http://partner.example/", "https URL"),

@@ -15,7 +15,8 @@ pub fn format_age(millis: u64) -> String {
     }
 }
 
-/// Explains the rank of an exporter. `traffic` is the traffic of its cluster, which an operator may have reduced.
+/// Explains the rank of an exporter. `traffic` is the traffic of its cluster, which an operator may
+/// have reduced.
 pub fn describe_rank(exporter: &RankedExporter, traffic: Traffic, now: UnixMillis) -> String {
     let mut text = exporter.reason.describe(now);
     if let Some(at) = exporter.lease_expired_at {
@@ -24,9 +25,11 @@ pub fn describe_rank(exporter: &RankedExporter, traffic: Traffic, now: UnixMilli
             "; agent disconnected for {span}, gateways reachable"
         ));
     }
+
     if exporter.panic_mode && exporter.share > 0 {
         text.push_str("; used because too few other clusters are healthy");
     }
+
     let is_partial = |traffic: Traffic| traffic != Traffic::ALL && traffic != Traffic::NONE;
     if is_partial(exporter.ramp_up) {
         text.push_str(&format!(
@@ -34,11 +37,13 @@ pub fn describe_rank(exporter: &RankedExporter, traffic: Traffic, now: UnixMilli
             exporter.ramp_up
         ));
     }
+
     if is_partial(traffic) {
         text.push_str(&format!(
             "; being drained, gets {traffic} of its normal traffic"
         ));
     }
+
     text
 }
 
@@ -73,8 +78,10 @@ mod tests {
                 ramp_up: Traffic::ALL,
                 lease_expired_at: None,
             };
+
             describe_rank(&exporter, traffic, UnixMillis(300_000))
         };
+
         let expired = RankReason::LeaseExpired {
             at: UnixMillis(0),
             ready: 2,
@@ -83,6 +90,7 @@ mod tests {
             describe(expired, Traffic::ALL),
             "lease expired 5 min ago, 2 ready at the last heartbeat"
         );
+
         assert_eq!(
             describe(RankReason::Local { ready: 3 }, Traffic::percent(40)),
             "local, 3 ready; being drained, gets 40 % of its normal traffic"

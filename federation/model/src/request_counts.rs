@@ -1,7 +1,8 @@
 //! Requests that count against a limit of several pods or clusters.
 //!
-//! Each cluster counts its own requests, and the servers pass the numbers on. During an interval, a number only grows. So messages
-//! may be lost, repeated or reordered, and the highest number is the right one.
+//! Each cluster counts its own requests, and the servers pass the numbers on. During an interval, a
+//! number only grows. So messages may be lost, repeated or reordered, and the highest number is the
+//! right one.
 
 mod cluster;
 mod clusterset;
@@ -18,7 +19,8 @@ pub const MAX_INTERVAL_MS: u64 = 86_400_000;
 /// Maximum number of counters of a cluster.
 pub const MAX_COUNTERS: usize = 10_000;
 
-/// Counts the requests in one interval of a limit. The id is a hash, so that other clusters learn no names of clients.
+/// Counts the requests in one interval of a limit. The id is a hash, so that other clusters learn
+/// no names of clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Counter {
     /// Identifies the limit, the client and the interval.
@@ -30,7 +32,6 @@ pub struct Counter {
 /// How many requests a counter has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestCount {
-    /// The counter.
     pub counter: Counter,
     /// The number of requests.
     pub requests: u64,
@@ -42,14 +43,17 @@ impl Counter {
         let interval_ms = interval_ms.clamp(1, MAX_INTERVAL_MS);
         let elapsed = now.0.checked_rem(interval_ms).unwrap_or_default();
         let ends = now.plus(interval_ms.saturating_sub(elapsed));
+
         let mut hash = Sha256::new();
         for text in [limit, client] {
             hash.update((text.len() as u64).to_be_bytes());
             hash.update(text);
         }
+
         for number in [interval_ms, ends.0] {
             hash.update(number.to_be_bytes());
         }
+
         let mut id = [0; 16];
         id.iter_mut()
             .zip(hash.finalize())

@@ -54,11 +54,13 @@ impl FromStr for Serial {
         if digits.is_empty() || digits.len() > 2 * (MAX_SERIAL + 1) {
             return Err(InvalidSerial);
         }
+
         let value = |digit: &u8| {
             char::from(*digit)
                 .to_digit(16)
                 .and_then(|value| u8::try_from(value).ok())
         };
+
         // Complete an odd number of digits with a leading zero.
         let (first, pairs) = digits.split_at(digits.len() % 2);
         let first = first.iter().map(value);
@@ -66,6 +68,7 @@ impl FromStr for Serial {
             [high, low] => Some(value(high)? << 4 | value(low)?),
             _ => None,
         });
+
         let bytes: Option<Vec<u8>> = first.chain(pairs).collect();
         bytes
             .and_then(|bytes| Self::new(&bytes))
@@ -126,6 +129,7 @@ mod tests {
             ("4g", None),
             ("0x4f", None),
         ];
+
         for (text, written) in cases {
             assert_eq!(
                 text.parse::<Serial>()
@@ -136,6 +140,7 @@ mod tests {
                 "{text:?}"
             );
         }
+
         assert!("ff".repeat(20).parse::<Serial>().is_ok());
         assert_eq!("ff".repeat(21).parse::<Serial>(), Err(InvalidSerial));
         assert_eq!(Serial::new(&[0, 0x4f, 0x0a]), "4f0a".parse().ok());

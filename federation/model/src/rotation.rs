@@ -7,9 +7,10 @@
 //!                               new one signs   in use     old CA        new CA
 //! ```
 //!
-//! The cluster that owns the trust domain starts `Announced` and `Removed` by publishing a bundle. The servers start
-//! the other steps once every cluster has confirmed that its agent, gateways and proxies applied the previous one. An
-//! aborted rotation continues at `Distributed` with the roles of the two CAs exchanged.
+//! The cluster that owns the trust domain starts `Announced` and `Removed` by publishing a bundle.
+//! The servers start the other steps once every cluster has confirmed that its agent, gateways and
+//! proxies applied the previous one. An aborted rotation continues at `Distributed` with the roles
+//! of the two CAs exchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +26,8 @@ pub enum Step {
     Requested,
     /// The bundle contains both CAs.
     Announced,
-    /// All clusters trust both CAs. The remaining one signs, and certificates issued by the other are replaced.
+    /// All clusters trust both CAs. The remaining one signs, and certificates issued by the other
+    /// are replaced.
     Distributed,
     /// All clusters use certificates of the remaining CA.
     Active,
@@ -48,8 +50,8 @@ impl Step {
         }
     }
 
-    /// The next step after all clusters confirmed this one; `None` if the owner must act first, or if this is the
-    /// last step.
+    /// The next step after all clusters confirmed this one; `None` if the owner must act first, or
+    /// if this is the last step.
     fn after_confirmation(self) -> Option<Self> {
         match self {
             Self::Announced => Some(Self::Distributed),
@@ -84,13 +86,15 @@ pub struct Progress {
 pub struct Rotation {
     /// Step and target.
     pub progress: Progress,
-    /// The revision at which the step started. Clusters confirm it by applying this or a later revision.
+    /// The revision at which the step started. Clusters confirm it by applying this or a later
+    /// revision.
     pub since: Revision,
     /// When the step started.
     pub at: UnixMillis,
     /// Clusters that confirmed the step.
     pub confirmed: BTreeSet<ClusterId>,
-    /// Clusters that an operator skips: the rotation does not wait for them while their lease is expired.
+    /// Clusters that an operator skips: the rotation does not wait for them while their lease is
+    /// expired.
     #[serde(rename = "excused")]
     pub skipped: BTreeSet<ClusterId>,
 }
@@ -106,6 +110,7 @@ impl Rotation {
             step,
             target: RotationTarget::New,
         };
+
         Self {
             progress,
             since,

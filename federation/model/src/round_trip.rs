@@ -30,6 +30,7 @@ impl RoundTrip {
             .last()
             .unwrap_or(0);
         let upper = steps().find(|step| *step > self.0).unwrap_or(u32::MAX);
+
         if (lower..=upper).contains(&measured) {
             self
         } else {
@@ -88,6 +89,7 @@ mod tests {
         ] {
             assert_eq!(RoundTrip::from(measured).to_string(), expected);
         }
+
         assert_eq!(
             serde_json::from_str::<RoundTrip>("81000").unwrap().micros(),
             82_000

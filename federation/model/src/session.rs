@@ -1,8 +1,9 @@
 //! Publish sessions: only the latest publish stream of a cluster may change its data.
 //!
-//! Commands can arrive late or repeatedly, from connections that are already closed. Each publish stream therefore
-//! opens a session with a new number, and `State::apply` rejects commands of other sessions (fencing). Within a
-//! session, generations order the changes of a service. [`Withdrawn`] keeps them for withdrawn services.
+//! Commands can arrive late or repeatedly, from connections that are already closed. Each publish
+//! stream therefore opens a session with a new number, and `State::apply` rejects commands of other
+//! sessions (fencing). Within a session, generations order the changes of a service. [`Withdrawn`]
+//! keeps them for withdrawn services.
 
 use std::collections::BTreeMap;
 
@@ -29,10 +30,11 @@ pub struct Session {
     pub withdrawn: Withdrawn,
 }
 
-/// Generations of withdrawn services. An export with the same or a lower generation is a late duplicate.
+/// Generations of withdrawn services. An export with the same or a lower generation is a late
+/// duplicate.
 ///
-/// Holds at most [`MAX_WITHDRAWN`] services. For all others it keeps their highest generation, which rejects no new
-/// export, because an exporter has one counter for all services.
+/// Holds at most [`MAX_WITHDRAWN`] services. For all others it keeps their highest generation,
+/// which rejects no new export, because an exporter has one counter for all services.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Withdrawn {
     services: BTreeMap<ServiceId, Generation>,
@@ -65,6 +67,7 @@ impl Withdrawn {
     pub(crate) fn record(&mut self, service: &ServiceId, generation: Generation) {
         let latest = self.services.entry(service.clone()).or_insert(generation);
         *latest = generation.max(*latest);
+
         if self.services.len() > MAX_WITHDRAWN {
             let oldest = self
                 .services
@@ -95,16 +98,20 @@ mod tests {
     fn late_exports_are_rejected_with_bounded_memory() {
         let mut withdrawn = Withdrawn::default();
         assert_eq!(withdrawn.until(&service(0)), None);
+
         for number in 0..3 * MAX_WITHDRAWN {
             withdrawn.record(&service(number), Generation(number as u64));
         }
+
         assert_eq!(withdrawn.len(), MAX_WITHDRAWN);
+
         for number in 0..3 * MAX_WITHDRAWN {
             assert!(
                 withdrawn.until(&service(number)) >= Some(Generation(number as u64)),
                 "{number}"
             );
         }
+
         // A service that was never withdrawn needs a generation above the shared one.
         assert_eq!(
             withdrawn.until(&service(usize::MAX)),

@@ -1,9 +1,10 @@
 //! A sorted map with cheap clones: a clone shares all data until one of the two changes.
 //!
-//! It is a tree of three levels: a list of branches, each with leaves of key-value pairs. A change copies the list,
-//! one branch and one leaf if they are shared. List and branches contain the first key of each part, so that a lookup
-//! touches one leaf. With 25,000 pairs, the list has about a hundred entries; a `BTreeMap` would copy all pairs.
-//! Of the crates, `rpds` needs twice the memory and iterates ten times slower, and `deny.toml` does not allow the license of `imbl`.
+//! It is a tree of three levels: a list of branches, each with leaves of key-value pairs. A change
+//! copies the list, one branch and one leaf if they are shared. List and branches contain the first
+//! key of each part, so that a lookup touches one leaf. With 25,000 pairs, the list has about a
+//! hundred entries; a `BTreeMap` would copy all pairs. Of the crates, `rpds` needs twice the memory
+//! and iterates ten times slower, and `deny.toml` does not allow the license of `imbl`.
 
 mod serialize;
 
@@ -12,8 +13,9 @@ use std::fmt;
 use std::ops::{Bound, Index};
 use std::sync::Arc;
 
-/// Maximum number of pairs in a leaf, and of leaves in a branch. Copying a leaf updates one reference count per pair, and a leaf
-/// of this size fits the size classes that allocators serve fast.
+/// Maximum number of pairs in a leaf, and of leaves in a branch. Copying a leaf updates one
+/// reference count per pair, and a leaf of this size fits the size classes that allocators serve
+/// fast.
 const FANOUT: usize = 16;
 
 /// Sorted pairs; never empty.
@@ -21,8 +23,8 @@ type Leaf<K, V> = Vec<(K, V)>;
 /// Sorted leaves; never empty.
 type Branch<K, V> = Vec<Part<K, Leaf<K, V>>>;
 
-/// A part and its lower bound: its keys are not less than `from`, except in the first part, and greater than all keys
-/// of the previous part.
+/// A part and its lower bound: its keys are not less than `from`, except in the first part, and
+/// greater than all keys of the previous part.
 #[derive(Clone)]
 struct Part<K, T> {
     from: K,
@@ -124,11 +126,13 @@ impl<K, V> SharedMap<K, V> {
             .and_then(|branch| branch.of.get(leaf..))
             .unwrap_or_default()
             .iter();
+
         let pairs = leaves
             .next()
             .and_then(|leaf| leaf.of.get(at..))
             .unwrap_or_default()
             .iter();
+
         Iter {
             pairs,
             leaves,
@@ -148,11 +152,13 @@ impl<K: Ord, V> SharedMap<K, V> {
             .get(branch)
             .map(|branch| branch.of.as_slice())
             .unwrap_or_default();
+
         let leaf = part_of(leaves, key);
         let search = |leaf: &Part<K, Leaf<K, V>>| {
             leaf.of
                 .binary_search_by(|(other, _)| other.borrow().cmp(key))
         };
+
         match leaves.get(leaf).map_or(Err(0), search) {
             Ok(at) => Position {
                 branch,
@@ -183,6 +189,7 @@ impl<K: Ord, V> SharedMap<K, V> {
         if !found {
             return None;
         }
+
         let (_, value) = self.branches.get(branch)?.of.get(leaf)?.of.get(at)?;
         Some(value)
     }
@@ -205,6 +212,7 @@ impl<K: Ord, V> SharedMap<K, V> {
             Bound::Included(key) => (key, 0),
             Bound::Excluded(key) => (key, 1),
         };
+
         let Position {
             branch,
             leaf,
@@ -272,16 +280,19 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         self.len += 1;
         let branches = Arc::make_mut(&mut self.branches);
         let last_branch = position.branch + 1 >= branches.len();
+
         let Some(branch) = branches.get_mut(position.branch) else {
             branches.push(Part::of_leaf(Part::of_one(key, value)));
             return;
         };
+
         let branch = Arc::make_mut(&mut branch.of);
         let last_leaf = last_branch && position.leaf + 1 >= branch.len();
         let Some(leaf) = branch.get_mut(position.leaf) else {
             branch.push(Part::of_one(key, value));
             return;
         };
+
         if last_leaf && position.at >= FANOUT {
             // Keep full leaves full when keys are inserted in order.
             let leaf = Part::of_one(key, value);
@@ -292,8 +303,10 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
             }
             return;
         }
+
         let leaf = Arc::make_mut(&mut leaf.of);
         leaf.insert(position.at, (key, value));
+
         if leaf.len() > FANOUT
             && let Some(second) = split(leaf, |(key, _)| key.clone())
         {
@@ -315,17 +328,21 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         if !position.found {
             return None;
         }
+
         let branches = Arc::make_mut(&mut self.branches);
         let branch = Arc::make_mut(&mut branches.get_mut(position.branch)?.of);
         let leaf = Arc::make_mut(&mut branch.get_mut(position.leaf)?.of);
         let (_, value) = leaf.remove(position.at);
         self.len -= 1;
+
         if leaf.is_empty() {
             branch.remove(position.leaf);
         }
+
         if branch.is_empty() {
             branches.remove(position.branch);
         }
+
         Some(value)
     }
 }

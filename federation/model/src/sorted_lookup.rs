@@ -20,7 +20,8 @@ impl<K, V, I: Iterator<Item = (K, V)>> SortedLookup<I> {
         Self(pairs.into_iter().peekable())
     }
 
-    /// The value of `key`. Call it with ascending keys, each at most once: the cursor never moves back.
+    /// The value of `key`. Call it with ascending keys, each at most once: the cursor never moves
+    /// back.
     pub fn take<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,

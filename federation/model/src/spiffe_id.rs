@@ -58,7 +58,8 @@ impl SpiffeId {
         format!("spiffe://{domain}/ns/{ns}/sa/{account}").parse()
     }
 
-    /// The identity of the east-west gateways of a trust domain. Never `None`: the path is valid, and every domain is short enough.
+    /// The identity of the east-west gateways of a trust domain. Never `None`: the path is valid,
+    /// and every domain is short enough.
     pub fn gateway(domain: &TrustDomain) -> Option<Self> {
         format!("spiffe://{domain}{}", Self::GATEWAY_PATH)
             .parse()
@@ -78,7 +79,11 @@ impl SpiffeId {
     /// The namespace, if this is the id of a workload.
     pub fn namespace(&self) -> Option<&str> {
         let (namespace, account) = self.path.strip_prefix("/ns/")?.split_once("/sa/")?;
-        (!namespace.contains('/') && !account.contains('/')).then_some(namespace)
+        if !namespace.contains('/') && !account.contains('/') {
+            Some(namespace)
+        } else {
+            None
+        }
     }
 }
 
@@ -88,6 +93,7 @@ impl FromStr for SpiffeId {
         if text.len() > MAX_SPIFFE_ID {
             return Err(InvalidSpiffeId::TooLong(text.len()));
         }
+
         // Scheme and trust domain are case-insensitive (SPIFFE-ID section 2.1), the path is not.
         let scheme = "spiffe://";
         let rest = match text.get(..scheme.len()) {
@@ -96,19 +102,23 @@ impl FromStr for SpiffeId {
             }
             _ => return Err(InvalidSpiffeId::Scheme),
         };
+
         let (domain, path) = rest.split_once('/').ok_or(InvalidSpiffeId::NoPath)?;
         let trust_domain = domain
             .to_ascii_lowercase()
             .parse()
             .map_err(InvalidSpiffeId::TrustDomain)?;
+
         if path.is_empty() {
             return Err(InvalidSpiffeId::NoPath);
         }
+
         let valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         let wrong = |s: &str| s.is_empty() || s == "." || s == ".." || !s.chars().all(valid);
         if path.split('/').any(wrong) {
             return Err(InvalidSpiffeId::Segment);
         }
+
         Ok(Self {
             trust_domain,
             path: format!("/{path}").into(),
@@ -166,6 +176,7 @@ mod tests {
             ("", false),
             (&long, false),
         ];
+
         for (text, valid) in cases {
             assert_eq!(text.parse::<SpiffeId>().is_ok(), valid, "{text}");
         }
@@ -179,6 +190,7 @@ mod tests {
                 .namespace()
                 .map(str::to_owned)
         };
+
         assert_eq!(
             namespace("spiffe://e/ns/demo/sa/echo"),
             Some("demo".to_owned())

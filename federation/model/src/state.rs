@@ -11,6 +11,7 @@ mod gateway_drains;
 mod host_grants;
 pub mod invariants;
 mod leases;
+mod owners;
 mod query;
 mod trust;
 mod vips;
@@ -32,6 +33,7 @@ use crate::drain::{Drain, DrainScope};
 use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, Incarnation, Revision, ServiceId, UnixMillis};
+use crate::owner::Owner;
 use crate::relationship::Relationship;
 use crate::revocation::Revoked;
 use crate::rotation::Rotation;
@@ -42,7 +44,8 @@ use crate::trust_domain::TrustDomain;
 use crate::view::Exporters;
 use crate::vip::{Vip, VipRanges};
 
-/// The catalog, as each server holds it in memory. Clones share exports and VIPs, which are most of the data.
+/// The catalog, as each server holds it in memory. Clones share exports and VIPs, which are most of
+/// the data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     revision: Revision,
@@ -57,10 +60,15 @@ pub struct State {
     vip_ranges: VipRanges,
     next_vip: u32,
     clusters: BTreeMap<ClusterId, Cluster>,
+    /// The owners of clusters, from the join on. A cluster is in `clusters` only after its agent
+    /// has registered it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    owners: BTreeMap<ClusterId, Owner>,
     /// Publish sessions of clusters.
     #[serde(default)]
     sessions: BTreeMap<ClusterId, Session>,
-    /// Bundles as published by their owners. `rotations` and `revoked` are added when they are read.
+    /// Bundles as published by their owners. `rotations` and `revoked` are added when they are
+    /// read.
     bundles: BTreeMap<TrustDomain, Bundle>,
     /// The trust domain that an operator last assigned to each cluster.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -35,8 +35,8 @@ pub fn instance(number: u8) -> InstanceId {
     parse(&format!("{number:032x}"))
 }
 
-/// A connected cluster in its own network and the trust domain `<id>.lab`, without gateways, region and zone. Its agent
-/// is [`instance`] 1.
+/// A connected cluster in its own network and the trust domain `<id>.lab`, without gateways, region
+/// and zone. Its agent is [`instance`] 1.
 pub fn cluster(id: &str) -> Cluster {
     Cluster {
         id: parse(id),
@@ -84,6 +84,7 @@ pub fn with_relays(id: &str, relays: &[&str]) -> Cluster {
         relays,
         ..Connectivity::default()
     };
+
     Cluster {
         connectivity: Some(connectivity),
         ..cluster(id)
@@ -113,8 +114,8 @@ pub fn gateway(address: &str) -> Gateway {
     }
 }
 
-/// An export of `service` (`namespace/name`) by `cluster` to all clusters: behind a VIP, with TCP port 80 and one ready
-/// endpoint.
+/// An export of `service` (`namespace/name`) by `cluster` to all clusters: behind a VIP, with TCP
+/// port 80 and one ready endpoint.
 pub fn export(cluster: &str, service: &str) -> Export {
     Export {
         cluster: parse(cluster),
@@ -185,11 +186,13 @@ pub fn listed_endpoint(labels: &[(&str, &str)]) -> ListedEndpoint {
         .iter()
         .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
         .collect();
+
     let class = EndpointClass {
         identity: None,
         labels,
         ports: [port(80).port].into(),
     };
+
     ListedEndpoint {
         state: EndpointState::Ready,
         zone: None,
@@ -204,13 +207,15 @@ pub fn bundle(trust_domain: &str, sequence: u64, cas: &[u8]) -> Bundle {
     Bundle::new(parse(trust_domain), authorities, sequence, 0)
 }
 
-/// HTTP with mTLS between two workloads, which are written as `namespace/name@cluster`. Both parts are optional.
+/// HTTP with mTLS between two workloads, which are written as `namespace/name@cluster`. Both parts
+/// are optional.
 pub fn edge(source: &str, host: &str, destination: &str) -> Edge {
     let [source, destination] = [source, destination].map(|text| {
         let (workload, cluster) = text.split_once('@').unwrap_or((text, ""));
         let (namespace, name) = workload.split_once('/').unwrap_or_default();
         WorkloadId::new(cluster.parse().ok(), namespace, name)
     });
+
     Edge {
         source,
         host: Name::new(host),
@@ -229,6 +234,7 @@ pub fn measured_imports(
         imports: imports.into_iter().collect(),
         ..TrafficReport::default()
     };
+
     Measurements {
         traffic,
         ..Measurements::default()

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterId, UnixMillis};
+use crate::owner::Owner;
 use crate::trust_domain::TrustDomain;
 
 /// SHA-256 of a token's secret.
@@ -25,8 +26,8 @@ fn short(hash: &[u8; 32], f: &mut fmt::Formatter<'_>) -> fmt::Result {
         .try_for_each(|byte| write!(f, "{byte:02x}"))
 }
 
-/// SHA-256 of a public key (SubjectPublicKeyInfo). With the same key, a cluster can repeat a join whose answer was
-/// lost.
+/// SHA-256 of a public key (SubjectPublicKeyInfo). With the same key, a cluster can repeat a join
+/// whose answer was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct KeyHash(pub [u8; 32]);
@@ -51,4 +52,21 @@ pub struct JoinToken {
     /// The trust domain that the cluster gets when it joins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<TrustDomain>,
+    /// Whether its first use replaces the owner of the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_owner: bool,
+}
+
+/// A request to redeem a join token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Join {
+    /// Hash of the token's secret.
+    pub hash: TokenHash,
+    /// The cluster that joins.
+    pub cluster: ClusterId,
+    /// The key that redeems the token.
+    pub key: KeyHash,
+    /// The owner in the agent's previous certificate, if the agent has proven that it has the
+    /// certificate's key.
+    pub previous: Option<Owner>,
 }

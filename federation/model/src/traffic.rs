@@ -1,7 +1,9 @@
-//! Traffic statistics. One [`TrafficReport`] carries them from a proxy to its agent, to the servers, and to the CLI.
+//! Traffic statistics. One [`TrafficReport`] carries them from a proxy to its agent, to the
+//! servers, and to the CLI.
 //!
-//! A report has two indexes with separate limits: by imported service for health, and by workload for the service graph. So a cluster
-//! with too many workloads for the graph still reports all failures of its imports.
+//! A report has two indexes with separate limits: by imported service for health, and by workload
+//! for the service graph. So a cluster with too many workloads for the graph still reports all
+//! failures of its imports.
 
 pub mod failure;
 mod latencies;
@@ -22,7 +24,8 @@ pub const MAX_IMPORTS: usize = 20_000;
 /// Maximum number of edges in a report.
 pub const MAX_EDGES: usize = 2_000;
 
-/// An imported service, and the cluster that served it. There is no cluster if none was reachable, or if the proxy does not know it.
+/// An imported service, and the cluster that served it. There is no cluster if none was reachable,
+/// or if the proxy does not know it.
 pub type ImportKey = (ServiceId, Option<ClusterId>);
 
 /// Traffic by edge. The windows of a server share the keys.
@@ -121,13 +124,16 @@ mod tests {
 
     #[test]
     fn report_with_too_many_edges_counts_all_imports_and_its_known_edges() {
-        let (mut report, import) = (TrafficReport::default(), (parse("demo/a"), None));
+        let mut report = TrafficReport::default();
+        let import = (parse("demo/a"), None);
+
         for host in (0..=MAX_EDGES).chain([0]) {
             let edge = edge("demo/client", &host.to_string(), "");
             let key = TrafficKey {
                 import: Some(import.clone()),
                 edge: Some(edge.into()),
             };
+
             report.record(
                 &key,
                 &TrafficStats {
@@ -136,6 +142,7 @@ mod tests {
                 },
             );
         }
+
         assert_eq!((report.edges.len(), report.is_truncated), (MAX_EDGES, true));
         assert_eq!(report.edges[&edge("demo/client", "0", "")].requests, 2);
         assert_eq!(report.imports[&import].requests as usize, MAX_EDGES + 2);

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// The first item of each owner, then the second one of each, and so on. Items of one turn keep their order.
+/// The first item of each owner, then the second one of each, and so on. Items of one turn keep
+/// their order.
 pub fn take_turns<O: Ord, T>(items: impl IntoIterator<Item = (O, T)>) -> impl Iterator<Item = T> {
     let mut counts: BTreeMap<O, usize> = BTreeMap::new();
     let mut turns = Vec::new();
@@ -11,6 +12,7 @@ pub fn take_turns<O: Ord, T>(items: impl IntoIterator<Item = (O, T)>) -> impl It
         *count += 1;
         turns.push((*count, item));
     }
+
     turns.sort_by_key(|(turn, _)| *turn);
     turns.into_iter().map(|(_, item)| item)
 }

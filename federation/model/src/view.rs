@@ -1,4 +1,5 @@
-//! The catalog as visible to one cluster. Agents build it from a watch and store it as last known good.
+//! The catalog as visible to one cluster. Agents build it from a watch and store it as last known
+//! good.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,15 +24,14 @@ pub struct FederationView {
     /// The incarnation of the federation.
     #[serde(default)]
     pub incarnation: Incarnation,
-    /// Whether an earlier release has saved the view, without fields that it did not know. The stored key names the
-    /// newest field of the catalog, so that the views of all earlier releases lack the key.
+    /// Whether an earlier release has saved the view, without fields that it did not know. The
+    /// stored key names the newest field of the catalog, so that the views of all earlier releases
+    /// lack the key.
     #[serde(rename = "lacks_connectivity", default = "lacks_fields")]
     pub lacks_fields: bool,
-    /// Clusters.
     pub clusters: SharedMap<ClusterId, Cluster>,
     /// Bundles by trust domain.
     pub bundles: SharedMap<TrustDomain, Bundle>,
-    /// VIPs.
     pub vips: SharedMap<ServiceId, Vip>,
     /// Exports by service.
     pub exports: SharedMap<ServiceId, Arc<Exporters>>,
@@ -75,6 +75,7 @@ impl FederationView {
             .exports
             .get(service)
             .and_then(|exporters| patch.apply(exporters.get(cluster)?));
+
         patched
             .map(|export| self.upsert(Item::Export(export.into())))
             .is_some()

@@ -1,4 +1,5 @@
-//! Virtual IPs: one per service for the whole clusterset. It never changes while the service is exported.
+//! Virtual IPs: one per service for the whole clusterset. It never changes while the service is
+//! exported.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -31,15 +32,16 @@ pub struct VipRanges {
 }
 
 impl VipRanges {
-    /// The ranges of clustersets that were created without a configured range before [`Self::FOR_NEW_CLUSTERSETS`]
-    /// existed: 240.240.0.0/16 and fd69:7374:686d::/48.
+    /// The ranges of clustersets that were created without a configured range before
+    /// [`Self::FOR_NEW_CLUSTERSETS`] existed: 240.240.0.0/16 and fd69:7374:686d::/48.
     pub const DEFAULT: Self = Self {
         v4: Ipv4Net::new_assert(Ipv4Addr::new(240, 240, 0, 0), 16),
         v6: Ipv6Net::new_assert(Ipv6Addr::new(0xfd69, 0x7374, 0x686d, 0, 0, 0, 0, 0), 48),
     };
 
-    /// 247.240.0.0/16 and fd69:7374:686d::/48. Other meshes assign addresses in the rest of 240.0.0.0/4: Istio in
-    /// 240.240.0.0/16, Consul from 240.0.0.1, and Kuma in 241.0.0.0/8 to 243.0.0.0/8.
+    /// 247.240.0.0/16 and fd69:7374:686d::/48. Other meshes assign addresses in the rest of
+    /// 240.0.0.0/4: Istio in 240.240.0.0/16, Consul from 240.0.0.1, and Kuma in 241.0.0.0/8 to
+    /// 243.0.0.0/8.
     pub const FOR_NEW_CLUSTERSETS: Self = Self {
         v4: Ipv4Net::new_assert(Ipv4Addr::new(247, 240, 0, 0), 16),
         v6: Self::DEFAULT.v6,
@@ -62,6 +64,7 @@ impl VipRanges {
         if index >= self.capacity() {
             return None;
         }
+
         let offset = index.checked_add(1)?;
         let v4 = u32::from(self.v4.network()).checked_add(offset)?;
         let v6 = u128::from(self.v6.network()).checked_add(u128::from(offset))?;

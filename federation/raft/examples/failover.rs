@@ -1,5 +1,5 @@
-//! Measures how long the group commits nothing after its leader has failed, at the default timeouts. Three servers run
-//! in one process, over mTLS on loopback.
+//! Measures how long the group commits nothing after its leader has failed, at the default
+//! timeouts. Three servers run in one process, over mTLS on loopback.
 //!
 //! Run it with `cargo run --release -p federation-raft --example failover [ROUNDS]`.
 #![allow(
@@ -30,7 +30,9 @@ async fn measure() {
         .nth(1)
         .map_or(20, |text| text.parse().unwrap());
     let mut group = Group::start(3).await;
-    let (mut elections, mut commits) = (Vec::new(), Vec::new());
+    let mut elections = Vec::new();
+    let mut commits = Vec::new();
+
     for round in 0..rounds {
         let leader = group.leader().await;
         let survivor = group
@@ -38,13 +40,16 @@ async fn measure() {
             .into_iter()
             .find(|node| node.id() != leader.id())
             .unwrap();
+
         survivor.propose(vec![token(round)]).await.unwrap();
         let stopping = tokio::spawn({
             let leader = leader.clone();
             async move { leader.shutdown().await }
         });
+
         // The measurement starts when the leader no longer communicates.
         leader.failed().await;
+
         let failed_at = Instant::now();
         let mut leadership = survivor.leadership();
         let next = leadership.wait_for(|seen| seen.leader.is_some_and(|next| next != leader.id()));
@@ -52,10 +57,12 @@ async fn measure() {
             next.await.unwrap();
             failed_at.elapsed().as_millis()
         };
+
         let committed = async {
             survivor.propose(vec![token(round)]).await.unwrap();
             failed_at.elapsed().as_millis()
         };
+
         let (elected, committed) = tokio::join!(elected, committed);
         elections.push(elected);
         commits.push(committed);
@@ -63,7 +70,9 @@ async fn measure() {
         group.stop_server(leader.id()).await;
         group.start_server(leader.id()).await;
     }
+
     group.stop().await;
+
     for (what, mut millis) in [("new leader", elections), ("next commit", commits)] {
         millis.sort_unstable();
         let at = |percent: usize| millis[(millis.len() - 1) * percent / 100];

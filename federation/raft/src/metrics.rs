@@ -13,7 +13,8 @@ pub struct Metrics {
     pub(crate) flush: Histogram,
     /// Seconds from proposal to commit, for entries that this server proposed as leader.
     pub(crate) commit: Histogram,
-    /// Commands in those entries. Divided by the number of entries, this shows how well commits are grouped.
+    /// Commands in those entries. Divided by the number of entries, this shows how well commits are
+    /// grouped.
     pub(crate) changes: Counter,
     /// Seconds to apply a group of committed entries.
     pub(crate) apply: Histogram,
@@ -52,23 +53,27 @@ impl Metrics {
             Unit::Seconds,
             this.flush.clone(),
         );
+
         raft.register_with_unit(
             "commit",
             "Time from the proposal of an entry to its commit, measured by the leader",
             Unit::Seconds,
             this.commit.clone(),
         );
+
         raft.register(
             "committed_changes",
             "Changes in the entries that this server committed as leader",
             this.changes.clone(),
         );
+
         raft.register_with_unit(
             "apply",
             "Time to apply committed entries to the catalog",
             Unit::Seconds,
             this.apply.clone(),
         );
+
         raft.register_with_unit(
             "snapshot_timestamp",
             "When the last change in this server's snapshot was proposed, by the leader's clock",

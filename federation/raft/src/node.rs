@@ -1,9 +1,10 @@
-//! A running server: storage, transport, group commit and the leader's periodic tasks, started and stopped
-//! together.
+//! A running server: storage, transport, group commit and the leader's periodic tasks, started and
+//! stopped together.
 
 mod clock;
 mod clusterset_clock;
 mod commit;
+mod compaction;
 mod config;
 mod dependencies;
 mod disk_space;
@@ -16,19 +17,18 @@ pub(crate) mod membership;
 mod probes;
 pub(crate) mod propose;
 pub(crate) mod shared_data;
+mod start;
 mod status;
 pub(crate) mod time;
 mod timing;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use federation_api::raft::raft_server::RaftServer;
-use federation_kit::drain::{self, DrainTrigger, DrainWatcher};
+use federation_kit::drain::DrainTrigger;
 use federation_kit::exit::chain;
-use federation_kit::long_link::{PING_INTERVAL, PING_TIMEOUT, stall_time};
+use federation_kit::long_link::stall_time;
 use federation_kit::tasks::Tasks;
 use federation_model::state::ChangeLog;
 use federation_model::{Command, Revision, ServerId, State, UnixMillis};
@@ -47,30 +47,18 @@ pub use self::propose::ProposeError;
 pub use self::status::{Leadership, MemberInfo, MemberRole, MemberStatus, NodeStatus};
 pub use self::timing::Timing;
 
-use self::commit::{Committer, Writer};
-use self::dependencies::NodeComponents;
-use self::election::Elections;
 use self::fair_queue::Origin;
 use self::heartbeats::FollowerHealth;
-use self::join_state::JoinGate;
 use self::membership::MembershipManager;
 use self::propose::{ProposalRoute, Proposer};
 use self::shared_data::SharedData;
 use self::time::ClustersetTime;
-use crate::peer::MAX_PEER_MESSAGE_BYTES;
 use crate::peer::client::Network;
-use crate::peer::listener::PeerListener;
-use crate::peer::pool::PeerConnections;
-use crate::peer::server::RaftService;
 use crate::peer::wire::Committed;
 use crate::store::catalog::CatalogStore;
 use crate::store::db::Db;
-use crate::store::identity::StoreIdentity;
-use crate::store::open::{Store, open};
-use crate::types::{MemberRecord, Raft, node_id, revision_of};
+use crate::types::{MemberRecord, Raft, revision_of};
 
-/// Changes kept for watchers. A watcher that is further behind gets a snapshot.
-const CHANGES: usize = 65_536;
 /// How long a write may wait for a leader.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to say which commands it knows.
@@ -110,228 +98,23 @@ struct Running {
 }
 
 impl Node {
-    /// Opens the data directory and joins the group. With an empty directory, the server first asks the
-    /// others whether a group exists; see [`Node::join_state`] for the progress.
-    pub async fn start(config: NodeConfig) -> Result<Self, StartError> {
-        let NodeConfig {
-            id,
-            clusterset,
-            data_dir,
-            members,
-            join,
-            identity,
-            bundles,
-            listener,
-            ..
-        } = config;
-        let store = StoreIdentity {
-            clusterset: clusterset.clone(),
-            server: id,
-        };
-        if !members.contains_key(&id) {
-            return Err(StartError::NotAMember(id));
-        }
-        let store = open(data_dir, store, members.clone(), CHANGES, &config.metrics).await?;
-        let connections = PeerConnections::new(clusterset.clone(), identity, bundles);
-        let components = NodeComponents {
-            id,
-            clusterset,
-            members,
-            join,
-            store,
-            transport: Arc::new(connections),
-            timing: config.timing,
-            clock: config.clock,
-            disk_space: config.disk_space,
-            metrics: config.metrics,
-        };
-        let (node, service, drain) = Self::assemble(components).await?;
-        node.inner
-            .tasks
-            .spawn_fallible("raft port", serve(listener, service, drain));
-        Ok(node)
-    }
-
-    /// Starts with the given disk, network and clock. The returned handler takes the calls of the other
-    /// servers.
-    pub async fn start_with(
-        dependencies: NodeDependencies,
-    ) -> Result<(Self, PeerHandler), StartError> {
-        let (node, service, _drain) = Self::assemble(dependencies.open()?).await?;
-        Ok((node, PeerHandler(service)))
-    }
-
-    async fn assemble(
-        components: NodeComponents,
-    ) -> Result<(Self, RaftService, DrainWatcher), StartError> {
-        let NodeComponents {
-            id,
-            clusterset,
-            members,
-            join,
-            store,
-            transport,
-            timing,
-            clock,
-            disk_space,
-            metrics,
-        } = components;
-        let Store {
-            db,
-            id: store,
-            log,
-            machine,
-            catalog,
-            replayed,
-        } = store;
-        let raft_config = timing
-            .config(clusterset.as_str())
-            .map_err(StartError::Timing)?;
-        let initial_members = if join {
-            BTreeSet::new()
-        } else {
-            members.keys().copied().collect()
-        };
-        let network = Network::new(id, members, transport, db.durability());
-        let raft = Raft::new(
-            node_id(id),
-            Arc::new(raft_config),
-            network.clone(),
-            log,
-            machine,
-        )
-        .await
-        .map_err(|error| StartError::Raft(RaftFailure(error.to_string())))?;
-        network.set_raft(raft.clone());
-        let gate = JoinGate::new(&raft, store, initial_members).await?;
-
-        let tasks = Tasks::new();
-        let (drain, watcher) = drain::channel();
-        let (leadership_sender, leadership) = watch::channel(Leadership {
-            me: id,
-            term: 0,
-            leader: None,
-        });
-        let (proposer, proposals) = Proposer::new(Arc::clone(&network.round_trips));
-        let time = ClustersetTime::new(clock, Arc::clone(&catalog), replayed);
-        let (pause, paused) = watch::channel(false);
-        let manager =
-            MembershipManager::new(raft.clone(), network.clone(), leadership.clone(), pause);
-        let (disk_status_sender, disk_status) = watch::channel(DiskStatus::default());
-        let writer = Writer {
-            raft: raft.clone(),
-            network: network.clone(),
-            leadership: leadership.clone(),
-            paused,
-            time: time.clone(),
-            disk_status: disk_status.clone(),
-            metrics,
-        };
-        tasks.spawn(
-            "raft leadership",
-            follow_leadership(raft.clone(), leadership_sender),
-        );
-        tasks.spawn("raft commit", Committer::new(writer, proposals).run());
-        let leases = leases::run(
-            raft.clone(),
-            Arc::clone(&network.round_trips),
-            Arc::clone(&catalog),
-            proposer.clone(),
-            leadership.clone(),
-            time.clone(),
-        );
-        tasks.spawn("raft leases", leases);
-        let disk_checks = disk_space::run(
-            disk_space,
-            disk_status_sender,
-            manager.clone(),
-            leadership.clone(),
-        );
-        tasks.spawn("raft disk space", disk_checks);
-        tasks.spawn("raft members", manager.clone().complete_changes());
-        let (join_state, joining) = (
-            gate.join_state(),
-            gate.clone().join(raft.clone(), network.clone()),
-        );
-        tasks.spawn_fallible("raft join", joining);
-        let (follower_health, followers) = watch::channel(FollowerHealth::default());
-        let heartbeats = heartbeats::run(raft.clone(), network.clone(), timing, follower_health);
-        tasks.spawn(
-            "raft heartbeats",
-            until_stopped(leadership.clone(), heartbeats),
-        );
-        let elections = Elections {
-            raft: raft.clone(),
-            network: network.clone(),
-            timing,
-            followers: followers.clone(),
-            disk_status: disk_status.clone(),
-        };
-        tasks.spawn(
-            "raft elections",
-            until_stopped(leadership.clone(), elections.clone().run()),
-        );
-        let (answers, member_answers) = watch::channel(MemberAnswers::new());
-        let probes = probes::run(raft.clone(), network.clone(), answers);
-        tasks.spawn("raft probes", until_stopped(leadership.clone(), probes));
-        let shared_data = SharedData::default();
-        let service = RaftService {
-            me: id,
-            raft: raft.clone(),
-            proposer: proposer.clone(),
-            gate,
-            elections,
-            manager: manager.clone(),
-            disk_status: disk_status.clone(),
-            shared_data: shared_data.clone(),
-        };
-
-        let running = Mutex::new(Some(Running {
-            proposer,
-            drain,
-            db,
-        }));
-        let inner = Inner {
-            id,
-            raft,
-            catalog,
-            time,
-            network,
-            manager,
-            leadership,
-            join_state,
-            disk_status,
-            followers,
-            member_answers,
-            shared_data,
-            tasks,
-            running,
-        };
-        Ok((
-            Self {
-                inner: Arc::new(inner),
-            },
-            service,
-            watcher,
-        ))
-    }
-
     /// The id of this server.
     #[must_use]
     pub fn id(&self) -> ServerId {
         self.inner.id
     }
 
-    /// Commits `commands` in one entry through the leader, and waits until a quorum has them on disk. The
-    /// caller must have authorized them.
+    /// Commits `commands` in one entry through the leader, and waits until a quorum has them on
+    /// disk. The caller must have authorized them.
     ///
     /// # Errors
-    /// When no leader commits them in time (ten seconds on a LAN), too many changes are waiting, or this server stops. A
-    /// rejected command is an outcome, not an error.
+    /// When no leader commits them in time (ten seconds on a LAN), too many changes are waiting, or
+    /// this server stops. A rejected command is an outcome, not an error.
     pub async fn propose(&self, commands: Vec<Command>) -> Result<Committed, ProposeError> {
         let proposer = self
             .running(|running| running.proposer.clone())
             .ok_or(ProposeError::Stopped)?;
+
         proposer
             .propose(
                 Origin::of(&commands),
@@ -342,8 +125,8 @@ impl Node {
             .await
     }
 
-    /// Reads the applied state and its recent changes at one revision. `reader` must be fast and must not
-    /// block.
+    /// Reads the applied state and its recent changes at one revision. `reader` must be fast and
+    /// must not block.
     pub fn read<T>(&self, reader: impl FnOnce(&State, &ChangeLog) -> T) -> T {
         self.inner.catalog.read(reader)
     }
@@ -366,7 +149,8 @@ impl Node {
         stall_time(self.inner.network.round_trips.longest())
     }
 
-    /// Waits until this server has applied `revision`. Returns false after `timeout` plus [`Self::stall_time`].
+    /// Waits until this server has applied `revision`. Returns false after `timeout` plus
+    /// [`Self::stall_time`].
     pub async fn wait_applied(&self, revision: Revision, timeout: Duration) -> bool {
         let mut applied = self.applied();
         tokio::time::timeout(
@@ -386,7 +170,8 @@ impl Node {
             .map_or(UnixMillis(0), |last| last.at)
     }
 
-    /// The clusterset's current time, as estimated by this server. Jumps of its wall clock do not affect it.
+    /// The clusterset's current time, as estimated by this server. Jumps of its wall clock do not
+    /// affect it.
     #[must_use]
     pub fn now(&self) -> UnixMillis {
         self.inner.time.now()
@@ -417,6 +202,7 @@ impl Node {
         let leadership = self.inner.leadership.borrow().clone();
         let membership = Arc::clone(&metrics.membership_config);
         let voters: Vec<u64> = membership.voter_ids().collect();
+
         let members = membership.nodes().map(|(id, record)| MemberStatus {
             id: ServerId(*id),
             member: self.inner.network.member(ServerId(*id), record),
@@ -430,11 +216,13 @@ impl Node {
                 .as_ref()
                 .and_then(|all| all.get(id)?.map(|log_id| log_id.index)),
         });
+
         let FollowerHealth { quorum_at, stalled } = self.inner.followers.borrow().clone();
         let heartbeat_millis = match quorum_at {
             Some(at) if leadership.is_leader() => u64::try_from(at.elapsed().as_millis()).ok(),
             _ => None,
         };
+
         let reported_by = |leader| {
             Some(
                 self.inner
@@ -447,6 +235,7 @@ impl Node {
                     .clone(),
             )
         };
+
         NodeStatus {
             round_trips: self.inner.network.measured_round_trips(),
             stalled: leadership.leader.and_then(reported_by).unwrap_or(stalled),
@@ -472,20 +261,21 @@ impl Node {
         self.inner.member_answers.borrow().clone()
     }
 
-    /// Notifies when a member starts or stops answering. Do not call [`Self::status`] while the value is borrowed: it takes
-    /// the same lock.
+    /// Notifies when a member starts or stops answering. Do not call [`Self::status`] while the
+    /// value is borrowed: it takes the same lock.
     #[must_use]
     pub fn member_changes(&self) -> watch::Receiver<MemberAnswers> {
         self.inner.member_answers.clone()
     }
 
-    /// Sends `message` to all other members without replicating it. Members that do not answer within `timeout` or run an
-    /// earlier release do not get it.
+    /// Sends `message` to all other members without replicating it. Members that do not answer
+    /// within `timeout` or run an earlier release do not get it.
     pub async fn share(&self, message: &[u8], timeout: Duration) {
         let membership = Arc::clone(&self.inner.raft.metrics().borrow().membership_config);
         let others = membership
             .nodes()
             .filter(|(id, _)| ServerId(**id) != self.inner.id);
+
         let send = async |(id, record): (&u64, &MemberRecord)| {
             let sent = self
                 .inner
@@ -496,6 +286,7 @@ impl Node {
                 tracing::debug!(server = id, error = %chain(&error), "data not shared with a server");
             }
         };
+
         join_all(others.map(send)).await;
     }
 
@@ -505,12 +296,14 @@ impl Node {
         self.inner.shared_data.subscribe()
     }
 
-    /// Whether all members know a set of commands. During an upgrade, the others could not read them.
+    /// Whether all members know a set of commands. During an upgrade, the others could not read
+    /// them.
     pub async fn all_know_commands(&self, set: u32) -> bool {
         let membership = Arc::clone(&self.inner.raft.metrics().borrow().membership_config);
         let others = membership
             .nodes()
             .filter(|(id, _)| ServerId(**id) != self.inner.id);
+
         let probe = |(id, record): (&u64, &MemberRecord)| {
             probes::probe(
                 &self.inner.network,
@@ -519,6 +312,7 @@ impl Node {
                 COMMAND_SET_TIMEOUT,
             )
         };
+
         let members = join_all(others.map(probe)).await;
         members
             .iter()
@@ -540,15 +334,18 @@ impl Node {
                 }) => error.to_string(),
                 _ => "raft has stopped".to_owned(),
             };
+
             RaftFailure(text)
         };
+
         tokio::select! {
             failure = raft => failure,
             task = self.inner.tasks.failed() => RaftFailure(task.to_string()),
         }
     }
 
-    /// Stops all tasks and flushes the disk, without telling the other servers. Later calls do nothing.
+    /// Stops all tasks and flushes the disk, without telling the other servers. Later calls do
+    /// nothing.
     pub async fn shutdown(&self) {
         let taken = self
             .inner
@@ -564,15 +361,18 @@ impl Node {
         else {
             return;
         };
+
         drop(proposer);
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "raft panicked");
         }
+
         drain.drain(STOP_GRACE).await;
         let cancelled = self.inner.tasks.stop(STOP_GRACE).await;
         if cancelled > 0 {
             tracing::warn!(cancelled, "Raft tasks did not end in time");
         }
+
         if let Err(error) = db.flush().await {
             tracing::error!(error = %chain(&error), "raft storage could not be flushed at shutdown");
         }
@@ -593,59 +393,6 @@ impl fmt::Debug for Node {
         f.debug_struct("Node")
             .field("id", &self.inner.id)
             .finish_non_exhaustive()
-    }
-}
-
-/// Runs `task`, and cancels it when Raft stops.
-async fn until_stopped(mut leadership: watch::Receiver<Leadership>, task: impl Future) {
-    tokio::select! {
-        _ = task => {}
-        _ = leadership.wait_for(|_| false) => {}
-    }
-}
-
-/// Publishes the term and the leader until Raft stops.
-async fn follow_leadership(raft: Raft, leadership: watch::Sender<Leadership>) {
-    let mut metrics = raft.server_metrics();
-    loop {
-        let seen = {
-            let metrics = metrics.borrow_and_update();
-            (
-                metrics.vote.leader_id().get_term(),
-                metrics.current_leader.map(ServerId),
-            )
-        };
-        leadership.send_if_modified(|present| {
-            let next = Leadership {
-                me: present.me,
-                term: seen.0,
-                leader: seen.1,
-            };
-            let changed = *present != next;
-            *present = next;
-            changed
-        });
-        if metrics.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-async fn serve(
-    listener: PeerListener,
-    service: RaftService,
-    drain: DrainWatcher,
-) -> Result<(), tonic::transport::Error> {
-    let service = RaftServer::new(service)
-        .max_decoding_message_size(MAX_PEER_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_PEER_MESSAGE_BYTES);
-    tokio::select! {
-        served = tonic::transport::Server::builder()
-            .http2_keepalive_interval(Some(PING_INTERVAL))
-            .http2_keepalive_timeout(Some(PING_TIMEOUT))
-            .add_service(service)
-            .serve_with_incoming_shutdown(listener.incoming, drain.signaled()) => served,
-        () = drain.forced() => Ok(()),
     }
 }
 

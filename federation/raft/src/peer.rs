@@ -1,5 +1,5 @@
-//! Communication between servers: `isthmus.raft.v1` over mTLS on its own port. Both sides need a server
-//! certificate of the clusterset, and the client verifies the id of the server it calls.
+//! Communication between servers: `isthmus.raft.v1` over mTLS on its own port. Both sides need a
+//! server certificate of the clusterset, and the client verifies the id of the server it calls.
 
 pub(crate) mod client;
 pub(crate) mod listener;
@@ -10,6 +10,6 @@ pub(crate) mod transport;
 pub(crate) mod unreachable;
 pub(crate) mod wire;
 
-/// Largest message between servers, in bytes. It must hold an encoded batch, which is larger than the
-/// protobuf messages of agents.
+/// Largest message between servers, in bytes. It must hold an encoded batch, which is larger than
+/// the protobuf messages of agents.
 pub(crate) const MAX_PEER_MESSAGE_BYTES: usize = 64 * 1024 * 1024;

@@ -1,7 +1,8 @@
 //! Tokio as openraft's runtime, without timeouts.
 //!
-//! openraft 0.9 cancels an append after one heartbeat interval, and a vote after the shortest election timeout. Neither can
-//! follow the round trip or the size of the request, so `peer/client.rs` limits each call instead.
+//! openraft 0.9 cancels an append after one heartbeat interval, and a vote after the shortest
+//! election timeout. Neither can follow the round trip or the size of the request, so
+//! `peer/client.rs` limits each call instead.
 
 use std::convert::Infallible;
 use std::time::Duration;

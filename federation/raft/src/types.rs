@@ -31,11 +31,12 @@ pub struct Member {
 pub(crate) struct MemberRecord {
     api: String,
     raft: String,
-    /// The data directory that this member must have. `None` in groups that are older than this field or that
-    /// were restored from a backup.
+    /// The data directory that this member must have. `None` in groups that are older than this
+    /// field or that were restored from a backup.
     #[serde(default)]
     pub(crate) store: Option<StoreId>,
-    /// Whether the member joined an existing group. Then these addresses apply, not the configured ones.
+    /// Whether the member joined an existing group. Then these addresses apply, not the configured
+    /// ones.
     #[serde(default)]
     pub(crate) added: bool,
 }
@@ -100,7 +101,8 @@ pub(crate) fn node_id(server: ServerId) -> u64 {
     server.0
 }
 
-/// Whether a majority of the voters `agrees`. During a change of the voters, both the old and the new ones need a majority.
+/// Whether a majority of the voters `agrees`. During a change of the voters, both the old and the
+/// new ones need a majority.
 pub(crate) fn is_quorum(membership: &Membership, agrees: impl Fn(ServerId) -> bool) -> bool {
     let mut configs = membership.get_joint_config().iter();
     configs

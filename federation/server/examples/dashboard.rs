@@ -4,8 +4,9 @@
 //! cargo run -p federation-server --example dashboard -- [CLUSTERS] [SERVICES] [DIRECTORY]
 //! ```
 //!
-//! It prints the URL and runs until Ctrl-C. One cluster is disconnected and one is being drained. With DIRECTORY it
-//! saves screenshots of all pages there, in the light and dark theme and for a phone, and exits.
+//! It prints the URL and runs until Ctrl-C. One cluster is disconnected and one is being drained.
+//! With DIRECTORY it saves screenshots of all pages there, in the light and dark theme and for a
+//! phone, and exits.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -40,6 +41,7 @@ fn main() {
             .get(at)
             .map_or(default, |size| size.parse().unwrap())
     };
+
     let sample = SampleClusterset {
         clusters: size(0, 7),
         services: size(1, 60),
@@ -55,6 +57,7 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
     let node = federation.servers[0].node.clone();
     sample.create(&node).await;
     sample.add_geo_failover(&node).await;
+
     let drain = |n, percent, over_seconds| wire::DrainRequest {
         cluster: sample.cluster(n),
         percent,
@@ -62,6 +65,7 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
         force: true,
         gateway: String::new(),
     };
+
     federation.admin(0).drain(drain(1, 0, 600)).await.unwrap();
     let address = format!("http://{}/dashboard/", federation.servers[0].http);
     println!("{address}");
@@ -69,6 +73,7 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
         "https://{}/dashboard/ (requires a link from isthmus dashboard)",
         federation.servers[0].dashboard
     );
+
     let until = async {
         match &screenshots {
             None => tokio::signal::ctrl_c().await.unwrap(),
@@ -78,6 +83,7 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
             }
         }
     };
+
     let report = async {
         loop {
             for n in (0..sample.clusters).filter(|n| *n != 2) {
@@ -90,11 +96,13 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
     };
+
     tokio::select! {
         () = report => {}
         () = sample.renew_leases(node, &[2]) => {}
         () = until => {}
     }
+
     federation.stop().await;
 }
 
@@ -104,7 +112,9 @@ async fn save_screenshots(
     directory: &Path,
 ) -> anyhow::Result<()> {
     let mut browser = Browser::start().await?.unwrap();
-    let (cluster, service) = (sample.cluster(0), sample.service(11));
+    let cluster = sample.cluster(0);
+    let service = sample.service(11);
+
     let pages = [
         ("overview", String::new()),
         ("graph", "graph".to_owned()),
@@ -124,22 +134,26 @@ async fn save_screenshots(
         ("servers", "servers".to_owned()),
         ("audit", "audit".to_owned()),
     ];
+
     for (kind, width, height, scheme) in [
         ("light", 1280, 860, "light"),
         ("dark", 1280, 860, "dark"),
         ("phone", 360, 780, "light"),
     ] {
         browser.set_screen(width, height, scheme).await?;
+
         for (name, path) in &pages {
             browser
                 .open(&format!("{address}{path}"), &["Command line"])
                 .await?;
+
             let first_paint =
                 "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
             println!(
                 "{kind} {name}: first paint after {} ms",
                 browser.evaluate(first_paint).await?
             );
+
             let taken = browser
                 .call("Page.captureScreenshot", json!({ "format": "png" }))
                 .await?;
@@ -147,6 +161,7 @@ async fn save_screenshots(
             std::fs::write(directory.join(format!("{name}-{kind}.png")), png)?;
         }
     }
+
     println!("browser errors: {:?}", browser.take_errors());
     Ok(())
 }

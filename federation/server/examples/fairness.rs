@@ -1,10 +1,10 @@
-//! Measures the write latency of a quiet cluster, alone and next to a cluster that writes as fast as it can. Both
-//! publish through the same follower of three servers, with TLS and real disks.
+//! Measures the write latency of a quiet cluster, alone and next to a cluster that writes as fast
+//! as it can. Both publish through the same follower of three servers, with TLS and real disks.
 //!
 //! `cargo run --release -p federation-server --example fairness -- [SECONDS] [ROUNDS]`
 //!
-//! Each round takes SECONDS alone and SECONDS under load. All rounds run twice: with the default limits, and without
-//! rate limit, where only the queue ensures fairness.
+//! Each round takes SECONDS alone and SECONDS under load. All rounds run twice: with the default
+//! limits, and without rate limit, where only the queue ensures fairness.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -43,12 +43,15 @@ async fn compare() {
     let mut args = std::env::args()
         .skip(1)
         .map(|arg| arg.parse::<u64>().unwrap());
-    let (seconds, rounds) = (args.next().unwrap_or(10), args.next().unwrap_or(3));
+    let seconds = args.next().unwrap_or(10);
+    let rounds = args.next().unwrap_or(3);
+
     let lifted = Limits {
         changes_per_second: NonZeroU32::MAX,
         changes_burst: NonZeroU32::MAX,
         ..Limits::default()
     };
+
     for (case, limits) in [
         ("default limits", Limits::default()),
         ("no rate limit", lifted),
@@ -61,11 +64,13 @@ async fn compare() {
         let busy = open_publisher(&federation, server, "busy", '2').await;
         let quiet_renewals = tokio::spawn(renew_lease(federation.agent(server, "quiet"), '1'));
         let busy_renewals = tokio::spawn(renew_lease(federation.agent(server, "busy"), '2'));
+
         let task = tokio::spawn(run_busy_cluster(
             busy,
             Arc::clone(&busy_enabled),
             Arc::clone(&busy_writes),
         ));
+
         measure(
             case,
             quiet,
@@ -75,9 +80,11 @@ async fn compare() {
             rounds,
         )
         .await;
+
         for task in [task, quiet_renewals, busy_renewals] {
             task.abort();
         }
+
         federation.stop().await;
     }
 }
@@ -107,6 +114,7 @@ async fn renew_lease(
     let (reports, requests) = tokio::sync::mpsc::channel(1);
     let stream = tokio_stream::wrappers::ReceiverStream::new(requests);
     let mut leases = agent.report(stream).await.unwrap().into_inner();
+
     loop {
         reports
             .send(wire::ReportRequest {
@@ -115,6 +123,7 @@ async fn renew_lease(
             })
             .await
             .unwrap();
+
         leases.message().await.unwrap();
         tokio::time::sleep(Duration::from_secs(3)).await;
     }
@@ -128,6 +137,7 @@ async fn run_busy_cluster(
     let note = [("note".to_owned(), "x".repeat(WRITE_BYTES))];
     let mut generation = 0;
     let mut pending = 0;
+
     loop {
         if busy_enabled.load(Ordering::Relaxed) && pending < MAX_PENDING {
             generation += 1;
@@ -157,12 +167,15 @@ async fn measure(
     rounds: u64,
 ) {
     let mut generation = 0;
+
     let mut latencies: [Vec<Duration>; 2] = [Vec::new(), Vec::new()];
     for _ in 0..rounds {
         for (under_load, latencies) in [false, true].into_iter().zip(&mut latencies) {
             busy_enabled.store(under_load, Ordering::Relaxed);
+
             // Excludes the backlog of the previous phase.
             tokio::time::sleep(Duration::from_secs(2)).await;
+
             let started = Instant::now();
             while started.elapsed() < time {
                 generation += 1;
@@ -175,6 +188,7 @@ async fn measure(
             }
         }
     }
+
     busy_enabled.store(false, Ordering::Relaxed);
     let millis = |latencies: &mut Vec<Duration>, percent: usize| {
         latencies.sort_unstable();
@@ -183,14 +197,17 @@ async fn measure(
             .get(at)
             .map_or(f64::NAN, |latency| latency.as_secs_f64() * 1_000.0)
     };
+
     let [alone, under_load] = &mut latencies;
     for percent in [50, 99] {
-        let (one, other) = (millis(alone, percent), millis(under_load, percent));
+        let one = millis(alone, percent);
+        let other = millis(under_load, percent);
         println!(
             "{case}: p{percent} alone {one:.2} ms, under load {other:.2} ms, ratio {:.2}",
             other / one
         );
     }
+
     let busy = busy_writes.load(Ordering::Relaxed);
     println!(
         "{case}: {} and {} writes of the quiet cluster, {busy} of the busy cluster",

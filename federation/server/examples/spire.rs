@@ -16,8 +16,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use federation_api::federation as wire;
-use federation_kit::testing::eventually;
 use federation_model::{Bundle, TrustDomain};
+use federation_testkit::eventually;
 use federation_trust::jwks::{from_jwks, to_jwks};
 use federation_trust::verify::verify_peer;
 use federation_trust::{BundleSet, pem};
@@ -56,8 +56,10 @@ impl Spire {
             .nth(1)
             .expect("pass the path of a spire-server: make interop SPIRE=PATH");
         let dir = tempfile::tempdir().unwrap();
-        let (socket, config) = (dir.path().join("api.sock"), dir.path().join("server.conf"));
+        let socket = dir.path().join("api.sock");
+        let config = dir.path().join("server.conf");
         let endpoint = free_port();
+
         let text = format!(
             r#"server {{
     bind_address = "127.0.0.1"
@@ -90,6 +92,7 @@ plugins {{
             socket = socket.display(),
             dir = dir.path().display(),
         );
+
         std::fs::write(&config, text).unwrap();
         let log = std::fs::File::create(dir.path().join("log")).unwrap();
         let server = Command::new(&program)
@@ -99,6 +102,7 @@ plugins {{
             .stderr(log)
             .spawn()
             .unwrap();
+
         let spire = Self {
             program: program.into(),
             socket,
@@ -106,6 +110,7 @@ plugins {{
             server,
             dir,
         };
+
         let healthy = async || spire.try_run(&["healthcheck"]).ok();
         eventually(LONG, healthy).await.unwrap_or_else(|error| {
             panic!(
@@ -124,6 +129,7 @@ plugins {{
             .stdin(Stdio::null())
             .output()
             .unwrap();
+
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if done.status.success() {
             Ok(text(&done.stdout))
@@ -150,6 +156,7 @@ plugins {{
     fn mint(&self, id: &str) -> String {
         let out = self.dir.path().join("svid");
         std::fs::create_dir_all(&out).unwrap();
+
         self.run(&[
             "x509",
             "mint",
@@ -185,7 +192,8 @@ fn main() {
 }
 
 async fn federate_both_ways() {
-    let (federation, spire) = (Federation::start().await, Spire::start().await);
+    let federation = Federation::start().await;
+    let spire = Spire::start().await;
     let partner: TrustDomain = "partner.example".parse().unwrap();
 
     // The clusterset fetches SPIRE's bundle from its endpoint, and follows its rotation.
@@ -258,12 +266,14 @@ async fn federate_both_ways() {
             "-bundleEndpointURL",
             &url,
         ];
+
         args.extend([
             "-bundleEndpointProfile",
             "https_spiffe",
             "-endpointSpiffeID",
             &server,
         ]);
+
         let file = bundle.map(|bundle| write(spire.dir.path(), "bootstrap.jwks", bundle));
         if let Some(file) = &file {
             args.extend([
@@ -273,6 +283,7 @@ async fn federate_both_ways() {
                 file,
             ]);
         }
+
         spire.run(&args)
     };
     federate(&federation.clusterset, "", Some(&own));
@@ -283,6 +294,7 @@ async fn federate_both_ways() {
             "-id",
             federation.clusterset.as_str(),
         ]);
+
         spire
             .bundle_of(&federation.clusterset)
             .filter(|bundle| bundle.refresh_hint > 0)

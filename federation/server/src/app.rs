@@ -1,5 +1,8 @@
-//! Starts and runs the server: listeners are bound first, then Raft starts, then requests are served.
+//! Starts and runs the server: listeners are bound first, then Raft starts, then requests are
+//! served.
 
+mod api_port;
+mod gate;
 mod status;
 
 use std::net::SocketAddr;
@@ -7,17 +10,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_api::MAX_MESSAGE_BYTES;
-use federation_api::federation::admin_server::AdminServer as AdminGrpc;
-use federation_api::federation::federation_server::FederationServer;
 use federation_kit::admin::AdminServer;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::expiry::ExpiryMetrics;
-use federation_kit::grpc::{AUTHENTICATION_TIMEOUT, ClientLimits, TlsIncoming};
-use federation_kit::long_link::{PING_INTERVAL, PING_TIMEOUT};
+use federation_kit::grpc::TlsIncoming;
 use federation_kit::readiness::{Readiness, ReadinessGate};
 use federation_model::Command;
 use federation_raft::{
@@ -27,7 +26,6 @@ use federation_raft::{
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use prometheus_client::registry::Registry;
-use tonic::transport::Server;
 
 use crate::bundle_endpoint::BundleEndpoint;
 use crate::config::{Config, VipConfig};
@@ -37,18 +35,14 @@ use crate::federated_bundles::Fetcher;
 use crate::health::metrics::HealthCollector;
 use crate::metrics::{ClusterCollector, Metrics, NodeCollector, WatchCollector};
 use crate::revocation;
-use crate::services::{AdminService, Context, DashboardAddresses, FederationService};
+use crate::services::{Context, DashboardAddresses};
 use crate::trust::Trust;
 use crate::{command_set, unused_vips};
 
-/// Maximum number of concurrent calls on one connection.
-const MAX_CONCURRENT_CALLS: u32 = 64;
 /// What `/readyz` names while no leader is known.
 const LEADER_KNOWN: &str = "a leader";
 /// How long a stopping leader waits for another server to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of connections without a client certificate. They can only join, with one request.
-const MAX_JOINING_CONNECTIONS: usize = 1_024;
 /// Delay before the VIP ranges are proposed again.
 const VIP_RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -76,18 +70,18 @@ impl Listeners {
         let api_tls = ServerTls {
             identity: trust.identity(),
             bundles: trust.bundles(),
-            // A joining agent has no certificate yet, and that of a returning one has expired. `authz` verifies each call.
+            // A joining agent has no certificate yet, and that of a returning one has expired.
+            // `authz` verifies each call.
             client_auth: ClientAuth::OptionalOrRenewable,
             authorize: Arc::new(AllowAll),
             alpn: vec![b"h2".to_vec()],
         };
         let api_tls = server_config(api_tls).or_exit(Exit::Internal)?;
-        let api = TlsIncoming::bind(config.api_listen, api_tls, ports.api).await?;
-        let api = api.limit_clients(ClientLimits::unauthenticated(
-            MAX_JOINING_CONNECTIONS,
-            AUTHENTICATION_TIMEOUT,
-        ));
-        let (identity, bundles) = (trust.identity(), trust.bundles());
+        let api = TlsIncoming::bind(config.api_listen, api_tls, ports.api)
+            .await?
+            .public();
+        let identity = trust.identity();
+        let bundles = trust.bundles();
         let raft = PeerListener::bind(
             config.raft_listen,
             trust.clusterset(),
@@ -185,8 +179,10 @@ impl App {
             bundles,
             dashboard: dashboard_port,
         } = listeners;
+
         let raft_metrics =
             federation_raft::Metrics::register(registry.sub_registry_with_prefix("isthmus"));
+
         let node = Node::start(NodeConfig {
             id: config.id,
             clusterset: config.clusterset.clone(),
@@ -206,41 +202,52 @@ impl App {
         })
         .await
         .map_err(startup_failure)?;
+
         let drain = process.drain.clone().into_observer();
         let advertised = config.advertise_servers.clone();
         let fetcher = Fetcher::new(config.web_roots.as_deref())?;
         let context = Context::new(node, trust, metrics, advertised, config.limits, drain);
-        // This port has neither TLS nor a login, so it serves the dashboard on a loopback address only.
+
+        // This port has neither TLS nor a login, so it serves the dashboard on a loopback address
+        // only.
         let loopback = Some(http.local_addr()).filter(|address| address.ip().is_loopback());
+
         let context = Arc::new(context.with_dashboard(DashboardAddresses {
             loopback,
             https: dashboard_port.as_ref().map(|port| port.local_addr().port()),
             grafana: config.grafana_url.clone(),
         }));
+
         let dashboard = Dashboard::new(Arc::clone(&context));
         registry.register_collector(Box::new(NodeCollector(context.node.clone())));
         registry.register_collector(Box::new(ClusterCollector(context.node.clone())));
         registry.register_collector(Box::new(CaExpiryCollector(context.node.clone())));
         registry.register_collector(Box::new(HealthCollector(context.health.clone())));
-        let (identity, ca_not_after) = (context.trust.identity(), context.trust.ca_not_after());
+
+        let identity = context.trust.identity();
+        let ca_not_after = context.trust.ca_not_after();
         ExpiryMetrics::default()
             .certificate("server", move || {
                 identity.get().map(|identity| identity.not_after())
             })
             .certificate("clusterset_authority", move || Some(ca_not_after))
             .register(&mut registry);
+
         let lags = Arc::clone(&context.watch.lags);
         registry.register_collector(Box::new(WatchCollector(context.node.clone(), lags)));
+
         let status_context = Arc::clone(&context);
         let http = http
             .metrics(registry)
             .config(config.to_text())
             .json("/status", move || status::status(&status_context));
+
         let http = if loopback.is_some() {
             http.merge(dashboard.loopback_routes())
         } else {
             http
         };
+
         tracing::info!(
             server = %config.id,
             clusterset = %config.clusterset,
@@ -248,6 +255,7 @@ impl App {
             http = %http.local_addr(),
             "server is up"
         );
+
         let vips = config.vips;
         let history = config.data_dir.join("history");
         Ok(Self {
@@ -288,22 +296,30 @@ impl App {
             fetcher,
             history,
         } = self;
+
         let tasks = &process.tasks;
-        // Registered before the HTTP port is served, so that `/readyz` does not report ready too early.
+
+        // Registered before the HTTP port is served, so that `/readyz` does not report ready too
+        // early.
         let gate = process.readiness.register(LEADER_KNOWN);
         tasks.spawn(
             "readiness",
             track_readiness(context.node.clone(), process.readiness.clone(), gate),
         );
         tasks.spawn("http", http.run(process.drain.clone()));
-        let (node, clusterset) = (context.node.clone(), context.trust.clusterset().clone());
+
+        let node = context.node.clone();
+        let clusterset = context.trust.clusterset().clone();
         let revoked = revocation::follow(node, clusterset, Arc::clone(&context.revoked));
         tasks.spawn("revocations", until_drained(revoked, process.drain.clone()));
+
         let memory = context.memory.clone().watch();
         tasks.spawn("memory", until_drained(memory, process.drain.clone()));
         tasks.spawn("VIP ranges", sync_vip_ranges(context.node.clone(), vips));
+
         let release = unused_vips::release(context.node.clone(), vips.keep());
         tasks.spawn("unused VIPs", until_drained(release, process.drain.clone()));
+
         tasks.spawn(
             "command set",
             until_drained(
@@ -311,9 +327,11 @@ impl App {
                 process.drain.clone(),
             ),
         );
+
         let shared = Arc::clone(&context);
         let health = async move { shared.health.clone().run(&shared, history).await };
         tasks.spawn("health", until_drained(health, process.drain.clone()));
+
         let shared = Arc::clone(&context);
         let federated = async move {
             shared
@@ -321,27 +339,33 @@ impl App {
                 .follow(&fetcher, &shared.node, &shared.trust, &shared.metrics)
                 .await;
         };
+
         tasks.spawn(
             "federated bundles",
             until_drained(federated, process.drain.clone()),
         );
+
         let trust = Arc::clone(&context.trust);
         let renewal = async move { trust.keep_renewed().await };
         tasks.spawn(
             "server certificate",
             until_drained(renewal, process.drain.clone()),
         );
+
         if let Some(bundles) = bundles {
-            let (node, trust) = (context.node.clone(), Arc::clone(&context.trust));
+            let node = context.node.clone();
+            let trust = Arc::clone(&context.trust);
             tasks.spawn_fallible(
                 "bundle endpoint",
                 bundles.run(node, trust, process.drain.clone()),
             );
         }
+
         if let Some(port) = dashboard_port {
             let serving = port.run(dashboard, process.drain.clone());
             tasks.spawn_fallible("dashboard port", serving);
         }
+
         tasks.spawn_fallible("server", serve(context, api, process.drain.clone()));
     }
 }
@@ -370,13 +394,9 @@ async fn serve(
     drain: DrainWatcher,
 ) -> Result<(), ServeError> {
     let node = context.node.clone();
-    let federation = FederationServer::new(FederationService(Arc::clone(&context)))
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    let admin = AdminGrpc::new(AdminService(context))
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    // Streams end at the same time, so that agents have moved to another server when the next leader starts.
+
+    // Streams end at the same time, so that agents have moved to another server when the next
+    // leader starts.
     let handover = async {
         drain.signaled().await;
         if let Err(error) = node.transfer_if_leader(HANDOVER_TIMEOUT).await {
@@ -384,18 +404,14 @@ async fn serve(
         }
         Ok(())
     };
-    let serving = Server::builder()
-        .http2_keepalive_interval(Some(PING_INTERVAL))
-        .http2_keepalive_timeout(Some(PING_TIMEOUT))
-        .max_concurrent_streams(Some(MAX_CONCURRENT_CALLS))
-        .add_service(federation)
-        .add_service(admin)
-        .serve_with_incoming_shutdown(api, drain.signaled());
+
+    let serving = api_port::serve(context, api, &drain);
     let result = tokio::select! {
         result = async { tokio::try_join!(serving, handover) } => result.map(|_| ()).map_err(ServeError::Api),
         failure = node.failed() => Err(ServeError::Node(failure)),
         () = drain.forced() => Ok(()),
     };
+
     node.shutdown().await;
     result
 }
@@ -408,9 +424,12 @@ async fn until_drained(task: impl Future<Output = ()>, drain: DrainWatcher) {
     }
 }
 
-/// Keeps the server unready until it is a member and knows a leader: before that, writes would only wait.
+/// Keeps the server unready until it is a member and knows a leader: before that, writes would only
+/// wait.
 async fn track_readiness(node: Node, readiness: Readiness, mut gate: ReadinessGate) {
-    let (mut join_state, mut leadership) = (node.join_state(), node.leadership());
+    let mut join_state = node.join_state();
+    let mut leadership = node.leadership();
+
     loop {
         let now = join_state.borrow_and_update().clone();
         if now == JoinState::Member {
@@ -421,6 +440,7 @@ async fn track_readiness(node: Node, readiness: Readiness, mut gate: ReadinessGa
             return;
         }
     }
+
     loop {
         if leadership
             .wait_for(|seen| seen.leader.is_some())
@@ -429,6 +449,7 @@ async fn track_readiness(node: Node, readiness: Readiness, mut gate: ReadinessGa
         {
             return;
         }
+
         drop(gate);
         if leadership
             .wait_for(|seen| seen.leader.is_none())
@@ -437,13 +458,16 @@ async fn track_readiness(node: Node, readiness: Readiness, mut gate: ReadinessGa
         {
             return;
         }
+
         gate = readiness.register(LEADER_KNOWN);
     }
 }
 
-/// Each new leader replicates the configured VIP ranges, unless VIPs are allocated from others already.
+/// Each new leader replicates the configured VIP ranges, unless VIPs are allocated from others
+/// already.
 async fn sync_vip_ranges(node: Node, configured: VipConfig) {
     let vips = configured.ranges();
+
     let mut leadership = node.leadership();
     while leadership.wait_for(Leadership::is_leader).await.is_ok() {
         let (present, in_use) =
@@ -459,6 +483,7 @@ async fn sync_vip_ranges(node: Node, configured: VipConfig) {
                 "the configured VIP ranges are ignored: VIPs are allocated from other ranges already"
             );
         }
+
         if leadership.wait_for(|seen| !seen.is_leader()).await.is_err() {
             return;
         }

@@ -1,12 +1,13 @@
 //! Authorization of gRPC calls by the client certificate.
 //!
-//! The TLS handshake has verified the certificate. Each call verifies it again, because a connection can outlive its
-//! certificate. Streams end when an operator revokes it.
+//! The TLS handshake has verified the certificate. Each call verifies it again, because a
+//! connection can outlive its certificate. Streams end when an operator revokes it.
 
 use federation_api::REASON;
 use federation_kit::grpc::TlsPeer;
-use federation_model::{ClusterId, UnixMillis};
+use federation_model::{ClusterId, Owner, UnixMillis};
 use federation_trust::infra::{Role, role};
+use federation_trust::owner::read_owner;
 use federation_trust::svid::lifetime_of;
 use federation_trust::verify::{VerifiedPeer, verify_for_renewal, verify_peer};
 use federation_trust::{BundleSet, PeerError};
@@ -14,6 +15,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use tonic::{Code, Extensions, Status};
 
 use crate::services::Context;
+use crate::trust::Trust;
 
 /// A status with a machine-readable reason in its metadata.
 pub fn status_with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
@@ -33,6 +35,24 @@ pub struct Caller {
     pub role: Role,
     /// When the certificate was issued.
     pub issued: UnixMillis,
+    /// For an agent, the join from which its certificate descends.
+    pub owner: Owner,
+}
+
+impl Caller {
+    /// Describes the holder of the verified certificate `leaf`.
+    pub(crate) fn new(
+        context: &Context,
+        peer: VerifiedPeer,
+        leaf: &CertificateDer<'_>,
+    ) -> Result<Self, PeerError> {
+        Ok(Self {
+            role: role(&peer.id, Some(context.trust.clusterset())),
+            issued: Trust::issued_at(lifetime_of(leaf)?),
+            owner: read_owner(leaf)?,
+            peer,
+        })
+    }
 }
 
 /// Requires an agent; returns its cluster.
@@ -47,12 +67,11 @@ pub fn require_agent(
 pub fn require_renewing_agent(
     context: &Context,
     extensions: &Extensions,
-) -> Result<ClusterId, Status> {
+) -> Result<(ClusterId, Caller), Status> {
     as_agent(
         context,
         authenticate(context, extensions, verify_for_renewal)?,
     )
-    .map(|(cluster, _)| cluster)
 }
 
 fn as_agent(context: &Context, caller: Caller) -> Result<(ClusterId, Caller), Status> {
@@ -99,23 +118,20 @@ fn authenticate(
     let connection = extensions
         .get::<TlsPeer>()
         .ok_or_else(|| refuse("no_certificate"))?;
+
     let peer = verify(
         &connection.chain,
         &context.trust.bundles().load(),
         UnixTime::now(),
-    );
-    let peer = peer.map_err(|error| refuse(error.reason()))?;
-    let issued = connection
+    )
+    .map_err(|error| refuse(error.reason()))?;
+
+    let leaf = connection
         .chain
         .first()
-        .and_then(|leaf| lifetime_of(leaf).ok())
-        .map(crate::trust::Trust::issued_at)
-        .unwrap_or_default();
-    let caller = Caller {
-        role: role(&peer.id, Some(context.trust.clusterset())),
-        peer,
-        issued,
-    };
+        .ok_or_else(|| refuse("no_certificate"))?;
+    let caller = Caller::new(context, peer, leaf).map_err(|error| refuse(error.reason()))?;
     context.check_not_revoked(&caller)?;
+
     Ok(caller)
 }

@@ -1,8 +1,8 @@
-//! The SPIFFE bundle endpoint (SPIFFE Federation, section 5): serves the trust bundles of this clusterset. `/` is the
-//! clusterset's own domain, `/DOMAIN` that of a cluster.
+//! The SPIFFE bundle endpoint (SPIFFE Federation, section 5): serves the trust bundles of this
+//! clusterset. `/` is the clusterset's own domain, `/DOMAIN` that of a cluster.
 //!
-//! It is public. Its certificate is this server's SPIFFE certificate (profile `https_spiffe`) or a public one for its
-//! host name (`https_web`).
+//! It is public. Its certificate is this server's SPIFFE certificate (profile `https_spiffe`) or a
+//! public one for its host name (`https_web`).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -71,6 +71,7 @@ impl BundleEndpoint {
                 ),
             )
             .with_state(Bundles { node, trust });
+
         self.0.serve(router, drain).await
     }
 }

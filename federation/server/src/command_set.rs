@@ -1,4 +1,5 @@
-//! Records in the catalog when all servers know the commands of this release. From then on, a server that is down does not disable them.
+//! Records in the catalog when all servers know the commands of this release. From then on, a
+//! server that is down does not disable them.
 
 use std::time::Duration;
 
@@ -26,12 +27,15 @@ pub(crate) async fn raise(node: Node) {
                 Err(error) => tracing::debug!(%error, "cannot record the command set"),
             }
         }
+
         tokio::time::sleep(INTERVAL).await;
     }
+
     std::future::pending().await
 }
 
-/// The newest set that all servers know, if it is above the recorded set. A group of mixed releases gets the features of the oldest.
+/// The newest set that all servers know, if it is above the recorded set. A group of mixed releases
+/// gets the features of the oldest.
 async fn newest_common_set(node: &Node) -> Option<u32> {
     let recorded = node.read(|state, _| state.command_set());
     for set in (FIRST_RECORDED_SET..=COMMAND_SET)
@@ -42,5 +46,6 @@ async fn newest_common_set(node: &Node) -> Option<u32> {
             return Some(set);
         }
     }
+
     None
 }

@@ -27,8 +27,8 @@ pub struct Config {
     pub id: ServerId,
     /// Name of the clusterset, and the trust domain of its servers, agents and operators.
     pub clusterset: TrustDomain,
-    /// Directory of the Raft log and snapshots. It belongs to one server of one clusterset and cannot be
-    /// reused for another.
+    /// Directory of the Raft log and snapshots. It belongs to one server of one clusterset and
+    /// cannot be reused for another.
     pub data_dir: PathBuf,
     /// gRPC address for agents and operators.
     pub api_listen: SocketAddr,
@@ -38,7 +38,8 @@ pub struct Config {
     pub http_listen: SocketAddr,
     /// SPIFFE bundle endpoint for other trust domains. Absent: disabled.
     pub bundle_endpoint: Option<HttpsConfig>,
-    /// Dashboard for other machines, over TLS, with links from `isthmus dashboard`. Absent: disabled.
+    /// Dashboard for other machines, over TLS, with links from `isthmus dashboard`. Absent:
+    /// disabled.
     pub dashboard: Option<HttpsConfig>,
     /// URL of a Grafana with the dashboards of this release. The dashboard links to it.
     pub grafana_url: Option<String>,
@@ -46,7 +47,8 @@ pub struct Config {
     pub web_roots: Option<PathBuf>,
     /// Files of the clusterset CA.
     pub ca: CaFiles,
-    /// The initial voters, the same list on every server. A joining server lists existing servers and itself.
+    /// The initial voters, the same list on every server. A joining server lists existing servers
+    /// and itself.
     pub members: Vec<MemberConfig>,
     /// Whether this server waits to be added to an existing group. It never founds one.
     #[serde(default)]
@@ -54,13 +56,14 @@ pub struct Config {
     /// Ranges of the VIPs. Ignored once a VIP is allocated.
     #[serde(default)]
     pub vips: VipConfig,
-    /// Addresses (`host:port`) of the servers that agents connect to. Absent: the API addresses of all members.
+    /// Addresses (`host:port`) of the servers that agents connect to. Absent: the API addresses of
+    /// all members.
     pub advertise_servers: Option<Vec<String>>,
     /// Limits per cluster, and the memory limit of this server.
     #[serde(default)]
     pub limits: Limits,
-    /// Minimum free disk space, in MiB. Below it the server hands over leadership and refuses writes, but
-    /// serves reads. It resumes with a quarter more than this.
+    /// Minimum free disk space, in MiB. Below it the server hands over leadership and refuses
+    /// writes, but serves reads. It resumes with a quarter more than this.
     #[serde(default = "min_free_mib")]
     pub min_free_mib: u64,
     /// Raft timeouts; not configurable in the file.
@@ -76,7 +79,8 @@ pub struct CaFiles {
     pub cert: PathBuf,
     /// Private key.
     pub key: PathBuf,
-    /// Certificates of CAs that are trusted but do not sign: the next or the previous one during a rotation.
+    /// Certificates of CAs that are trusted but do not sign: the next or the previous one during a
+    /// rotation.
     pub trusted: Option<PathBuf>,
 }
 
@@ -100,7 +104,8 @@ pub struct VipConfig {
     pub v4: Option<Ipv4Net>,
     /// IPv6 range.
     pub v6: Option<Ipv6Net>,
-    /// Hours for which a service keeps its VIP after its last export was withdrawn. Shorter if the range is nearly exhausted.
+    /// Hours for which a service keeps its VIP after its last export was withdrawn. Shorter if the
+    /// range is nearly exhausted.
     pub keep_hours: u32,
 }
 
@@ -180,6 +185,7 @@ impl Config {
                     ));
                 }
             }
+
             if seen.insert(member.id, index).is_some() {
                 return Some((
                     format!("members[{index}].id"),
@@ -187,18 +193,21 @@ impl Config {
                 ));
             }
         }
+
         if !seen.contains_key(&self.id) {
             return Some((
                 "members".to_owned(),
                 format!("this server, {}, is not listed", self.id),
             ));
         }
+
         if self.vips.ranges().capacity() == 0 {
             return Some((
                 "vips".to_owned(),
                 "a range has no room for any address".to_owned(),
             ));
         }
+
         // The dashboard shows it as a link, so other schemes could run scripts.
         let is_web = |url: &String| url.starts_with("https://") || url.starts_with("http://");
         if !self.grafana_url.iter().all(is_web) {
@@ -207,11 +216,13 @@ impl Config {
                 "is not an http:// or https:// URL".to_owned(),
             ));
         }
+
         let invalid = self
             .advertise_servers
             .iter()
             .flatten()
             .position(|address| !is_host_port(address));
+
         invalid.map(|index| {
             (
                 format!("advertise_servers[{index}]"),
@@ -232,6 +243,7 @@ impl Config {
                 },
             )
         };
+
         self.members.iter().map(member).collect()
     }
 
@@ -275,6 +287,7 @@ mod tests {
             (config.limits.exports, config.limits.memory_bytes),
             (5_000, None)
         );
+
         let config = load(&format!(
             "{GOOD}\nlimits = {{ exports = 7, memory_bytes = 1_000_000_000 }}"
         ))
@@ -312,6 +325,7 @@ mod tests {
             (format!("{GOOD}\nlimits = {{ export = 1 }}"), "export"),
             (GOOD.replace("\"lab\"", "\"Lab\""), "clusterset"),
         ];
+
         for (text, expected) in cases {
             let error = load(&text).unwrap_err().to_string();
             assert!(error.contains(expected), "{error} lacks {expected}");

@@ -1,13 +1,13 @@
 //! The dashboard: web pages with the state that this server knows.
 //!
-//! On a loopback address it is open and read-only. On its HTTPS port it is for operators who sign in with a link from
-//! `isthmus dashboard`; they can also drain clusters.
+//! On a loopback address it is open and read-only. On its HTTPS port it is for operators who sign
+//! in with a link from `isthmus dashboard`; they can also drain clusters.
 //!
 //! All viewers share each view, so that their number does not determine the load of the server.
 //!
-//! Reading order: [`snapshot`] (input of all views) → [`views`] (pure) → [`state`] (shared views)
-//! → [`api`] and [`live`] → [`access`] and [`sessions`] → [`traffic`] → [`assets`] (the pages in `static/`) →
-//! [`port`].
+//! Reading order: [`snapshot`] (input of all views) → [`views`] (pure) → [`state`] (shared views) →
+//! [`api`] and [`live`] → [`access`] and [`sessions`] → [`traffic`] → [`assets`] (the pages in
+//! `static/`) → [`port`].
 //!
 //! Tests: unit tests beside the views; `tests/it/dashboard.rs` loads every page in Chromium.
 
@@ -66,9 +66,11 @@ impl Dashboard {
             (access, Arc::clone(&state)),
             access::check_session,
         ));
+
         if access == Access::SignedIn {
             data = data.merge(api::session_routes()).merge(traffic::routes());
         }
+
         Router::new()
             .route("/", get(async || Redirect::temporary("/dashboard/")))
             .merge(assets::routes())

@@ -1,4 +1,5 @@
-//! Certificates that expire soon: the clusterset CA, the certificate of this server, and the CAs of the clusters.
+//! Certificates that expire soon: the clusterset CA, the certificate of this server, and the CAs of
+//! the clusters.
 
 use std::time::SystemTime;
 
@@ -29,13 +30,15 @@ fn cluster_cas(state: &State) -> Vec<(String, SystemTime)> {
             .first()
             .map(|signer| system_time(signer.lifetime().not_after))
     };
+
     let of_cluster = |cluster: &federation_model::Cluster| {
         Some((cluster.id.to_string(), expires(&cluster.trust_domain)?))
     };
     state.clusters().filter_map(of_cluster).collect()
 }
 
-/// Whether a certificate should have been renewed: half of the time between `renew_at` and `until` is over.
+/// Whether a certificate should have been renewed: half of the time between `renew_at` and `until`
+/// is over.
 fn overdue(renew_at: SystemTime, until: SystemTime, now: SystemTime) -> bool {
     let margin = until.duration_since(renew_at).unwrap_or_default();
     now >= renew_at + margin / 2
@@ -49,7 +52,8 @@ pub(crate) fn cluster_ca_expiry(state: &State) -> Vec<(String, i64)> {
         .collect()
 }
 
-/// When the clusterset CA expires, and this server's certificate if its renewal is overdue, in seconds since 1970.
+/// When the clusterset CA expires, and this server's certificate if its renewal is overdue, in
+/// seconds since 1970.
 ///
 /// The names are part of the API: clients print them.
 pub(crate) fn own_expiry(trust: &Trust) -> Vec<(&'static str, i64)> {
@@ -58,6 +62,7 @@ pub(crate) fn own_expiry(trust: &Trust) -> Vec<(&'static str, i64)> {
         .identity()
         .get()
         .filter(|own| overdue(own.renew_at(), own.not_after(), now));
+
     let server = server.map(|own| ("certificate of this server", own.not_after()));
     let ca = ("authority of the clusterset", trust.ca_not_after());
     std::iter::once(ca)
@@ -80,6 +85,7 @@ pub(crate) fn expiring(
         .iter()
         .map(|(what, until)| ((*what).to_owned(), *until))
         .chain(clusters);
+
     all.map(|(what, until)| (what, until.saturating_sub(now)))
         .filter(|(_, left)| *left < SOON_SECONDS)
         .collect()
@@ -102,6 +108,7 @@ pub fn expiring_certificates(node: &Node, trust: &Trust) -> Vec<wire::EndingCert
         what,
         remaining_seconds,
     };
+
     expiring(&own_expiry(trust), &clusters, now)
         .into_iter()
         .map(to_wire)
@@ -114,16 +121,15 @@ pub struct CaExpiryCollector(pub Node);
 
 impl Collector for CaExpiryCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        let (name, help) = (
-            "isthmus_cluster_authority_remaining",
-            "Remaining lifetime of a cluster's CA certificate",
-        );
+        let name = "isthmus_cluster_authority_remaining";
+        let help = "Remaining lifetime of a cluster's CA certificate";
         let mut family =
             encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
         for (cluster, until) in self.0.read(|state, _| cluster_cas(state)) {
             let labels = [("cluster", cluster.as_str())];
             ConstGauge::new(remaining(until)).encode(family.encode_family(&labels)?)?;
         }
+
         Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! Fetches the bundles of federated trust domains from their endpoints (SPIFFE Federation).
 //!
-//! Every server fetches for itself, so one that reaches an endpoint is enough; the bundle with the highest sequence
-//! number wins. The last valid bundle stays until a newer one arrives or an operator ends the relationship.
+//! Every server fetches for itself, so one that reaches an endpoint is enough; the bundle with the
+//! highest sequence number wins. The last valid bundle stays until a newer one arrives or an
+//! operator ends the relationship.
 
 mod fetch;
 mod schedule;
@@ -49,6 +50,7 @@ impl FederatedBundles {
                 schedule.set_relationships(&relationships, Instant::now());
                 schedule.due(Instant::now())
             };
+
             futures::stream::iter(due)
                 .for_each_concurrent(MAX_CONCURRENT_FETCHES, async |(domain, relationship)| {
                     let fetched = refresh(fetcher, node, trust, &domain, &relationship).await;
@@ -56,6 +58,7 @@ impl FederatedBundles {
                     let fetched = fetched.map_err(|error| chain(&error).to_string());
                     let status_changed =
                         self.schedule().record(&domain, &relationship, &fetched, Instant::now());
+
                     match fetched {
                         Err(problem) if status_changed => {
                             tracing::warn!(trust_domain = %domain, problem, "bundle could not be fetched");
@@ -67,6 +70,7 @@ impl FederatedBundles {
                     }
                 })
                 .await;
+
             let next = self.schedule().next_due();
             let changed = async {
                 while changes.changed().await.is_ok() {
@@ -76,12 +80,14 @@ impl FederatedBundles {
                 }
                 std::future::pending().await
             };
+
             let due = async {
                 match next {
                     Some(next) => sleep_until(next).await,
                     None => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 () = changed => {}
                 () = due => {}
@@ -104,11 +110,13 @@ async fn refresh(
             known_bundle(node, trust, endpoint_id.trust_domain())
         }
     };
+
     let bundle = fetcher
         .fetch(domain, relationship, endpoint_bundle.as_ref())
         .await?;
     let hint = bundle.refresh_hint;
     let is_known = node.read(|state, _| state.bundle(domain) == Some(&bundle));
+
     if !is_known {
         let committed = node
             .propose(vec![Command::PutFederatedBundle { bundle }])
@@ -120,6 +128,7 @@ async fn refresh(
             .collect::<Result<(), _>>()
             .map_err(FetchError::Rejected)?;
     }
+
     Ok(hint)
 }
 

@@ -1,8 +1,10 @@
-//! Health of the clusterset, as all views show it: `isthmus status` and `explain`, the dashboard, metrics and alerts.
+//! Health of the clusterset, as all views show it: `isthmus status` and `explain`, the dashboard,
+//! metrics and alerts.
 //!
-//! Reading order: [`live`] (current measurements, exchanged between the servers) → [`catalog`] (summary of the exports)
-//! → [`report`] (pure evaluation) → [`monitor`] (evaluates after each change) → [`metrics`].
-//! The same measurements steer traffic: [`routing`] → [`rooms`] (spill-over) and [`drain_aborts`].
+//! Reading order: [`live`] (current measurements, exchanged between the servers) → [`catalog`]
+//! (summary of the exports) → [`report`] (pure evaluation) → [`monitor`] (evaluates after each
+//! change) → [`metrics`]. The same measurements steer traffic: [`routing`] → [`rooms`] (spill-over)
+//! and [`drain_aborts`].
 
 pub(crate) mod catalog;
 mod drain_aborts;

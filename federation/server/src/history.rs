@@ -1,6 +1,7 @@
 //! What happened within the last day: problems, links and calls. Each server records it by itself.
 //!
-//! Reading order: [`window`], [`rates`], [`demand`], [`incidents`], [`links`], [`failovers`] and [`traffic`] (pure, limited in size) → [`files`].
+//! Reading order: [`window`], [`rates`], [`demand`], [`incidents`], [`links`], [`failovers`] and
+//! [`traffic`] (pure, limited in size) → [`files`].
 
 mod demand;
 pub(crate) mod failovers;
@@ -123,8 +124,8 @@ impl History {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Restores the history from `directory` and keeps it there, forever. Without a readable directory, it is lost with the
-    /// process. `now` is the clusterset's time.
+    /// Restores the history from `directory` and keeps it there, forever. Without a readable
+    /// directory, it is lost with the process. `now` is the clusterset's time.
     pub(crate) async fn keep(&self, directory: PathBuf, now: impl Fn() -> UnixMillis) {
         let files = HistoryFiles::new(directory);
         self.blocking(&files, now(), |history, files, now| {
@@ -132,8 +133,10 @@ impl History {
             history.traffic().restore(files.load_traffic(now));
         })
         .await;
+
         let mut ticks = interval(SAVE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         let mut minute = now().0 / MINUTE_MILLIS;
         loop {
             ticks.tick().await;
@@ -145,8 +148,10 @@ impl History {
                 }
             })
             .await;
+
             if time.0 / MINUTE_MILLIS != minute {
                 minute = time.0 / MINUTE_MILLIS;
+
                 self.blocking(&files, time, |history, files, now| {
                     let calls = std::mem::take(&mut *history.recent_calls());
                     let periods = history.traffic().close_minute(calls, now);
@@ -166,13 +171,15 @@ impl History {
         now: UnixMillis,
         work: impl FnOnce(&Self, &HistoryFiles, UnixMillis) + Send + 'static,
     ) {
-        let (history, files) = (self.clone(), files.clone());
+        let history = self.clone();
+        let files = files.clone();
         // Fails only if the work panicked, which is logged.
         let _ = tokio::task::spawn_blocking(move || work(&history, &files, now)).await;
     }
 }
 
-/// Appends an item. The capacity grows in small steps instead of doubling, because thousands of queues have the same length.
+/// Appends an item. The capacity grows in small steps instead of doubling, because thousands of
+/// queues have the same length.
 fn push_exact<T>(queue: &mut VecDeque<T>, item: T) {
     if queue.len() == queue.capacity() {
         queue.reserve_exact(16);

@@ -1,6 +1,7 @@
 //! HTTPS for clients without a certificate: browsers and servers of other trust domains.
 //!
-//! The port presents this server's SPIFFE certificate or, if configured, a public certificate for its host name.
+//! The port presents this server's SPIFFE certificate or, if configured, a public certificate for
+//! its host name.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -26,7 +27,9 @@ use serde::Deserialize;
 
 /// Maximum size of a PEM file in bytes.
 const MAX_PEM: u64 = 256 * 1024;
-/// Maximum number of connections of a port without a signed-in operator, and of those with one.
+/// Maximum number of connections of a port without a signed-in operator.
+const MAX_STRANGERS: usize = 256;
+/// Maximum number of connections with a signed-in operator.
 const MAX_CONNECTIONS: usize = 1_024;
 
 /// An HTTPS port.
@@ -73,12 +76,14 @@ impl HttpsPort {
                 builder.with_single_cert(chain, key).or_exit(Exit::Usage)?
             }
         };
+
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        let limits = ClientLimits::unauthenticated(MAX_CONNECTIONS, AUTHENTICATION_TIMEOUT)
+        let limits = ClientLimits::unauthenticated(MAX_STRANGERS, AUTHENTICATION_TIMEOUT)
             .authenticated(MAX_CONNECTIONS);
         Ok(Self(
             TlsIncoming::bind(config.listen, Arc::new(tls), metrics)
                 .await?
+                .public()
                 .limit_clients(limits),
         ))
     }
@@ -98,7 +103,8 @@ impl HttpsPort {
     }
 }
 
-/// The connection of a request. The port closes it soon unless a handler confirms its authentication.
+/// The connection of a request. The port closes it soon unless a handler confirms its
+/// authentication.
 #[derive(Debug, Clone)]
 pub(crate) struct HttpsClient(pub(crate) Authentication);
 

@@ -1,17 +1,19 @@
-//! `isthmus-server`: serves agents and operators over gRPC, checks their certificates and permissions, and
-//! holds the clusterset CA. `federation-raft` replicates the state.
+//! `isthmus-server`: serves agents and operators over gRPC, checks their certificates and
+//! permissions, and holds the clusterset CA. `federation-raft` replicates the state.
 //!
-//! Rules: the identity of a caller comes from its certificate, never from a message. A cluster writes only
-//! what it owns and reads only what it may import. Lasting state belongs in the replicated catalog.
+//! Rules: the identity of a caller comes from its certificate, never from a message. A cluster
+//! writes only what it owns and reads only what it may import. Lasting state belongs in the
+//! replicated catalog.
 //!
-//! Reading order: [`config`] → [`trust`] (clusterset CA, server certificate) → [`authz`] and [`revocation`] →
-//! [`app`] (start and run) → [`services`] → [`health`], [`history`] and [`request_counts`] →
-//! [`bundle_endpoint`], [`federated_bundles`] and [`dashboard`],
-//! which use [`https`]. [`limits`], [`expiry`] and [`metrics`] serve all of them.
+//! Reading order: [`config`] → [`trust`] (clusterset CA, server certificate) → [`authz`] and
+//! [`revocation`] → [`app`] (start and run) → [`services`] → [`health`], [`history`] and
+//! [`request_counts`] → [`bundle_endpoint`], [`federated_bundles`] and [`dashboard`], which use
+//! [`https`]. [`limits`], [`expiry`] and [`metrics`] serve all of them.
 //!
 //! Tests: unit tests beside the modules; `tests/it` runs three servers over TLS.
 
 pub mod app;
+mod audit_log;
 pub mod authz;
 pub mod bundle_endpoint;
 mod command_set;
@@ -37,7 +39,12 @@ pub use config::Config;
 pub fn run(daemon: federation_kit::daemon::Daemon) -> std::process::ExitCode {
     daemon.run(Config::load, async |config, process| {
         let listeners = Listeners::bind(&config, process).await?;
-        App::build(config, listeners, process).await?.run(process);
+        let app = App::build(config, listeners, process).await?;
+        process.tasks.spawn(
+            "audit log",
+            audit_log::follow(app.node(), process.drain.clone()),
+        );
+        app.run(process);
         Ok(())
     })
 }

@@ -1,7 +1,8 @@
 //! Limits on what one cluster can use of a server and of the catalog.
 //!
-//! Reading order: [`Limits`] (configuration) → [`Quota`] and [`LimitExceeded`] → [`usage`] (exports of a
-//! cluster), [`rate`] (changes per second) and [`streams`] (open streams) → [`memory`] (this server).
+//! Reading order: [`Limits`] (configuration) → [`Quota`] and [`LimitExceeded`] → [`usage`] (exports
+//! of a cluster), [`rate`] (changes per second) and [`streams`] (open streams) → [`memory`] (this
+//! server).
 
 pub mod memory;
 pub mod rate;
@@ -18,8 +19,8 @@ pub use self::rate::{RateLimiter, TokenBucket};
 pub use self::streams::{StreamKind, StreamLimiter, StreamSlot};
 pub use self::usage::{ExportSize, ExportUsage};
 
-/// Limits per cluster, and the memory limit of this server. Configure the same on all servers, because a
-/// cluster can publish through any of them.
+/// Limits per cluster, and the memory limit of this server. Configure the same on all servers,
+/// because a cluster can publish through any of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
@@ -33,9 +34,14 @@ pub struct Limits {
     pub changes_per_second: NonZeroU32,
     /// Publish messages that it accepts in a burst.
     pub changes_burst: NonZeroU32,
-    /// Open streams of one kind per cluster and server. Broken connections count until they are detected.
+    /// Bytes of changes that one server accepts from a cluster per second, after a burst of
+    /// `bytes`.
+    pub bytes_per_second: NonZeroU32,
+    /// Open streams of one kind per cluster and server. Broken connections count until they are
+    /// detected.
     pub streams: NonZeroU32,
-    /// Memory use, in bytes, above which this server accepts no new streams and exports. Absent: no limit.
+    /// Memory use, in bytes, above which this server accepts no new streams and exports. Absent: no
+    /// limit.
     pub memory_bytes: Option<u64>,
 }
 
@@ -48,6 +54,7 @@ impl Default for Limits {
             bytes: 64 * 1024 * 1024,
             changes_per_second: non_zero(500),
             changes_burst: non_zero(5_000),
+            bytes_per_second: non_zero(4 * 1024 * 1024),
             streams: non_zero(8),
             memory_bytes: None,
         }
@@ -112,6 +119,7 @@ impl fmt::Display for LimitExceeded {
             limit,
             present,
         } = self;
+
         match quota {
             Quota::Exports => write!(f, "the cluster has {present} exports; the limit is {limit}"),
             Quota::Endpoints => {

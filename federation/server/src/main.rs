@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use federation_kit::daemon::Daemon;
 
-/// mimalloc, because memory is often freed on another thread than it was allocated on, and glibc locks for that.
+/// mimalloc, because memory is often freed on another thread than it was allocated on, and glibc
+/// locks for that.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -42,6 +43,7 @@ Limits per cluster, and the memory limit of this server (defaults shown; memory_
   bytes = 67_108_864
   changes_per_second = 500
   changes_burst = 5_000
+  bytes_per_second = 4_194_304
   streams = 8
   memory_bytes = 1_073_741_824",
 };

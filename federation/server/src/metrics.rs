@@ -68,41 +68,49 @@ impl Metrics {
             "Rejected requests and changes, by reason",
             metrics.refused.clone(),
         );
+
         let fetched = "Fetches of the bundles of federated trust domains, by outcome";
         ours.register(
             "foreign_bundle_fetches",
             fetched,
             metrics.fetched_bundles.clone(),
         );
+
         ours.register("watchers", "Open watch streams", metrics.watchers.clone());
         ours.register(
             "publishers",
             "Open publish streams",
             metrics.publishers.clone(),
         );
+
         let sent = "Size of the messages sent to watchers, including gRPC headers";
         ours.register_with_unit("watch_sent", sent, Unit::Bytes, metrics.watch_sent.clone());
+
         ours.register(
             "commands",
             "Commands of agents and operators",
             metrics.commands.clone(),
         );
+
         ours.register_with_unit(
             "resident_memory",
             "Resident memory",
             Unit::Bytes,
             metrics.resident.clone(),
         );
+
         let pressure = metrics.memory_pressure.clone();
         ours.register(
             "memory_pressure",
             "1 while memory use exceeds the limit",
             pressure,
         );
+
         let api = HandshakeMetrics::register(ours.sub_registry_with_prefix("api"));
         let raft = HandshakeMetrics::register(ours.sub_registry_with_prefix("raft"));
         let bundles = HandshakeMetrics::register(ours.sub_registry_with_prefix("bundle_endpoint"));
         let dashboard = HandshakeMetrics::register(ours.sub_registry_with_prefix("dashboard"));
+
         (
             metrics,
             PortMetrics {
@@ -164,11 +172,13 @@ impl Collector for NodeCollector {
         let status = self.0.status();
         let gauge = |value: u64| ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
         let now = self.0.last_batch_at();
+
         let (clusters, alive, expiring, exports) = self.0.read(|state, _| {
             let held = |cluster: &&Cluster| cluster.lease.is_held();
             let expires_soon = |cluster: &&Cluster| cluster.lease.expires_within(LATE_MILLIS, now);
             let count =
                 |filter: &dyn Fn(&&Cluster) -> bool| state.clusters().filter(filter).count();
+
             (
                 state.clusters().count(),
                 count(&held),
@@ -176,15 +186,19 @@ impl Collector for NodeCollector {
                 state.exports().count(),
             )
         });
+
         let count = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
         let is_member = *self.0.join_state().borrow() == JoinState::Member;
+
         let voters = || {
             status
                 .members
                 .iter()
                 .filter(|member| member.role != MemberRole::Learner)
         };
+
         let is_voter = voters().any(|member| member.id == status.leadership.me);
+
         let metrics = [
             (
                 "isthmus_raft_takes_part",
@@ -240,34 +254,37 @@ impl Collector for NodeCollector {
             ),
             ("isthmus_exports", "Exports in the catalog", count(exports)),
         ];
+
         for (name, help, value) in metrics {
             let metric = gauge(value);
             metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)?;
         }
-        let (name, help) = (
-            "isthmus_raft_round_trip",
-            "Round trip to another server that answers",
-        );
+
+        let name = "isthmus_raft_round_trip";
+        let help = "Round trip to another server that answers";
         let mut family =
             encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
         for (peer, round_trip) in &status.round_trips {
             ConstGauge::new(round_trip.as_secs_f64())
                 .encode(family.encode_family(&[("peer", peer.0)])?)?;
         }
+
         let disk_status = *self.0.disk_status().borrow();
         let disk_full = gauge(u64::from(disk_status.low));
-        let (name, help) = (
-            "isthmus_raft_disk_full",
-            "1 if free disk space is below the minimum: the server rejects writes",
-        );
+        let name = "isthmus_raft_disk_full";
+        let help = "1 if free disk space is below the minimum: the server rejects writes";
+
         disk_full.encode(encoder.encode_descriptor(
             name,
             help,
             None,
             disk_full.metric_type(),
         )?)?;
+
         let disk = gauge(status.disk_bytes);
-        let (name, help) = ("isthmus_raft_disk", "Disk use of the log and the snapshot");
+        let name = "isthmus_raft_disk";
+        let help = "Disk use of the log and the snapshot";
+
         disk.encode(encoder.encode_descriptor(
             name,
             help,
@@ -288,6 +305,7 @@ impl Collector for WatchCollector {
             .0
             .read(|state, changes| self.1.now(state, changes, now));
         let queue: fn(&Lag) -> f64 = |lag| lag.queue as f64;
+
         let metrics = [
             (
                 "isthmus_watch_queue",
@@ -308,6 +326,7 @@ impl Collector for WatchCollector {
                 |lag| Duration::from_millis(lag.millis).as_secs_f64(),
             ),
         ];
+
         for (name, help, unit, value) in metrics {
             let mut family = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
             for (cluster, lag) in &lags {
@@ -315,6 +334,7 @@ impl Collector for WatchCollector {
                     .encode(family.encode_family(&[("cluster", cluster.as_str())])?)?;
             }
         }
+
         Ok(())
     }
 }

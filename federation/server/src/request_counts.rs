@@ -1,4 +1,5 @@
-//! The requests that count against limits for all clusters. In memory only: they are worthless after their interval.
+//! The requests that count against limits for all clusters. In memory only: they are worthless
+//! after their interval.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -39,9 +40,11 @@ impl RequestCounts {
                 own.unshared.insert((cluster.clone(), count.counter));
             }
         }
+
         if !own.unshared.is_empty() {
             self.unshared.notify_one();
         }
+
         self.notify(&own);
     }
 
@@ -51,7 +54,8 @@ impl RequestCounts {
             .send_if_modified(|last| std::mem::replace(last, now) != now);
     }
 
-    /// What other clusters have counted since the change with the number `after`, which it replaces.
+    /// What other clusters have counted since the change with the number `after`, which it
+    /// replaces.
     pub(crate) fn of_others(&self, reader: &ClusterId, after: &mut u64) -> Vec<RequestCount> {
         self.lock().all.of_others(reader, after)
     }
@@ -69,6 +73,7 @@ impl RequestCounts {
     /// What the other servers need to know.
     pub(crate) fn take_unshared(&self) -> Vec<wire::CountedRequests> {
         let mut own = self.lock();
+
         let mut taken: Vec<wire::CountedRequests> = Vec::new();
         for _ in 0..MAX_COUNTERS {
             let Some((cluster, counter)) = own.unshared.pop_first() else {
@@ -77,6 +82,7 @@ impl RequestCounts {
             let Some(count) = own.all.of(&cluster, counter) else {
                 continue;
             };
+
             match taken
                 .last_mut()
                 .filter(|last| last.cluster == cluster.as_str())
@@ -88,6 +94,7 @@ impl RequestCounts {
                 }),
             }
         }
+
         taken
     }
 
@@ -102,6 +109,7 @@ impl RequestCounts {
                 own.all.record(&cluster, count, now);
             }
         }
+
         self.notify(&own);
     }
 }

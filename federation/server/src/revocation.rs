@@ -1,63 +1,91 @@
-//! Certificates that are rejected although the clusterset CA signed them: an operator revoked them or removed
-//! their cluster.
-//!
-//! A copy of this part of the catalog, so that open streams wake only when it changes.
+//! Certificates that are rejected although the clusterset CA signed them: an operator revoked them,
+//! or removed their cluster or replaced its agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use federation_model::state::RemovedCluster;
-use federation_model::{ClusterId, Revoked, State, TrustDomain, UnixMillis};
+use federation_model::{ClusterId, Owner, Revoked, State, TrustDomain, UnixMillis};
 use federation_raft::Node;
 use federation_trust::infra::Role;
 use tokio::sync::watch;
 
 use crate::authz::Caller;
 
-/// Revoked identities and removed clusters, as of the last entry that this server applied.
+/// Why a certificate is rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Revocation {
+    /// An operator revoked it or its identity.
+    #[error("is revoked")]
+    Revoked,
+    /// An operator removed its cluster.
+    #[error(
+        "is revoked, because its cluster was removed; to join again, create a token: isthmus token create"
+    )]
+    ClusterRemoved,
+    /// Its cluster has another owner.
+    #[error(
+        "is revoked, because its cluster is held by another agent; stop this agent, or replace the other one: isthmus token \
+         create --replace"
+    )]
+    OtherOwner,
+}
+
+impl Revocation {
+    /// The reason code of a refusal.
+    #[must_use]
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::Revoked => "revoked",
+            Self::ClusterRemoved => "cluster_removed",
+            Self::OtherOwner => "held_by_another",
+        }
+    }
+}
+
+/// Checks that `caller` is not revoked.
+pub fn check(state: &State, caller: &Caller) -> Result<(), Revocation> {
+    let peer = &caller.peer;
+    if let Some(revoked) = state.revoked().get(peer.id.trust_domain())
+        && (revoked.contains(&Revoked::Identity(peer.id.clone()))
+            || revoked.contains(&Revoked::Certificate(peer.serial.clone())))
+    {
+        return Err(Revocation::Revoked);
+    }
+
+    let Role::Agent(cluster) = &caller.role else {
+        return Ok(());
+    };
+    match (state.owners().get(cluster), state.removed_cluster(cluster)) {
+        (Some(owner), _) if *owner == caller.owner => Ok(()),
+        (_, Some(removed)) if predates_rejoin(removed, caller.issued) => {
+            Err(Revocation::ClusterRemoved)
+        }
+        (Some(_), _) => Err(Revocation::OtherOwner),
+        (None, _) => Ok(()),
+    }
+}
+
+/// A copy of what [`check`] reads, so that open streams wake only when it changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RevokedIdentities {
     removed_clusters: BTreeMap<ClusterId, RemovedCluster>,
+    owners: BTreeMap<ClusterId, Owner>,
     revoked: BTreeSet<Revoked>,
 }
 
 impl RevokedIdentities {
-    /// Reads the revocations of `clusterset` from the catalog.
-    #[must_use]
-    pub fn of(state: &State, clusterset: &TrustDomain) -> Self {
-        let revoked = state.revoked().get(clusterset).cloned().unwrap_or_default();
+    fn read(state: &State, clusterset: &TrustDomain) -> Self {
         Self {
             removed_clusters: state.removed_clusters().clone(),
-            revoked,
-        }
-    }
-
-    /// Checks that `caller` is not revoked.
-    ///
-    /// # Errors
-    /// The reason code: `revoked` or `cluster_removed`.
-    pub fn check(&self, caller: &Caller) -> Result<(), &'static str> {
-        let peer = &caller.peer;
-        let revoked = self.revoked.contains(&Revoked::Identity(peer.id.clone()))
-            || self
-                .revoked
-                .contains(&Revoked::Certificate(peer.serial.clone()));
-        let cluster_removed = match &caller.role {
-            Role::Agent(cluster) => self
-                .removed_clusters
-                .get(cluster)
-                .is_some_and(|removed| predates_rejoin(removed, caller.issued)),
-            _ => false,
-        };
-        match (revoked, cluster_removed) {
-            (true, _) => Err("revoked"),
-            (false, true) => Err("cluster_removed"),
-            (false, false) => Ok(()),
+            owners: state.owners().clone(),
+            revoked: state.revoked().get(clusterset).cloned().unwrap_or_default(),
         }
     }
 }
 
-/// Whether a certificate was issued before its removed cluster joined again, or the cluster never did.
+/// Whether a certificate was issued before its removed cluster joined again, or the cluster never
+/// did.
 fn predates_rejoin(removed: &RemovedCluster, issued: UnixMillis) -> bool {
     !removed.rejoined || issued <= removed.at
 }
@@ -70,12 +98,13 @@ pub async fn follow(
 ) {
     let mut changes = node.last_change();
     loop {
-        let now = node.read(|state, _| RevokedIdentities::of(state, &clusterset));
+        let now = node.read(|state, _| RevokedIdentities::read(state, &clusterset));
         revoked.send_if_modified(|last| {
             let changed = *last != now;
             *last = now;
             changed
         });
+
         if changes.changed().await.is_err() {
             return;
         }

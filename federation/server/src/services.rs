@@ -16,6 +16,7 @@ mod publish;
 mod relationships;
 mod renew;
 mod report;
+mod revocable;
 mod tokens;
 mod traffic;
 mod trust;
@@ -54,6 +55,8 @@ pub use self::watch::{Lag, WatchLags};
 
 /// How long a response may wait until this server has applied the change.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a call waits if it cannot continue without a change.
+const MAX_LAG: Duration = Duration::from_secs(10);
 
 /// State that all calls share.
 #[derive(Debug)]
@@ -70,7 +73,8 @@ pub struct Context {
     pub streams: StreamLimiter,
     /// Limits the rate of changes of each cluster.
     pub rates: RateLimiter,
-    /// Limits the reports of each cluster. They renew its lease, so they must not wait for its exports.
+    /// Limits the reports of each cluster. They renew its lease, so they must not wait for its
+    /// exports.
     pub report_rates: RateLimiter,
     /// Memory use of this server.
     pub memory: MemoryLimit,
@@ -86,7 +90,7 @@ pub struct Context {
     pub watch: watch::SharedWatchState,
     /// Bundles of federated trust domains.
     pub federated: Arc<FederatedBundles>,
-    /// Revoked certificates and removed clusters.
+    /// Wakes open streams when their certificates may have been revoked.
     pub revoked: Arc<channel::Sender<RevokedIdentities>>,
     /// Sign-in links and sessions of the dashboard.
     pub sessions: Sessions,
@@ -109,11 +113,15 @@ impl Context {
         drain: DrainObserver,
     ) -> Self {
         let max_streams = usize::try_from(limits.streams.get()).unwrap_or(usize::MAX);
-        let (streams, rates) = (StreamLimiter::new(max_streams), RateLimiter::new(limits));
+        let streams = StreamLimiter::new(max_streams);
+        let rates = RateLimiter::new(limits);
         let pressure = metrics.memory_pressure.clone();
         let memory = MemoryLimit::new(limits.memory_bytes, metrics.resident.clone(), pressure);
-        let (reports, joins) = (AgentStatuses::default(), join::JoinLimits::default());
-        let (watch, started) = (watch::SharedWatchState::default(), Instant::now());
+        let reports = AgentStatuses::default();
+        let joins = join::JoinLimits::default();
+        let watch = watch::SharedWatchState::default();
+        let started = Instant::now();
+
         Self {
             node,
             trust,
@@ -159,6 +167,7 @@ impl Context {
                 .map(|member| member.member.api)
                 .collect()
         };
+
         let servers: Vec<String> = self.advertised.clone().unwrap_or_else(members);
         if servers.is_empty() {
             return Err(self.refuse(
@@ -167,14 +176,19 @@ impl Context {
                 "this server is not a member; ask another server",
             ));
         }
+
         Ok(servers)
+    }
+
+    /// Whether all servers know the commands of `set`.
+    async fn are_all_upgraded(&self, set: u32) -> bool {
+        self.node.read(|state, _| state.command_set() >= set)
+            || self.node.all_know_commands(set).await
     }
 
     /// Checks that all servers know the commands of `set`.
     async fn check_all_upgraded(&self, set: u32) -> Result<(), Status> {
-        if self.node.read(|state, _| state.command_set() >= set)
-            || self.node.all_know_commands(set).await
-        {
+        if self.are_all_upgraded(set).await {
             return Ok(());
         }
         let message = "not all servers run this release yet, or one does not answer; upgrade or start it, and retry";
@@ -194,14 +208,28 @@ impl Context {
             .propose(commands)
             .await
             .map_err(|error| self.refuse_uncommitted(&error))?;
+
         // So that the caller's next request to this server sees the change.
         self.node
             .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
             .await;
+
         match committed.outcomes.into_iter().find_map(Result::err) {
             None => Ok(committed.revision),
             Some(rejection) => Err(self.refuse_rejected(&rejection)),
         }
+    }
+
+    /// Waits until this server has applied `revision`.
+    async fn catch_up(&self, revision: Revision) -> Result<(), Status> {
+        if self.node.wait_applied(revision, MAX_LAG).await {
+            return Ok(());
+        }
+        Err(self.refuse(
+            Code::Unavailable,
+            "lagging",
+            "this server lags behind; retry, or use another server",
+        ))
     }
 
     /// Counts a refusal and returns its status.
@@ -260,6 +288,7 @@ impl Context {
             ProposeError::TooLarge { .. } => (Code::InvalidArgument, "too_large"),
             ProposeError::Stopped => (Code::Unavailable, "stopping"),
         };
+
         self.refuse(code, reason, error.to_string())
     }
 
@@ -300,8 +329,10 @@ impl Federation for FederationService {
         &self,
         request: Request<wire::RenewRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
-        let cluster = authz::require_renewing_agent(&self.0, request.extensions())?;
-        renew::renew(&self.0, &cluster, &request.into_inner()).map(Response::new)
+        let (cluster, caller) = authz::require_renewing_agent(&self.0, request.extensions())?;
+        renew::renew(&self.0, &cluster, caller.owner, &request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     type PublishStream = ResponseStream<wire::PublishResponse>;
@@ -317,7 +348,14 @@ impl Federation for FederationService {
         } = self
             .0
             .open_agent_stream(request.extensions(), StreamKind::Publish)?;
-        let responses = publish::publish(Arc::clone(&self.0), cluster, slot, request.into_inner());
+
+        let responses = publish::publish(
+            Arc::clone(&self.0),
+            cluster,
+            caller.clone(),
+            slot,
+            request.into_inner(),
+        );
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
 
@@ -334,6 +372,7 @@ impl Federation for FederationService {
         } = self
             .0
             .open_agent_stream(request.extensions(), StreamKind::Watch)?;
+
         let responses = watch::watch(Arc::clone(&self.0), cluster, slot, request.get_ref());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
@@ -351,6 +390,7 @@ impl Federation for FederationService {
         } = self
             .0
             .open_agent_stream(request.extensions(), StreamKind::Report)?;
+
         let responses = report::report(Arc::clone(&self.0), cluster, slot, request.into_inner());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
@@ -378,6 +418,7 @@ impl Federation for FederationService {
         } = self
             .0
             .open_agent_stream(request.extensions(), StreamKind::Count)?;
+
         let responses = count::count(Arc::clone(&self.0), cluster, slot, request.into_inner());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }

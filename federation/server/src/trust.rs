@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_kit::files::read_bounded;
 use federation_model::bundle::CaCertificate;
-use federation_model::{Bundle, ClusterId, ServerId, State, TrustDomain, UnixMillis};
+use federation_model::{Bundle, ClusterId, Owner, ServerId, State, TrustDomain, UnixMillis};
 use federation_trust::bundle_set::bundle_from_pem;
 use federation_trust::csr::{VerifiedCsr, verify_csr};
 use federation_trust::lifetime::system_time;
@@ -20,8 +20,8 @@ use zeroize::Zeroizing;
 
 use crate::config::Config;
 
-/// Every certificate starts at least this many seconds before it was issued. Releases up to the previous one use
-/// exactly this value.
+/// Every certificate starts at least this many seconds before it was issued. Releases up to the
+/// previous one use exactly this value.
 const MIN_BACK_DATING: u64 = 60;
 /// Lifetime of the issued certificates.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
@@ -49,26 +49,31 @@ impl Trust {
         let read = |path: &std::path::Path| -> Result<Zeroizing<String>, Failure> {
             text_of_file(read_bounded(path, MAX_PEM)?).or_exit(Exit::Usage)
         };
-        let (cert, key) = (read(&config.ca.cert)?, read(&config.ca.key)?);
+        let cert = read(&config.ca.cert)?;
+        let key = read(&config.ca.key)?;
         let ca = DomainCa::load(&config.clusterset, &cert, &key).or_exit(Exit::Usage)?;
         let Some(path) = &config.ca.trusted else {
             return Self::new(config.id, ca, Vec::new()).or_exit(Exit::Usage);
         };
+
         let invalid = |error: &(dyn std::error::Error + 'static)| {
             Failure::new(
                 Exit::Usage,
                 format!("ca.trusted: {}: {}", path.display(), chain(error)),
             )
         };
+
         let trusted =
             bundle_from_pem(&config.clusterset, &read(path)?).map_err(|error| invalid(&error))?;
         if let Some((_, error)) = BundleSet::from_bundles([&trusted]).1.first() {
             return Err(invalid(error));
         }
+
         Self::new(config.id, ca, trusted.authorities).or_exit(Exit::Usage)
     }
 
-    /// Issues the server certificate with `ca`. Certificates of the CAs in `trusted` are accepted as well.
+    /// Issues the server certificate with `ca`. Certificates of the CAs in `trusted` are accepted
+    /// as well.
     pub fn new(
         server: ServerId,
         ca: DomainCa,
@@ -76,11 +81,13 @@ impl Trust {
     ) -> Result<Self, TrustError> {
         trusted.retain(|other| *other != ca.ca_certificate());
         trusted.insert(0, ca.ca_certificate());
+
         let bundle = Bundle::new(ca.domain().clone(), trusted, 1, REFRESH_HINT);
         let (set, unusable) = BundleSet::from_bundles([&bundle]);
         for (domain, error) in unusable {
             tracing::error!(%domain, error = %chain(&error), "the certificate of the clusterset CA is not usable");
         }
+
         let trust = Self {
             server,
             ca,
@@ -88,6 +95,7 @@ impl Trust {
             identity: SharedIdentity::empty(),
             bundles: SharedBundles::new(set),
         };
+
         trust.renew_server_certificate()?;
         Ok(trust)
     }
@@ -122,31 +130,39 @@ impl Trust {
         self.ca.fingerprint()
     }
 
-    /// Issues a certificate chain to the agent of `cluster`, leaf first. The caller has authenticated the agent.
+    /// Issues a certificate chain to the agent of `cluster`, leaf first. The caller has
+    /// authenticated the agent.
     ///
-    /// If the cluster was removed before, the certificate starts later than `removed_at`, because older ones
-    /// are rejected.
+    /// If the cluster was removed before and has no recorded owner, the certificate starts later
+    /// than `removed_at`, because older ones are rejected.
     pub fn issue_agent_certificate(
         &self,
         cluster: &ClusterId,
+        owner: Owner,
         csr: &VerifiedCsr,
         removed_at: Option<UnixMillis>,
     ) -> Result<Vec<Vec<u8>>, TrustError> {
         let id = infra::agent_id(self.clusterset(), cluster);
-        // Certificates have a resolution of one second, and the clusterset's clock may be ahead of this one.
+
+        // Certificates have a resolution of one second, and the clusterset's clock may be ahead of
+        // this one.
         let earliest =
             removed_at.map(|at| SystemTime::UNIX_EPOCH + Duration::from_millis(at.plus(1_000).0));
         let now = earliest
             .unwrap_or(SystemTime::UNIX_EPOCH)
             .max(SystemTime::now());
         let mut lifetime = Lifetime::starting_at(now, CERTIFICATE_LIFETIME);
+
         if let Some(at) = removed_at {
             let earliest = i64::try_from(at.plus(1_000).0 / 1_000).unwrap_or(i64::MAX);
             lifetime.not_before = lifetime
                 .not_before
                 .max(earliest.saturating_sub_unsigned(MIN_BACK_DATING));
         }
-        let chain = self.ca.issue(csr, &id, lifetime)?;
+
+        let chain = self
+            .ca
+            .issue_described(csr, &id, Some(&owner.to_string()), lifetime)?;
         Ok(chain
             .into_iter()
             .map(|certificate| certificate.to_vec())
@@ -159,6 +175,7 @@ impl Trust {
         let by_end = lifetime
             .not_after
             .saturating_sub_unsigned(CERTIFICATE_LIFETIME.as_secs());
+
         UnixMillis(
             u64::try_from(by_start.max(by_end))
                 .unwrap_or(0)
@@ -170,11 +187,13 @@ impl Trust {
         let key = PrivateKey::generate()?;
         let csr = verify_csr(&key.csr()?.0).map_err(TrustError::Csr)?;
         let id = infra::server_id(self.clusterset(), self.server);
+
         let chain = self.ca.issue(
             &csr,
             &id,
             Lifetime::starting_at(SystemTime::now(), CERTIFICATE_LIFETIME),
         )?;
+
         self.identity.set(Identity::new(chain, &key)?);
         Ok(())
     }
@@ -187,9 +206,11 @@ impl Trust {
                 .and_then(|due| due.duration_since(SystemTime::now()).ok())
                 .unwrap_or_default();
             tokio::time::sleep(wait.min(CLOCK_CHECK_INTERVAL)).await;
+
             if due.is_some_and(|due| due > SystemTime::now()) {
                 continue;
             }
+
             match self.renew_server_certificate() {
                 Ok(()) => tracing::info!("server certificate renewed"),
                 Err(error) => {

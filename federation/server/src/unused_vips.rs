@@ -11,11 +11,14 @@ const MAX_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Pause between two checks whether VIPs are scarce.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// While this server leads, releases VIPs that were unused for `keep`, or for less time if VIPs are scarce. Runs forever.
+/// While this server leads, releases VIPs that were unused for `keep`, or for less time if VIPs are
+/// scarce. Runs forever.
 pub(crate) async fn release(node: Node, keep: Duration) {
     let interval = (keep / 24).min(MAX_INTERVAL);
     let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
-    let (mut leadership, mut last_regular) = (node.leadership(), Instant::now());
+    let mut leadership = node.leadership();
+    let mut last_regular = Instant::now();
+
     while leadership.wait_for(Leadership::is_leader).await.is_ok() {
         sleep(CHECK_INTERVAL).await;
         let now = node.now();
@@ -26,6 +29,7 @@ pub(crate) async fn release(node: Node, keep: Duration) {
                 .read(|state, _| state.has_unused_vips())
                 .then_some(keep_ms);
         }
+
         if let Some(keep_ms) = due
             && node.all_know_commands(1).await
             && let Err(error) = node

@@ -22,8 +22,8 @@ pub trait Authorize: Send + Sync + fmt::Debug {
     /// Allows or rejects `id`.
     fn authorize(&self, id: &SpiffeId) -> Result<(), NotAuthorized>;
 
-    /// Called before [`Self::authorize`] with the verified peer. An owner of connections stores it, to check existing
-    /// connections when bundles change.
+    /// Called before [`Self::authorize`] with the verified peer. An owner of connections stores it,
+    /// to check existing connections when bundles change.
     fn peer_verified(&self, _peer: &VerifiedPeer) {}
 }
 
@@ -70,7 +70,8 @@ impl Authorize for AllowOnly {
 /// Allows federation servers.
 #[derive(Debug, Clone)]
 pub struct FederationServers {
-    /// The clusterset; `None` accepts any, for a client that joins and knows only the hash of the CA.
+    /// The clusterset; `None` accepts any, for a client that joins and knows only the hash of the
+    /// CA.
     pub clusterset: Option<TrustDomain>,
 }
 

@@ -16,7 +16,8 @@ use crate::pem::{read_certificates, write_certificates};
 use crate::svid::{parse_certificate, trust_domain_of, uri_names, validity};
 use crate::verify::VerifiedPeer;
 
-/// Why a CA certificate of a bundle is ignored. The other certificates of the bundle are still used.
+/// Why a CA certificate of a bundle is ignored. The other certificates of the bundle are still
+/// used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BundleError {
     /// Too many CA certificates; none of them is used.
@@ -48,14 +49,15 @@ pub fn bundle_from_pem(domain: &TrustDomain, pem: &str) -> Result<Bundle, TrustE
     Ok(Bundle::new(domain.clone(), authorities, 0, 0))
 }
 
-/// Returns the trust domain that the CA certificates of a PEM text name in their SPIFFE id (X509-SVID section 3.1).
-/// `None` if they name none or several. The result is not authenticated.
+/// Returns the trust domain that the CA certificates of a PEM text name in their SPIFFE id
+/// (X509-SVID section 3.1). `None` if they name none or several. The result is not authenticated.
 pub fn domain_in_pem(pem: &str) -> Result<Option<TrustDomain>, TrustError> {
     let mut found: Option<TrustDomain> = None;
     for der in read_certificates(pem)? {
         let Ok(certificate) = parse_certificate(&der) else {
             continue;
         };
+
         for uri in uri_names(&certificate).unwrap_or_default() {
             match (&found, trust_domain_of(uri)) {
                 (_, None) => {}
@@ -65,6 +67,7 @@ pub fn domain_in_pem(pem: &str) -> Result<Option<TrustDomain>, TrustError> {
             }
         }
     }
+
     Ok(found)
 }
 
@@ -96,6 +99,7 @@ impl Anchor {
         if der.len() > MAX_CA_CERTIFICATE_BYTES {
             return Err(BundleError::TooLong(der.len()));
         }
+
         let certificate = parse_certificate(der).map_err(|_| BundleError::Malformed)?;
         let constraints = certificate
             .basic_constraints()
@@ -103,12 +107,14 @@ impl Anchor {
         let usage = certificate
             .key_usage()
             .map_err(|_| BundleError::Malformed)?;
+
         let Some(constraints) = constraints.filter(|c| c.value.ca) else {
             return Err(BundleError::NotCa);
         };
         if usage.is_some_and(|u| !u.value.key_cert_sign()) {
             return Err(BundleError::NotCa);
         }
+
         let uris = uri_names(&certificate).map_err(|_| BundleError::Malformed)?;
         if uris
             .iter()
@@ -116,9 +122,11 @@ impl Anchor {
         {
             return Err(BundleError::OtherDomain);
         }
+
         let trust = webpki::anchor_from_trusted_cert(der)
             .map_err(|_| BundleError::Malformed)?
             .to_owned();
+
         Ok(Self {
             id: ca_id(&trust),
             trust,
@@ -157,7 +165,8 @@ impl fmt::Debug for Anchor {
     }
 }
 
-/// The id of a CA: a hash of its name and key, which renewed and re-signed certificates of it share.
+/// The id of a CA: a hash of its name and key, which renewed and re-signed certificates of it
+/// share.
 pub(crate) fn ca_id(trust: &TrustAnchor<'_>) -> CaId {
     let name_and_key = Sha256::new()
         .chain_update(&trust.subject)
@@ -165,7 +174,8 @@ pub(crate) fn ca_id(trust: &TrustAnchor<'_>) -> CaId {
     CaId(name_and_key.finalize().into())
 }
 
-/// The CA certificates by trust domain. There is no access to all of them together, so they cannot be mixed up.
+/// The CA certificates by trust domain. There is no access to all of them together, so they cannot
+/// be mixed up.
 #[derive(Debug, Clone, Default)]
 pub struct BundleSet {
     domains: BTreeMap<TrustDomain, Domain>,
@@ -197,12 +207,14 @@ impl BundleSet {
             .collect()
     }
 
-    /// Creates the set from the valid CA certificates of all bundles, and returns the problems with the others. If a
-    /// bundle has no valid CA certificate, its trust domain is known, but no peer of it is trusted.
+    /// Creates the set from the valid CA certificates of all bundles, and returns the problems with
+    /// the others. If a bundle has no valid CA certificate, its trust domain is known, but no peer
+    /// of it is trusted.
     pub fn from_bundles<'a>(
         bundles: impl IntoIterator<Item = &'a Bundle>,
     ) -> (Self, Vec<(TrustDomain, BundleError)>) {
         let mut set = Self::default();
+
         let mut problems = Vec::new();
         for bundle in bundles {
             let domain = &bundle.trust_domain;
@@ -210,7 +222,9 @@ impl BundleSet {
                 problems.push((domain.clone(), BundleError::Duplicate));
                 continue;
             }
+
             let given = bundle.authorities.len();
+
             let mut anchors = Vec::new();
             if given > MAX_CA_CERTIFICATES {
                 problems.push((domain.clone(), BundleError::TooMany(given)));
@@ -222,7 +236,9 @@ impl BundleSet {
                     }
                 }
             }
-            let (retired, revoked) = (bundle.retired.clone(), bundle.revoked.clone());
+
+            let retired = bundle.retired.clone();
+            let revoked = bundle.revoked.clone();
             set.domains.insert(
                 domain.clone(),
                 Domain {
@@ -232,10 +248,12 @@ impl BundleSet {
                 },
             );
         }
+
         (set, problems)
     }
 
-    /// The CAs of a trust domain, the one that currently signs first. `None` if the trust domain is unknown.
+    /// The CAs of a trust domain, the one that currently signs first. `None` if the trust domain is
+    /// unknown.
     pub fn get(&self, domain: &TrustDomain) -> Option<&[Anchor]> {
         self.domains.get(domain).map(|known| &*known.anchors)
     }
@@ -246,6 +264,7 @@ impl BundleSet {
             .domains
             .get(peer.id.trust_domain())
             .map(|known| &known.revoked);
+
         revoked.is_some_and(|revoked| {
             // Usually there are no revocations, and nothing must be cloned.
             !revoked.is_empty()
@@ -254,15 +273,15 @@ impl BundleSet {
         })
     }
 
-    /// Whether a connection to a peer that was verified earlier may stay open. A CA that was rotated out cannot be used
-    /// for new connections, but existing ones continue.
+    /// Whether a connection to a peer that was verified earlier may stay open. A CA that was
+    /// rotated out cannot be used for new connections, but existing ones continue.
     pub fn still_trusts(&self, peer: &VerifiedPeer) -> bool {
         let known = self.domains.get(peer.id.trust_domain());
         known.is_some_and(|known| known.still_trusts(peer.ca_id)) && !self.revokes(peer)
     }
 
-    /// Whether this set revokes or removes something that `before` trusted, except by rotation. Used for relayed
-    /// connections, whose peers are unknown.
+    /// Whether this set revokes or removes something that `before` trusted, except by rotation.
+    /// Used for relayed connections, whose peers are unknown.
     pub fn withdraws_trust_of(&self, before: &Self) -> bool {
         before.domains.iter().any(|(domain, then)| {
             let Some(now) = self.domains.get(domain) else {

@@ -1,5 +1,5 @@
-//! Certificate requests (PKCS#10). Only the public key of a request is used. Requested names and extensions are
-//! ignored, because the issuer determines the identity.
+//! Certificate requests (PKCS#10). Only the public key of a request is used. Requested names and
+//! extensions are ignored, because the issuer determines the identity.
 
 use federation_model::token::KeyHash;
 use rcgen::{CertificateSigningRequestParams, SubjectPublicKeyInfo};
@@ -20,7 +20,6 @@ pub struct CsrDer(pub Vec<u8>);
 /// Why a request was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum CsrError {
-    /// Too long.
     #[error("certificate request has {0} bytes, more than {MAX_CSR_BYTES}")]
     TooLong(usize),
     /// Not a PKCS#10 request, or with trailing data.
@@ -49,8 +48,10 @@ pub fn verify_csr(der: &[u8]) -> Result<VerifiedCsr, CsrError> {
     let Ok(([], request)) = X509CertificationRequest::from_der(der) else {
         return Err(CsrError::Malformed);
     };
+
     CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(der))
         .map_err(CsrError::Unproven)?;
+
     // The key type comes from the public key itself, not from the signature algorithm.
     let raw = request.certification_request_info.subject_pki.raw;
     let spki = SubjectPublicKeyInfo::from_der(raw).map_err(CsrError::Unproven)?;
@@ -58,6 +59,7 @@ pub fn verify_csr(der: &[u8]) -> Result<VerifiedCsr, CsrError> {
     if kind != &rcgen::PKCS_ECDSA_P256_SHA256 && kind != &rcgen::PKCS_ECDSA_P384_SHA384 {
         return Err(CsrError::KeyKind);
     }
+
     Ok(VerifiedCsr {
         spki,
         hash: KeyHash(Sha256::digest(raw).into()),
@@ -116,9 +118,11 @@ mod tests {
             verify_csr(&vec![0x30; MAX_CSR_BYTES + 1]),
             Err(CsrError::TooLong(_))
         ));
+
         let mut der = PrivateKey::generate().unwrap().csr().unwrap().0;
         der.push(0);
         assert!(matches!(verify_csr(&der), Err(CsrError::Malformed)));
+
         let ed25519 = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
         let request = rcgen::CertificateParams::default()
             .serialize_request(&ed25519)

@@ -27,8 +27,9 @@ use crate::names::issued_by;
 use crate::pem;
 use crate::verify::verify_peer;
 
-/// Signs the leaf certificates of one trust domain. Its own certificate is self-signed or signed by a root that several
-/// trust domains share. In both cases the domain's bundle contains this CA and not the root.
+/// Signs the leaf certificates of one trust domain. Its own certificate is self-signed or signed by
+/// a root that several trust domains share. In both cases the domain's bundle contains this CA and
+/// not the root.
 pub struct DomainCa {
     domain: TrustDomain,
     id: CaId,
@@ -43,11 +44,13 @@ impl DomainCa {
         let key = PrivateKey::generate()?;
         let mut params = ca_params("Isthmus CA", key.public_hash(), lifetime, 0)?;
         params.subject_alt_names = vec![uri(format!("spiffe://{domain}"))?];
+
         let certificate = params
             .self_signed(&*key.pair())
             .map_err(TrustError::Issue)?
             .der()
             .clone();
+
         Self::from_parts(
             domain,
             CaChain::new(certificate, Vec::new()).map_err(TrustError::Ca)?,
@@ -55,8 +58,8 @@ impl DomainCa {
         )
     }
 
-    /// Loads a CA of `domain` from PEM. The first certificate is the CA's. Its issuers may follow, for peers that trust
-    /// the root.
+    /// Loads a CA of `domain` from PEM. The first certificate is the CA's. Its issuers may follow,
+    /// for peers that trust the root.
     ///
     /// # Errors
     /// If the chain is invalid, names another trust domain, or does not match the key.
@@ -78,8 +81,9 @@ impl DomainCa {
         Ok(ca)
     }
 
-    /// Issues a certificate and verifies it as a peer would. This detects unusual external CA certificates, whose leaf
-    /// certificates do not verify, at startup instead of at the first handshake.
+    /// Issues a certificate and verifies it as a peer would. This detects unusual external CA
+    /// certificates, whose leaf certificates do not verify, at startup instead of at the first
+    /// handshake.
     fn self_check(&self) -> Result<(), TrustError> {
         let key = PrivateKey::generate()?;
         let csr = verify_csr(&key.csr()?.0).map_err(TrustError::Csr)?;
@@ -103,8 +107,11 @@ impl DomainCa {
                 domain: domain.clone(),
                 source,
             })?;
+
         key.matches_certificate(chain.ca())?;
-        let (id, lifetime) = (anchor.id(), anchor.lifetime());
+
+        let id = anchor.id();
+        let lifetime = anchor.lifetime();
         Ok(Self {
             domain: domain.clone(),
             id,
@@ -164,8 +171,8 @@ impl DomainCa {
         hex::encode(self.fingerprint())
     }
 
-    /// Issues a certificate for `id` and the key of the request. Returns the leaf, this CA, and its issuers without the
-    /// root.
+    /// Issues a certificate for `id` and the key of the request. Returns the leaf, this CA, and its
+    /// issuers without the root.
     ///
     /// The leaf never outlives the CA. The caller must verify that the requester owns `id`.
     ///
@@ -180,7 +187,8 @@ impl DomainCa {
         self.issue_described(csr, id, None, lifetime)
     }
 
-    /// The same with a `description` in the subject. It only informs peers: the SPIFFE id alone identifies the workload.
+    /// The same with a `description` in the subject. It only informs peers: the SPIFFE id alone
+    /// identifies the workload.
     ///
     /// # Errors
     /// See [`DomainCa::issue`].
@@ -197,6 +205,7 @@ impl DomainCa {
                 asked: id.trust_domain().clone(),
             });
         }
+
         let expired = || TrustError::CaExpired {
             domain: self.domain.clone(),
         };
@@ -204,17 +213,22 @@ impl DomainCa {
             .within(self.lifetime)
             .ok_or_else(expired)?
             .dates()?;
+
         let mut params = CertificateParams::default();
         params.not_before = not_before;
         params.not_after = not_after;
         params.serial_number = Some(random_serial());
-        // With an empty subject, the SPIFFE id is the only name, and the SAN is critical (RFC 5280 section 4.2.1.6).
+
+        // With an empty subject, the SPIFFE id is the only name, and the SAN is critical (RFC 5280
+        // section 4.2.1.6).
         params.distinguished_name = DistinguishedName::new();
+
         if let Some(description) = description {
             params
                 .distinguished_name
                 .push(DnType::from_oid(&crate::svid::DESCRIPTION), description);
         }
+
         params.subject_alt_names = vec![uri(id.to_string())?];
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -223,12 +237,14 @@ impl DomainCa {
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
         params.use_authority_key_identifier_extension = true;
+
         let pair = self.key.pair();
         let issuer =
             Issuer::from_ca_cert_der(self.certificate(), &*pair).map_err(TrustError::Issue)?;
         let leaf = params
             .signed_by(csr.public_key(), &issuer)
             .map_err(TrustError::Issue)?;
+
         let leaf = issued_by(self.certificate(), &pair, leaf.der())?;
         Ok(std::iter::once(leaf)
             .chain(self.chain.presented().cloned())
@@ -249,12 +265,15 @@ pub(crate) fn ca_params(
     params.not_after = not_after;
     params.serial_number = Some(random_serial());
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(below));
+
     params.key_usages = vec![
         KeyUsagePurpose::KeyCertSign,
         KeyUsagePurpose::CrlSign,
         KeyUsagePurpose::DigitalSignature,
     ];
-    // The key hash distinguishes the CAs of one domain. The domain itself may not fit into a common name (64 bytes).
+
+    // The key hash distinguishes the CAs of one domain. The domain itself may not fit into a common
+    // name (64 bytes).
     let mut subject = DistinguishedName::new();
     let suffix: String = hex::encode(key.0).chars().take(16).collect();
     subject.push(DnType::CommonName, format!("{name} {suffix}"));
@@ -262,7 +281,8 @@ pub(crate) fn ca_params(
     Ok(params)
 }
 
-/// 16 random bytes, positive and not zero (RFC 5280 section 4.1.2.2), so that renewed certificates have new serials.
+/// 16 random bytes, positive and not zero (RFC 5280 section 4.1.2.2), so that renewed certificates
+/// have new serials.
 fn random_serial() -> SerialNumber {
     let mut bytes: [u8; 16] = rand::random();
     if let Some(first) = bytes.first_mut() {

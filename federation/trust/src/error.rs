@@ -1,5 +1,5 @@
-//! Errors with our own keys, certificates and TLS configurations. Errors in a peer's certificate are
-//! [`crate::PeerError`].
+//! Errors with our own keys, certificates and TLS configurations. Errors in a peer's certificate
+//! are [`crate::PeerError`].
 
 use federation_model::TrustDomain;
 

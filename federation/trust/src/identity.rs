@@ -20,8 +20,8 @@ mod shared;
 
 pub use shared::SharedIdentity;
 
-/// Our certificate chain, leaf first, and its key. The leaf follows the X509-SVID rules. [`Identity::verify`] checks
-/// the chain against bundles.
+/// Our certificate chain, leaf first, and its key. The leaf follows the X509-SVID rules.
+/// [`Identity::verify`] checks the chain against bundles.
 #[derive(Clone)]
 pub struct Identity {
     chain: Vec<CertificateDer<'static>>,
@@ -40,6 +40,7 @@ impl Identity {
         let leaf = chain.first().ok_or(TrustError::NoCertificate)?;
         let Svid { id, lifetime, .. } = Svid::parse(leaf).map_err(TrustError::Svid)?;
         let certified = Arc::new(certified_key(chain.clone(), key)?);
+
         Ok(Self {
             chain,
             key: key.clone(),
@@ -89,12 +90,14 @@ impl Identity {
 
     /// When to renew the certificate: after half of its lifetime. The caller adds jitter.
     ///
-    /// The time of [`BACK_DATING`] does not count. Otherwise a short-lived certificate would be due as soon as it is issued.
+    /// The time of [`BACK_DATING`] does not count. Otherwise a short-lived certificate would be due
+    /// as soon as it is issued.
     pub fn renew_at(&self) -> SystemTime {
         let Lifetime {
             not_before,
             not_after,
         } = self.lifetime;
+
         let issued = not_before.saturating_add_unsigned(BACK_DATING.as_secs());
         let start = if issued < not_after {
             issued
@@ -104,7 +107,8 @@ impl Identity {
         system_time(start.midpoint(not_after))
     }
 
-    /// Verifies the chain as a peer with `bundles` would at `now`. Call this before new credentials replace old ones.
+    /// Verifies the chain as a peer with `bundles` would at `now`. Call this before new credentials
+    /// replace old ones.
     pub fn verify(
         &self,
         bundles: &crate::BundleSet,

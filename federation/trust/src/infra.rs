@@ -1,5 +1,5 @@
-//! SPIFFE ids of Isthmus components. Servers, agents and operators belong to the clusterset's trust domain, gateways
-//! and workloads to the trust domain of their cluster.
+//! SPIFFE ids of Isthmus components. Servers, agents and operators belong to the clusterset's trust
+//! domain, gateways and workloads to the trust domain of their cluster.
 
 use federation_model::{ClusterId, Namespace, ServerId, SpiffeId, TrustDomain};
 
@@ -25,13 +25,15 @@ pub enum Role {
     Other,
 }
 
-/// Determines the role of an identity. Control-plane roles exist only in the clusterset's trust domain, data-plane
-/// roles only outside of it, so the CA of a cluster cannot create servers, agents or operators. A client that joins
-/// does not know the clusterset yet; with `None` only the path counts.
+/// Determines the role of an identity. Control-plane roles exist only in the clusterset's trust
+/// domain, data-plane roles only outside of it, so the CA of a cluster cannot create servers,
+/// agents or operators. A client that joins does not know the clusterset yet; with `None` only the
+/// path counts.
 pub fn role(id: &SpiffeId, clusterset: Option<&TrustDomain>) -> Role {
     let inside = clusterset.is_none_or(|domain| domain == id.trust_domain());
     let outside = clusterset.is_none_or(|domain| domain != id.trust_domain());
     let segments: Vec<&str> = id.path().split('/').skip(1).collect();
+
     let found = match segments.as_slice() {
         ["isthmus", "server", number] if inside => server_number(number).map(Role::Server),
         ["isthmus", "agent", cluster] if inside => cluster.parse().ok().map(Role::Agent),
@@ -45,13 +47,18 @@ pub fn role(id: &SpiffeId, clusterset: Option<&TrustDomain>) -> Role {
         }
         _ => None,
     };
+
     found.unwrap_or(Role::Other)
 }
 
 /// Parses a server id without leading zeros, so that each server has one SPIFFE id.
 fn server_number(text: &str) -> Option<ServerId> {
     let number: u64 = text.parse().ok()?;
-    (number.to_string() == text).then_some(ServerId(number))
+    if number.to_string() == text {
+        Some(ServerId(number))
+    } else {
+        None
+    }
 }
 
 /// `spiffe://<clusterset>/isthmus/server/<id>`.
@@ -69,7 +76,8 @@ pub fn gateway_id(domain: &TrustDomain) -> SpiffeId {
     known_good(format!("spiffe://{domain}/isthmus/gateway"))
 }
 
-/// `spiffe://<cluster's domain>/isthmus/agent`: the identity of the agent towards the gateways of its cluster.
+/// `spiffe://<cluster's domain>/isthmus/agent`: the identity of the agent towards the gateways of
+/// its cluster.
 pub fn cluster_agent_id(domain: &TrustDomain) -> SpiffeId {
     known_good(format!("spiffe://{domain}/isthmus/agent"))
 }
@@ -85,7 +93,8 @@ pub fn admin_id(
     format!("spiffe://{clusterset}/isthmus/admin/{name}").parse()
 }
 
-/// Trust domains, cluster ids and numbers contain only characters that a SPIFFE id allows, and are short enough.
+/// Trust domains, cluster ids and numbers contain only characters that a SPIFFE id allows, and are
+/// short enough.
 #[allow(
     clippy::expect_used,
     reason = "every part was validated by its own type"
@@ -107,6 +116,7 @@ mod tests {
             namespace: "demo".parse().unwrap(),
             account: "echo".to_owned(),
         };
+
         let cases = [
             (
                 "spiffe://lab/isthmus/server/7",
@@ -159,6 +169,7 @@ mod tests {
             ("spiffe://lab/ns/demo/sa/echo", Role::Other, workload),
             ("spiffe://east.lab/ns/demo/sa", Role::Other, Role::Other),
         ];
+
         for (text, with, without) in cases {
             let id: SpiffeId = text.parse().unwrap();
             assert_eq!(role(&id, Some(&lab)), with, "{text}");
@@ -174,6 +185,7 @@ mod tests {
             role(&server_id(&lab, ServerId(u64::MAX)), Some(&lab)),
             Role::Server(ServerId(u64::MAX))
         );
+
         assert_eq!(role(&agent_id(&lab, &east), Some(&lab)), Role::Agent(east));
         assert_eq!(
             role(&gateway_id(&"east.lab".parse().unwrap()), Some(&lab)),
@@ -183,6 +195,7 @@ mod tests {
             role(&admin_id(&lab, "ana").unwrap(), Some(&lab)),
             Role::Admin("ana".into())
         );
+
         for wrong in ["", "a/b", "..", "ä"] {
             assert!(admin_id(&lab, wrong).is_err(), "{wrong}");
         }

@@ -21,15 +21,16 @@ pub enum IssueError {
     Ca(#[source] TrustError),
 }
 
-/// Issues certificates for one trust domain. The caller must check that the requester may use the SPIFFE id.
+/// Issues certificates for one trust domain. The caller must check that the requester may use the
+/// SPIFFE id.
 pub trait CertificateIssuer: fmt::Debug + Send + Sync + 'static {
-    /// The trust domain.
     fn trust_domain(&self) -> TrustDomain;
 
     /// The id of the signing CA. Holders of certificates from other CAs need new ones.
     fn ca_id(&self) -> CaId;
 
-    /// Issues a certificate, with `description` in its subject. Returns its chain in DER, leaf first.
+    /// Issues a certificate, with `description` in its subject. Returns its chain in DER, leaf
+    /// first.
     ///
     /// # Errors
     /// If the id belongs to another trust domain, or the CA cannot sign.
@@ -74,6 +75,7 @@ pub trait CertificateIssuer: fmt::Debug + Send + Sync + 'static {
         let key = PrivateKey::generate().map_err(IssueError::Ca)?;
         let request = key.csr().map_err(IssueError::Ca)?;
         let request = csr::verify_csr(&request.0).map_err(IssueError::Request)?;
+
         let chain = self
             .sign(&request, id, description)?
             .into_iter()
@@ -99,7 +101,6 @@ impl LocalCa {
         }
     }
 
-    /// Replaces the CA.
     pub fn replace_ca(&self, ca: Arc<DomainCa>) {
         self.ca.store(ca);
     }
@@ -127,6 +128,7 @@ impl CertificateIssuer for LocalCa {
             .load()
             .issue_described(csr, id, description, lifetime)
             .map_err(IssueError::Ca)?;
+
         Ok(chain
             .into_iter()
             .map(|certificate| certificate.to_vec())

@@ -1,4 +1,5 @@
-//! The text format of join tokens: `isthmus1.<cluster>.<secret, base64url>.<SHA-256 of the clusterset's CA, hex>`.
+//! The text format of join tokens: `isthmus1.<cluster>.<secret, base64url>.<SHA-256 of the
+//! clusterset's CA, hex>`.
 //!
 //! The servers store only a hash of the secret.
 
@@ -94,11 +95,13 @@ fn decode_secret(text: &str) -> Result<Zeroizing<[u8; 32]>, InvalidJoinToken> {
     if text.len() > MAX_TOKEN {
         return Err(InvalidJoinToken::Secret);
     }
+
     let bytes = Zeroizing::new(
         URL_SAFE_NO_PAD
             .decode(text)
             .map_err(|_| InvalidJoinToken::Secret)?,
     );
+
     let secret = <[u8; 32]>::try_from(bytes.as_slice()).map_err(|_| InvalidJoinToken::Secret)?;
     Ok(Zeroizing::new(secret))
 }
@@ -106,7 +109,8 @@ fn decode_secret(text: &str) -> Result<Zeroizing<[u8; 32]>, InvalidJoinToken> {
 impl FromStr for JoinTokenText {
     type Err = InvalidJoinToken;
 
-    /// Ignores white space and a byte order mark, because tokens are stored in files and wrapped by mail programs.
+    /// Ignores white space and a byte order mark, because tokens are stored in files and wrapped by
+    /// mail programs.
     fn from_str(text: &str) -> Result<Self, InvalidJoinToken> {
         let mut secret = Zeroizing::new(String::with_capacity(text.len()));
         secret.extend(text.trim_start_matches('\u{feff}').split_whitespace());
@@ -114,20 +118,24 @@ impl FromStr for JoinTokenText {
         if text.len() > MAX_TOKEN {
             return Err(InvalidJoinToken::Prefix);
         }
+
         let mut parts = text.split('.');
         if parts.next() != Some(PREFIX) {
             return Err(InvalidJoinToken::Prefix);
         }
+
         let (Some(cluster), Some(secret), Some(ca), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
             return Err(InvalidJoinToken::Parts);
         };
+
         let mut ca_sha256 = [0; 32];
         let lower = ca.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
         if !lower || hex::decode_to_slice(ca, &mut ca_sha256).is_err() {
             return Err(InvalidJoinToken::CaHash);
         }
+
         Ok(Self {
             cluster: cluster.parse().map_err(InvalidJoinToken::Cluster)?,
             secret: decode_secret(secret)?,

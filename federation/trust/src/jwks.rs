@@ -1,4 +1,5 @@
-//! Bundles in SPIFFE format: a JWK set (SPIFFE Trust Domain and Bundle section 4, X509-SVID section 6.1).
+//! Bundles in SPIFFE format: a JWK set (SPIFFE Trust Domain and Bundle section 4, X509-SVID section
+//! 6.1).
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -12,15 +13,17 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 use crate::bundle_set::{Anchor, BundleError};
 use crate::svid::parse_certificate;
 
-/// Maximum size of a document, in bytes. Leaves room for all CA certificates of a bundle and for ignored keys.
+/// Maximum size of a document, in bytes. Leaves room for all CA certificates of a bundle and for
+/// ignored keys.
 pub const MAX_JWKS: usize = 1024 * 1024;
-/// Value of `use` for CA certificates. Keys with other values are ignored, as the standard requires.
+/// Value of `use` for CA certificates. Keys with other values are ignored, as the standard
+/// requires.
 const X509_SVID: &str = "x509-svid";
 
-/// Why a document is not a valid bundle. It is then ignored as a whole, and an earlier bundle stays in use.
+/// Why a document is not a valid bundle. It is then ignored as a whole, and an earlier bundle stays
+/// in use.
 #[derive(Debug, thiserror::Error)]
 pub enum JwksError {
-    /// Too large.
     #[error("bundle has {0} bytes, more than {MAX_JWKS}")]
     TooLarge(usize),
     /// Not JSON, or a field is missing, duplicated or of the wrong type.
@@ -79,17 +82,20 @@ pub fn to_jwks(bundle: &Bundle) -> String {
         .iter()
         .filter_map(|ca| jwk(&ca.0))
         .collect();
+
     let document = Document {
         keys,
         spiffe_sequence: bundle.sequence,
         spiffe_refresh_hint: bundle.refresh_hint,
     };
+
     // Cannot fail: the document contains only strings and numbers.
     serde_json::to_string_pretty(&document).unwrap_or_default()
 }
 
-/// Reads the bundle of `domain` from a JWK set. The document does not name its trust domain, so the caller must know it
-/// (SPIFFE Federation section 7.2). A CA certificate that names another trust domain is an error.
+/// Reads the bundle of `domain` from a JWK set. The document does not name its trust domain, so the
+/// caller must know it (SPIFFE Federation section 7.2). A CA certificate that names another trust
+/// domain is an error.
 ///
 /// # Errors
 /// See [`JwksError`]. A document without CA certificates is valid and revokes the trust domain.
@@ -97,12 +103,14 @@ pub fn from_jwks(domain: &TrustDomain, text: &str) -> Result<Bundle, JwksError> 
     if text.len() > MAX_JWKS {
         return Err(JwksError::TooLarge(text.len()));
     }
+
     let document: Document = serde_json::from_str(text).map_err(JwksError::Json)?;
     let mut authorities: Vec<CaCertificate> = Vec::new();
     let svid_keys = document
         .keys
         .iter()
         .filter(|key| key.usage.as_deref() == Some(X509_SVID));
+
     // Only the first certificate of an entry counts. Entries without certificates are ignored.
     for (at, text) in svid_keys.filter_map(|key| key.x5c.first()).enumerate() {
         let der = STANDARD
@@ -113,14 +121,17 @@ pub fn from_jwks(domain: &TrustDomain, text: &str) -> Result<Bundle, JwksError> 
             number: at + 1,
             source,
         })?;
+
         let ca = CaCertificate(der);
         if !authorities.contains(&ca) {
             authorities.push(ca);
         }
+
         if authorities.len() > MAX_CA_CERTIFICATES {
             return Err(JwksError::TooMany);
         }
     }
+
     Ok(Bundle::new(
         domain.clone(),
         authorities,
@@ -143,6 +154,7 @@ fn jwk(der: &[u8]) -> Option<Jwk> {
 /// The public key as in RFC 7518, for readers that do not parse the certificate.
 fn public_key(key: &SubjectPublicKeyInfo<'_>) -> Option<Jwk> {
     let text = |bytes: &[u8]| Some(URL_SAFE_NO_PAD.encode(bytes));
+
     match key.parsed().ok()? {
         PublicKey::EC(point) => {
             // Uncompressed point: 4, then x and y of equal length.
@@ -154,7 +166,10 @@ fn public_key(key: &SubjectPublicKeyInfo<'_>) -> Option<Jwk> {
                 (4, 66, 66) => "P-521",
                 _ => return None,
             };
-            let (kty, crv) = ("EC".to_owned(), Some(crv.to_owned()));
+
+            let kty = "EC".to_owned();
+            let crv = Some(crv.to_owned());
+
             Some(Jwk {
                 kty,
                 crv,
@@ -164,7 +179,8 @@ fn public_key(key: &SubjectPublicKeyInfo<'_>) -> Option<Jwk> {
             })
         }
         PublicKey::RSA(rsa) => {
-            let (n, e) = (text(unsigned(rsa.modulus)), text(unsigned(rsa.exponent)));
+            let n = text(unsigned(rsa.modulus));
+            let e = text(unsigned(rsa.exponent));
             Some(Jwk {
                 kty: "RSA".to_owned(),
                 n,

@@ -26,7 +26,8 @@ use crate::error::TrustError;
 use crate::lifetime::Lifetime;
 use crate::pem::normalize;
 
-/// A private key. Clones share it, and the last one zeroes the memory. `Debug` shows only the hash of the public key.
+/// A private key. Clones share it, and the last one zeroes the memory. `Debug` shows only the hash
+/// of the public key.
 #[derive(Clone)]
 pub struct PrivateKey(Arc<Wiped>);
 
@@ -67,8 +68,8 @@ impl PrivateKey {
         pair.map(Self::of).map_err(TrustError::Key)
     }
 
-    /// Reads the first private key of a PEM text: PKCS#8, SEC1 or PKCS#1. Other sections, such as OpenSSL's curve
-    /// parameters, are ignored.
+    /// Reads the first private key of a PEM text: PKCS#8, SEC1 or PKCS#1. Other sections, such as
+    /// OpenSSL's curve parameters, are ignored.
     ///
     /// # Errors
     /// When there is no key, or it is encrypted.
@@ -78,6 +79,7 @@ impl PrivateKey {
         {
             return Err(TrustError::Encrypted);
         }
+
         let der = PrivateKeyDer::from_pem_slice(normalize(pem).as_bytes())
             .map_err(|_| TrustError::NoKey)?;
         KeyPair::try_from(&pkcs8(&der)?)
@@ -105,7 +107,8 @@ impl PrivateKey {
         Zeroizing::new(self.0.0.serialize_pem())
     }
 
-    /// Creates a certificate request. It contains no name, because the issuer determines the identity.
+    /// Creates a certificate request. It contains no name, because the issuer determines the
+    /// identity.
     pub fn csr(&self) -> Result<CsrDer, TrustError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
@@ -115,17 +118,19 @@ impl PrivateKey {
         Ok(CsrDer(request.der().to_vec()))
     }
 
-    /// Creates a PEM request for a CA certificate of `domain`. It contains all required extensions, for CAs that copy
-    /// them.
+    /// Creates a PEM request for a CA certificate of `domain`. It contains all required extensions,
+    /// for CAs that copy them.
     ///
     /// # Errors
     /// When the request cannot be signed.
     pub fn ca_request(&self, domain: &TrustDomain) -> Result<String, TrustError> {
         let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::ZERO);
         let mut params = ca_params("Isthmus CA", self.public_hash(), lifetime, 0)?;
+
         // The signing CA assigns the serial number.
         params.serial_number = None;
         params.subject_alt_names = vec![uri(format!("spiffe://{domain}"))?];
+
         let request = params
             .serialize_request(&self.0.0)
             .and_then(|request| request.pem());
@@ -155,6 +160,7 @@ fn pkcs8(key: &PrivateKeyDer<'_>) -> Result<PrivatePkcs8KeyDer<'static>, TrustEr
                 &ECDSA_P256_SHA256_ASN1_SIGNING,
                 &ECDSA_P384_SHA384_ASN1_SIGNING,
             ];
+
             let pair = curves.into_iter().find_map(|curve| {
                 EcdsaKeyPair::from_private_key_der(curve, key.secret_sec1_der()).ok()
             });
@@ -171,6 +177,7 @@ fn pkcs8(key: &PrivateKeyDer<'_>) -> Result<PrivatePkcs8KeyDer<'static>, TrustEr
         }
         _ => return Err(TrustError::NoKey),
     };
+
     Ok(written.into())
 }
 

@@ -1,7 +1,9 @@
-//! SPIFFE identities over X.509: issuing certificates, verifying peers, and the rustls configurations of all daemons.
+//! SPIFFE identities over X.509: issuing certificates, verifying peers, and the rustls
+//! configurations of all daemons.
 //!
-//! Each trust domain has its own bundle. A certificate of trust domain A is only verified against the bundle of A. This
-//! crate opens no sockets, starts no tasks, and never prints private keys or token secrets.
+//! Each trust domain has its own bundle. A certificate of trust domain A is only verified against
+//! the bundle of A. This crate opens no sockets, starts no tasks, and never prints private keys or
+//! token secrets.
 //!
 //! Start with [`domain_ca`] (issuing), [`verify`] (peers) and [`tls`] (rustls).
 
@@ -19,6 +21,7 @@ pub mod jwks;
 pub mod key;
 pub mod lifetime;
 mod names;
+pub mod owner;
 pub mod peer_error;
 pub mod pem;
 pub mod provider;

@@ -37,7 +37,12 @@ impl Lifetime {
             not_before: self.not_before.max(outer.not_before),
             not_after: self.not_after.min(outer.not_after),
         };
-        (inner.not_before < inner.not_after).then_some(inner)
+
+        if inner.not_before < inner.not_after {
+            Some(inner)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn dates(self) -> Result<(OffsetDateTime, OffsetDateTime), TrustError> {
@@ -56,7 +61,8 @@ pub fn unix_seconds(at: SystemTime) -> i64 {
     }
 }
 
-/// Converts seconds since the Unix epoch. Returns the epoch itself if `SystemTime` cannot represent the value.
+/// Converts seconds since the Unix epoch. Returns the epoch itself if `SystemTime` cannot represent
+/// the value.
 #[must_use]
 pub fn system_time(seconds: i64) -> SystemTime {
     let distance = Duration::from_secs(seconds.unsigned_abs());
@@ -83,10 +89,12 @@ mod tests {
                 not_after: 1_003_600
             }
         );
+
         let outer = Lifetime {
             not_before: 0,
             not_after: 1_000_100,
         };
+
         assert_eq!(
             life.within(outer),
             Some(Lifetime {
@@ -94,6 +102,7 @@ mod tests {
                 not_after: 1_000_100
             })
         );
+
         assert_eq!(
             life.within(Lifetime {
                 not_before: 0,

@@ -1,5 +1,6 @@
-//! Writes the names of certificates exactly. rcgen keeps one value for each attribute, but companies often have names such
-//! as `DC=example, DC=com`, and a path is valid only if the names are equal.
+//! Writes the names of certificates exactly. rcgen keeps one value for each attribute, but
+//! companies often have names such as `DC=example, DC=com`, and a path is valid only if the names
+//! are equal.
 
 use rcgen::{KeyPair, SigningKey};
 use rustls_pki_types::CertificateDer;
@@ -17,15 +18,15 @@ pub(crate) fn issued_by(
     key: &KeyPair,
     certificate: &CertificateDer<'static>,
 ) -> Result<CertificateDer<'static>, TrustError> {
-    let (ca, parsed) = (parse_certificate(ca), parse_certificate(certificate));
-    let (ca, parsed) = (
-        ca.map_err(TrustError::Svid)?,
-        parsed.map_err(TrustError::Svid)?,
-    );
+    let ca = parse_certificate(ca);
+    let parsed = parse_certificate(certificate);
+    let ca = ca.map_err(TrustError::Svid)?;
+    let parsed = parsed.map_err(TrustError::Svid)?;
     let issuer = ca.subject().as_raw();
     if parsed.issuer().as_raw() == issuer {
         return Ok(certificate.clone());
     }
+
     with_names(certificate, issuer, None, key).ok_or(TrustError::Name)
 }
 
@@ -38,13 +39,18 @@ pub(crate) fn with_names(
 ) -> Option<CertificateDer<'static>> {
     let sequence = |elements: &[&[u8]]| Sequence::new(elements.concat().into()).to_der_vec().ok();
     let parts = elements(certificate)?;
-    let (contents, algorithm) = (*parts.first()?, *parts.get(1)?);
-    // Version, serial number, algorithm, issuer, validity, subject, key, extensions (RFC 5280 section 4.1).
+    let contents = *parts.first()?;
+    let algorithm = *parts.get(1)?;
+
+    // Version, serial number, algorithm, issuer, validity, subject, key, extensions (RFC 5280
+    // section 4.1).
     let mut fields = elements(contents)?;
     *fields.get_mut(3)? = issuer;
+
     if let Some(subject) = subject {
         *fields.get_mut(5)? = subject;
     }
+
     let contents = sequence(&fields)?;
     let signature = BitString::new(0, &key.sign(&contents).ok()?)
         .to_der_vec()
@@ -55,11 +61,14 @@ pub(crate) fn with_names(
 /// The elements of a sequence, each encoded.
 fn elements(sequence: &[u8]) -> Option<Vec<&[u8]>> {
     let (_, sequence) = Any::from_der(sequence).ok()?;
-    let (mut rest, mut found) = (sequence.data, Vec::new());
+    let mut rest = sequence.data;
+    let mut found = Vec::new();
+
     while !rest.is_empty() {
         let (after, _) = Any::from_der(rest).ok()?;
         found.push(rest.get(..rest.len() - after.len())?);
         rest = after;
     }
+
     Some(found)
 }

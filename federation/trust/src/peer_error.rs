@@ -48,7 +48,8 @@ pub enum PeerError {
     /// The trust domain of the leaf is unknown.
     #[error("there is no bundle for trust domain {0}")]
     UnknownTrustDomain(TrustDomain),
-    /// The trust domain is known, but has no valid CA at this time. An empty bundle revokes a trust domain.
+    /// The trust domain is known, but has no valid CA at this time. An empty bundle revokes a trust
+    /// domain.
     #[error("the bundle of trust domain {0} has no CA that is currently valid")]
     NoValidCa(TrustDomain),
     /// No path leads from the leaf to a CA of its own trust domain.
@@ -114,8 +115,9 @@ impl PeerError {
         }
     }
 
-    /// Converts the error for rustls, which derives the alert from it. All unknown CAs give `unknown_ca`, and all
-    /// missing permissions `access_denied`, so that the peer learns no details.
+    /// Converts the error for rustls, which derives the alert from it. All unknown CAs give
+    /// `unknown_ca`, and all missing permissions `access_denied`, so that the peer learns no
+    /// details.
     pub(crate) fn into_tls(self) -> rustls::Error {
         let error = match self {
             Self::NoCertificate => return rustls::Error::NoCertificatesPresented,
@@ -143,11 +145,12 @@ impl PeerError {
             | Self::NotPinned(_)
             | Self::Id(_) => CertificateError::Other(OtherError(Arc::new(self))),
         };
+
         error.into()
     }
 
-    /// The reason label of a failed handshake, if the peer's certificate caused the failure. Less precise than
-    /// [`Self::reason`]: every unknown CA is `unknown_issuer`.
+    /// The reason label of a failed handshake, if the peer's certificate caused the failure. Less
+    /// precise than [`Self::reason`]: every unknown CA is `unknown_issuer`.
     pub fn reason_of_tls(error: &rustls::Error) -> Option<&'static str> {
         match error {
             rustls::Error::NoCertificatesPresented => Some("no_certificate"),
@@ -176,6 +179,7 @@ fn unix_time(seconds: i64) -> UnixTime {
 /// What an operator can do about a failed handshake; `None` if the error says it already.
 pub fn explain_tls(error: &rustls::Error) -> Option<String> {
     let seconds = |time: &UnixTime| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+
     match error {
         rustls::Error::InvalidCertificate(error) => match error {
             CertificateError::ExpiredContext { time, not_after } => Some(

@@ -31,12 +31,14 @@ fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
         body.len() + body.len() / 64 + 2 * label.len() + 64,
     ));
     text.extend([BEGIN, label, DASHES]);
+
     for (index, c) in body.chars().enumerate() {
         if index % 64 == 0 {
             text.push('\n');
         }
         text.push(c);
     }
+
     text.extend(["\n", END, label, DASHES, "\n"]);
     text
 }
@@ -52,6 +54,7 @@ pub fn read_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, Tru
     if text.contains(TRUSTED) {
         chain = chain.into_iter().map(without_trust_settings).collect();
     }
+
     match chain.as_slice() {
         [] if text.contains("PRIVATE KEY-----") => Err(TrustError::KeyInsteadOfCertificate),
         [] => Err(TrustError::NoCertificate),
@@ -77,9 +80,11 @@ pub fn text_of_file(bytes: Vec<u8>) -> Result<Zeroizing<String>, TrustError> {
     if let Some(text) = decode_text(&bytes) {
         return Ok(text);
     }
+
     if parse_certificate(&CertificateDer::from(bytes.as_slice())).is_ok() {
         return Ok(write("CERTIFICATE", &bytes));
     }
+
     let label = match PrivateKeyDer::try_from(bytes.as_slice()) {
         Ok(PrivateKeyDer::Pkcs8(_)) => "PRIVATE KEY",
         Ok(PrivateKeyDer::Sec1(_)) => "EC PRIVATE KEY",
@@ -111,24 +116,29 @@ pub fn decode_utf16(bytes: &[u8]) -> Option<Result<String, String>> {
         [0xFE, 0xFF, rest @ ..] => (rest, u16::from_be_bytes),
         _ => return None,
     };
+
     let (units, odd) = rest.as_chunks::<2>();
     let mut text = String::with_capacity(rest.len() * 2);
+
     for decoded in char::decode_utf16(units.iter().map(|two| unit(*two))) {
         let Ok(decoded) = decoded else {
             return Some(Err(text));
         };
         text.push(decoded);
     }
+
     Some(if odd.is_empty() { Ok(text) } else { Err(text) })
 }
 
-/// Writes each section of a PEM text with the line ends that the parser needs. People paste sections without a line end
-/// between them, indented, in one line, or with `\n` as two characters. Text outside of sections is dropped.
+/// Writes each section of a PEM text with the line ends that the parser needs. People paste
+/// sections without a line end between them, indented, in one line, or with `\n` as two characters.
+/// Text outside of sections is dropped.
 pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
     // The capacity prevents copies of keys in freed memory.
     let mut clean = Zeroizing::new(String::with_capacity(
         text.len() + 4 * text.matches(BEGIN).count(),
     ));
+
     let mut rest = text;
     while let Some((_, section)) = rest.split_once(BEGIN) {
         let Some(((label, body), after)) = section
@@ -139,16 +149,19 @@ pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
             clean.extend([BEGIN, section]);
             break;
         };
+
         let label = match label {
             "X509 CERTIFICATE" | "X.509 CERTIFICATE" | TRUSTED => "CERTIFICATE",
             "NEW CERTIFICATE REQUEST" => "CERTIFICATE REQUEST",
             label => label,
         };
+
         clean.extend([BEGIN, label, DASHES, "\n"]);
         clean.extend(body.split("\\n").flat_map(str::split_whitespace));
         clean.extend(["\n", END, label, DASHES, "\n"]);
         rest = after;
     }
+
     clean
 }
 

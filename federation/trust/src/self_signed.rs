@@ -45,10 +45,12 @@ impl SelfSigned {
     /// # Errors
     /// If one of them is invalid, or they do not match.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, TrustError> {
-        let (chain, private_key) = (read_certificates(certificate)?, PrivateKey::from_pem(key)?);
+        let chain = read_certificates(certificate)?;
+        let private_key = PrivateKey::from_pem(key)?;
         let lifetime = lifetime_of(chain.first().ok_or(TrustError::NoCertificate)?)
             .map_err(TrustError::Svid)?;
         let key = Arc::new(certified_key(chain, &private_key)?);
+
         Ok(Self {
             pem: certificate.to_owned(),
             key,

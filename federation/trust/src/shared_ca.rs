@@ -1,4 +1,5 @@
-//! CA keys that several clusters use. Each of these clusters can issue certificates for the identities of the others.
+//! CA keys that several clusters use. Each of these clusters can issue certificates for the
+//! identities of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,8 @@ use federation_model::{Bundle, ClusterId};
 
 use crate::bundle_set::BundleSet;
 
-/// The groups of clusters that use the same CA key. Takes all clusters with the bundles of their trust domains.
+/// The groups of clusters that use the same CA key. Takes all clusters with the bundles of their
+/// trust domains.
 pub fn clusters_with_same_ca_key<'a>(
     clusters: impl IntoIterator<Item = (&'a ClusterId, &'a Bundle)>,
 ) -> BTreeSet<BTreeSet<ClusterId>> {
@@ -20,6 +22,7 @@ pub fn clusters_with_same_ca_key<'a>(
                 .insert(cluster.clone());
         }
     }
+
     by_key
         .into_values()
         .filter(|clusters| clusters.len() > 1)
@@ -45,7 +48,9 @@ mod tests {
 
     #[test]
     fn clusters_with_the_same_key_are_found_by_any_of_their_cas() {
-        let (shared, own) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let shared = KeyPair::generate().unwrap();
+
+        let own = KeyPair::generate().unwrap();
         let bundles = [
             ("east", vec![ca("one", &shared)]),
             ("north", vec![ca("one", &own)]),
@@ -59,11 +64,13 @@ mod tests {
                 ],
             ),
         ];
+
         let bundles = bundles.map(|(cluster, cas)| {
             let cluster: ClusterId = cluster.parse().unwrap();
             let bundle = Bundle::new(format!("{cluster}.lab").parse().unwrap(), cas, 1, 0);
             (cluster, bundle)
         });
+
         let found =
             clusters_with_same_ca_key(bundles.iter().map(|(cluster, bundle)| (cluster, bundle)));
         let expected = BTreeSet::from(["east", "west"].map(|cluster| cluster.parse().unwrap()));

@@ -1,4 +1,5 @@
-//! Parses X509-SVIDs and checks the rules that do not depend on the issuer (X509-SVID sections 2 to 5).
+//! Parses X509-SVIDs and checks the rules that do not depend on the issuer (X509-SVID sections 2 to
+//! 5).
 
 use std::sync::Arc;
 
@@ -30,9 +31,10 @@ pub struct Svid {
 }
 
 impl Svid {
-    /// Parses a leaf certificate. It must not be a CA, must have exactly one URI SAN, which is a SPIFFE id with a path,
-    /// and must have the key usage `digitalSignature` without `keyCertSign` and `cRLSign`. Extended key usage, if
-    /// present, must include server and client authentication.
+    /// Parses a leaf certificate. It must not be a CA, must have exactly one URI SAN, which is a
+    /// SPIFFE id with a path, and must have the key usage `digitalSignature` without `keyCertSign`
+    /// and `cRLSign`. Extended key usage, if present, must include server and client
+    /// authentication.
     pub fn parse(leaf: &CertificateDer<'_>) -> Result<Self, PeerError> {
         let certificate = parse_certificate(leaf)?;
         let constraints = certificate
@@ -41,6 +43,7 @@ impl Svid {
         if constraints.is_some_and(|c| c.value.ca) {
             return Err(PeerError::LeafIsCa);
         }
+
         let usage = certificate
             .key_usage()
             .map_err(|_| PeerError::Malformed)?
@@ -48,26 +51,31 @@ impl Svid {
         if usage.value.key_cert_sign() || usage.value.crl_sign() {
             return Err(PeerError::LeafMaySign);
         }
+
         if !usage.value.digital_signature() {
             return Err(PeerError::KeyUsage);
         }
+
         let extended = certificate
             .extended_key_usage()
             .map_err(|_| PeerError::Malformed)?;
         if extended.is_some_and(|e| !(e.value.server_auth && e.value.client_auth)) {
             return Err(PeerError::ExtendedKeyUsage);
         }
+
         let mut uris = uri_names(&certificate)?.into_iter();
         let id = match (uris.next(), uris.next()) {
             (Some(uri), None) => uri.parse().map_err(PeerError::Id)?,
             (None, _) => return Err(PeerError::NoId),
             (Some(_), Some(_)) => return Err(PeerError::SeveralIds),
         };
+
         let serial = Serial::new(certificate.raw_serial()).ok_or(PeerError::Malformed)?;
         let mut attributes = certificate.subject().iter_attributes();
         let description =
             attributes.find(|it| it.attr_type().iter().is_some_and(|oid| oid.eq(DESCRIPTION)));
         let description = description.and_then(|it| it.as_str().ok()).map(Arc::from);
+
         Ok(Self {
             id,
             lifetime: validity(&certificate),
@@ -100,6 +108,7 @@ pub(crate) fn uri_names<'a>(
     let names = names
         .map(|n| n.value.general_names.as_slice())
         .unwrap_or_default();
+
     let uri = |name: &'a GeneralName<'_>| match name {
         GeneralName::URI(uri) => Some(*uri),
         _ => None,
@@ -107,8 +116,8 @@ pub(crate) fn uri_names<'a>(
     Ok(names.iter().filter_map(uri).collect())
 }
 
-/// The trust domain that the URI name of a CA certificate stands for. The SPIFFE standard itself also writes it with a
-/// final slash.
+/// The trust domain that the URI name of a CA certificate stands for. The SPIFFE standard itself
+/// also writes it with a final slash.
 pub(crate) fn trust_domain_of(uri: &str) -> Option<TrustDomain> {
     let (scheme, name) = uri.split_once("://")?;
     let name = name.strip_suffix('/').unwrap_or(name).to_ascii_lowercase();

@@ -1,8 +1,8 @@
 //! rustls configurations that verify peers with [`crate::verify`] and [`crate::authorize`].
 //!
-//! Session resumption is disabled on both sides. A resumed session skips certificate verification, so a peer that was
-//! revoked, expired or lost its authorization could reconnect. Connections between daemons are long-lived, so full
-//! handshakes cost little.
+//! Session resumption is disabled on both sides. A resumed session skips certificate verification,
+//! so a peer that was revoked, expired or lost its authorization could reconnect. Connections
+//! between daemons are long-lived, so full handshakes cost little.
 
 use std::sync::Arc;
 
@@ -47,7 +47,8 @@ pub enum ClientAuth {
     Required,
     /// Clients may connect without a certificate, for example to exchange a join token for one.
     Optional,
-    /// Like `Optional`, with [`verify_for_renewal`](crate::verify::verify_for_renewal). Each request must be authenticated again.
+    /// Like `Optional`, with [`verify_for_renewal`](crate::verify::verify_for_renewal). Each
+    /// request must be authenticated again.
     OptionalOrRenewable,
 }
 
@@ -89,19 +90,22 @@ pub fn server_config(tls: ServerTls) -> Result<Arc<ServerConfig>, TrustError> {
         .map_err(TrustError::Tls)?
         .with_client_cert_verifier(Arc::new(verifier))
         .with_cert_resolver(Arc::new(tls.identity));
+
     config.alpn_protocols = tls.alpn;
     config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }
 
-/// Builds a client configuration. The server name of each connection is sent as SNI and not verified.
+/// Builds a client configuration. The server name of each connection is sent as SNI and not
+/// verified.
 pub fn client_config(tls: ClientTls) -> Result<Arc<ClientConfig>, TrustError> {
     let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&VERSIONS)
         .map_err(TrustError::Tls)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(ServerVerifier::new(tls.server)));
+
     let mut config = match tls.identity {
         Some(identity) => builder.with_client_cert_resolver(Arc::new(identity)),
         None => builder.with_no_client_auth(),

@@ -1,5 +1,5 @@
-//! Verifies a peer's certificate chain: the X509-SVID rules, then an RFC 5280 path to a CA of the leaf's own trust
-//! domain.
+//! Verifies a peer's certificate chain: the X509-SVID rules, then an RFC 5280 path to a CA of the
+//! leaf's own trust domain.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ use crate::svid::{Svid, lifetime_of, parse_certificate};
 
 /// Maximum number of certificates that a peer may present, including the leaf.
 pub const MAX_CHAIN: usize = 8;
-/// How long after its expiry the certificate of an agent can be renewed, so that a cluster that was off needs no new token.
+/// How long after its expiry the certificate of an agent can be renewed, so that a cluster that was
+/// off needs no new token.
 pub const RENEWAL_GRACE: Duration = Duration::from_secs(90 * 86_400);
 
 /// The identity of a peer whose certificate chain was verified.
@@ -52,17 +53,20 @@ pub fn verify_peer(
         description,
         ..
     } = Svid::parse(leaf)?;
+
     let domain = id.trust_domain();
     let anchors = bundles
         .get(domain)
         .ok_or_else(|| PeerError::UnknownTrustDomain(domain.clone()))?;
     let ca_id = verify_path(leaf, intermediates, anchors, domain, now)?;
+
     let peer = VerifiedPeer {
         id,
         ca_id,
         serial,
         description,
     };
+
     if bundles.revokes(&peer) {
         Err(PeerError::Revoked)
     } else {
@@ -70,8 +74,8 @@ pub fn verify_peer(
     }
 }
 
-/// Like [`verify_peer`], but the certificate of an agent may have expired up to [`RENEWAL_GRACE`] ago. Such a certificate is good
-/// only for its renewal.
+/// Like [`verify_peer`], but the certificate of an agent may have expired up to [`RENEWAL_GRACE`]
+/// ago. Such a certificate is good only for its renewal.
 ///
 /// # Errors
 /// See [`verify_peer`].
@@ -88,6 +92,7 @@ pub fn verify_for_renewal(
         .as_secs()
         .checked_sub(not_after)
         .is_some_and(|ago| ago <= RENEWAL_GRACE.as_secs());
+
     let at = if is_agent && is_in_grace {
         UnixTime::since_unix_epoch(Duration::from_secs(not_after))
     } else {
@@ -96,8 +101,9 @@ pub fn verify_for_renewal(
     verify_peer(chain, bundles, at)
 }
 
-/// Verifies a chain against the one CA certificate with this SHA-256, which the peer must present. The CA may sign for
-/// any trust domain: this is for the first contact, when the client knows only the hash.
+/// Verifies a chain against the one CA certificate with this SHA-256, which the peer must present.
+/// The CA may sign for any trust domain: this is for the first contact, when the client knows only
+/// the hash.
 pub fn verify_pinned(
     chain: &[CertificateDer<'_>],
     ca_sha256: &[u8; 32],
@@ -109,12 +115,14 @@ pub fn verify_pinned(
         .iter()
         .find(|certificate| Sha256::digest(certificate).as_slice() == ca_sha256)
         .ok_or_else(|| PeerError::NotPinned(id.trust_domain().clone()))?;
+
     let bundle = Bundle::new(
         id.trust_domain().clone(),
         vec![CaCertificate(pinned.to_vec())],
         0,
         0,
     );
+
     let (bundles, _unusable) = BundleSet::from_bundles([&bundle]);
     verify_peer(chain, &bundles, now)
 }
@@ -142,19 +150,23 @@ fn verify_path(
     now: UnixTime,
 ) -> Result<CaId, PeerError> {
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    // RFC 5280 leaves the dates of trust anchors to the application. Expired CAs are not trusted here.
+
+    // RFC 5280 leaves the dates of trust anchors to the application. Expired CAs are not trusted
+    // here.
     let is_valid =
         |a: &&Anchor| (a.lifetime().not_before..=a.lifetime().not_after).contains(&seconds);
     let anchors: Vec<&Anchor> = anchors.iter().filter(is_valid).collect();
     if anchors.is_empty() {
         return Err(PeerError::NoValidCa(domain.clone()));
     }
+
     let trust: Vec<_> = anchors
         .iter()
         .map(|anchor| anchor.trust().clone())
         .collect();
     let acceptable = |path: &VerifiedPath<'_>| check_authorities(path, &anchors);
     let leaf = EndEntityCert::try_from(leaf).map_err(|error| convert_error(error, domain))?;
+
     let path = leaf.verify_for_usage(
         provider().signature_verification_algorithms.all,
         &trust,
@@ -164,6 +176,7 @@ fn verify_path(
         None,
         Some(&acceptable),
     );
+
     let path = path.map_err(|error| convert_error(error, domain))?;
     let found = anchors
         .iter()
@@ -177,7 +190,8 @@ fn is_end_of(anchor: &Anchor, path: &VerifiedPath<'_>) -> bool {
         && anchor.trust().subject == path.anchor().subject
 }
 
-/// Checks what webpki does not: the path length of the trust anchor, and the key usage of the intermediate CAs.
+/// Checks what webpki does not: the path length of the trust anchor, and the key usage of the
+/// intermediate CAs.
 fn check_authorities(path: &VerifiedPath<'_>, anchors: &[&Anchor]) -> Result<(), webpki::Error> {
     let between = u32::try_from(path.intermediate_certificates().count()).unwrap_or(u32::MAX);
     let allowed = anchors.iter().any(|anchor| {
@@ -186,6 +200,7 @@ fn check_authorities(path: &VerifiedPath<'_>, anchors: &[&Anchor]) -> Result<(),
     if !allowed {
         return Err(webpki::Error::PathLenConstraintViolated);
     }
+
     for certificate in path.intermediate_certificates() {
         let der = certificate.der();
         let parsed = parse_certificate(&der).map_err(|_| webpki::Error::BadDer)?;
@@ -194,6 +209,7 @@ fn check_authorities(path: &VerifiedPath<'_>, anchors: &[&Anchor]) -> Result<(),
             return Err(webpki::Error::EndEntityUsedAsCa);
         }
     }
+
     Ok(())
 }
 
@@ -206,12 +222,14 @@ impl ExtendedKeyUsageValidator for BothSidesOfTls {
         for purpose in purposes {
             present.push(purpose?.to_decoded_oid());
         }
+
         let names = |oid: &[usize]| present.iter().any(|purpose| purpose == oid);
         if present.is_empty()
             || (names(KeyUsage::SERVER_AUTH_REPR) && names(KeyUsage::CLIENT_AUTH_REPR))
         {
             return Ok(());
         }
+
         let required = KeyUsage::server_auth();
         Err(webpki::Error::RequiredEkuNotFoundContext(
             RequiredEkuNotFoundContext { required, present },
@@ -219,11 +237,13 @@ impl ExtendedKeyUsageValidator for BothSidesOfTls {
     }
 }
 
-/// Errors other than obvious faults of the certificate mean that no CA of its trust domain signed it. An invalid
-/// signature comes from a foreign CA with the same name.
+/// Errors other than obvious faults of the certificate mean that no CA of its trust domain signed
+/// it. An invalid signature comes from a foreign CA with the same name.
 fn convert_error(error: webpki::Error, domain: &TrustDomain) -> PeerError {
     use webpki::Error as E;
+
     let seconds = |time: UnixTime| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+
     match error {
         E::CertExpired { time, not_after } => PeerError::Expired {
             at: seconds(not_after),

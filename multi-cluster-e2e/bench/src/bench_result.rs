@@ -62,8 +62,14 @@ impl BenchResult {
         ours: f64,
         samples: u64,
     ) -> Self {
-        let (case, better) = (case.into(), Better::Lower);
-        let (peer, theirs, ratio, target, met) = (None, None, None, None, None);
+        let case = case.into();
+        let better = Better::Lower;
+        let peer = None;
+        let theirs = None;
+        let ratio = None;
+        let target = None;
+        let met = None;
+
         Self {
             bench,
             case,
@@ -99,7 +105,8 @@ impl BenchResult {
     #[must_use]
     pub fn compared_with(mut self, peer: impl Into<String>, theirs: f64) -> Self {
         self.ratio = Some(self.ours / theirs);
-        (self.peer, self.theirs) = (Some(peer.into()), Some(theirs));
+        self.peer = Some(peer.into());
+        self.theirs = Some(theirs);
         self
     }
 
@@ -126,16 +133,19 @@ pub fn table(results: &[BenchResult]) -> String {
         "{:<22} {:<24} {:<10} {:>12} {:<6} {:>8}  {:<16} {}\n",
         "BENCHMARK", "CASE", "METRIC", "VALUE", "UNIT", "SAMPLES", "TARGET", "COMPARISON"
     );
+
     for result in results {
         let target = match (result.target, result.met) {
             (Some(target), Some(true)) => format!("{target}: met"),
             (Some(target), _) => format!("{target}: MISSED"),
             (None, _) => "-".to_owned(),
         };
+
         let comparison = match (&result.peer, result.theirs, result.ratio) {
             (Some(peer), Some(theirs), Some(ratio)) => format!("{ratio:.2} x {peer} ({theirs:.3})"),
             _ => "-".to_owned(),
         };
+
         // Writing to a `String` cannot fail.
         let _ = writeln!(
             out,
@@ -143,6 +153,7 @@ pub fn table(results: &[BenchResult]) -> String {
             result.bench, result.case, result.metric, result.ours, result.unit, result.samples
         );
     }
+
     out
 }
 

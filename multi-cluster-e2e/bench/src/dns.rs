@@ -1,4 +1,5 @@
-//! Resource usage of the agent's DNS server, compared with unbound and with the `kubernetes` plugin of CoreDNS.
+//! Resource usage of the agent's DNS server, compared with unbound and with the `kubernetes` plugin
+//! of CoreDNS.
 //!
 //! `dnsperf` asks for the address of each service. The servers take turns.
 
@@ -32,11 +33,14 @@ pub async fn measure(
         rounds > 0 && seconds > 0 && services > 0,
         "--rounds, --seconds and --services must be at least 1"
     );
+
     let directory = tempfile::tempdir()?;
     let mut servers = vec![Server::isthmus(directory.path(), services).await?];
     servers.extend(Server::unbound(directory.path(), services).await?);
+
     let cluster = kubernetes::Cluster::start(directory.path(), services).await?;
     servers.extend(cluster.as_ref().map(|cluster| &cluster.server).cloned());
+
     let mut measured = vec![(Vec::new(), Vec::new(), 0.0); servers.len()];
     for _ in 0..rounds {
         for (server, (per_cpu, rate, lost)) in servers.iter().zip(&mut measured) {
@@ -47,7 +51,9 @@ pub async fn measure(
             *lost += load.lost;
         }
     }
+
     let samples = rounds as u64;
+
     let mut results = Vec::new();
     for (metric, unit, values) in [
         (
@@ -71,18 +77,22 @@ pub async fn measure(
             .skip(1)
             .zip(peers)
             .map(|(peer, theirs)| ours.clone().compared_with(peer.name, *theirs));
+
         results.extend(compared);
         if peers.is_empty() {
             results.push(ours);
         }
     }
+
     let lost = measured.first().map_or(f64::NAN, |(.., lost)| *lost);
     results.push(BenchResult::lower_is_better(
         "dns", "queries", "lost", "1", lost, samples,
     ));
     drop(servers);
+
     let many = Server::isthmus(directory.path(), MANY_SERVICES).await?;
     load::run(&many, Duration::from_secs(seconds)).await?;
+
     results.push(BenchResult::lower_is_better(
         "dns",
         "100000 services",

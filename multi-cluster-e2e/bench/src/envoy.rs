@@ -1,4 +1,5 @@
-//! CPU time of a client's Envoy for each request to another cluster, compared with another build in the same run.
+//! CPU time of a client's Envoy for each request to another cluster, compared with another build in
+//! the same run.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Target for the ratio to the baseline.
 const TARGET_RATIO: f64 = 1.15;
 
-/// Sends `requests` requests on each connection and in each round. This build and the one in `baseline` take turns.
+/// Sends `requests` requests on each connection and in each round. This build and the one in
+/// `baseline` take turns.
 ///
 /// # Errors
 /// If a lab cannot start, or a request fails.
@@ -39,16 +41,20 @@ pub async fn measure(
         rounds > 0 && requests > 0,
         "--rounds and --requests must be at least 1"
     );
+
     let mut labs = vec![start(None).await?];
     if let Some(dir) = baseline {
         labs.push(start(Some(Binaries::new(dir))).await?);
     }
+
     let measured = interruptible(median_cpu_micros(&labs, rounds, requests)).await;
     try_join_all(labs.iter().map(|lab| lab.down())).await?;
+
     let mut medians = measured?.into_iter();
     let ours = medians.next().unwrap_or(f64::NAN);
     let result =
         BenchResult::lower_is_better("envoy", "remote requests", "cpu", "us", ours, rounds as u64);
+
     Ok(vec![match medians.next() {
         Some(theirs) => result
             .compared_with("baseline", theirs)
@@ -58,7 +64,8 @@ pub async fn measure(
 }
 
 async fn start(binaries: Option<Binaries>) -> anyhow::Result<Arc<Lab>> {
-    let (clusters, ports) = (vec!["east".parse()?, "west".parse()?], PortChoice::Random);
+    let clusters = vec!["east".parse()?, "west".parse()?];
+    let ports = PortChoice::Random;
     Lab::temporary(LabSpec {
         servers: 1,
         clusters,
@@ -84,6 +91,7 @@ async fn median_cpu_micros(
             samples.push(used.as_secs_f64() * 1e6 / f64::from(CONNECTIONS) / f64::from(requests));
         }
     }
+
     Ok(samples.iter().map(|samples| median(samples)).collect())
 }
 
@@ -94,11 +102,13 @@ async fn send(lab: &Lab, requests: u32) -> anyhow::Result<()> {
         .envoy
         .as_ref()
         .context("the lab has no Envoy")?;
+
     let mut connection = Connection::open(envoy.outbound).await?;
     let host = format!("echo.demo.svc.clusterset.local:{SERVICE_PORT}");
     for _ in 0..requests {
         connection.get(&host, TIMEOUT).await?;
     }
+
     Ok(())
 }
 

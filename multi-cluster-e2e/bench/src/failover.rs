@@ -1,8 +1,10 @@
-//! Failover time and failed requests when one of two clusters fails, hangs or is drained under load.
+//! Failover time and failed requests when one of two clusters fails, hangs or is drained under
+//! load.
 //!
-//! Half of the clients make up to five attempts for each request, the others only one, with a timeout of three seconds
-//! each. Failover is complete when the last request that had a failed attempt or was slow has finished. Requests have
-//! moved when the last of these was sent. Proxies restart before each trial, because they remember earlier failures.
+//! Half of the clients make up to five attempts for each request, the others only one, with a
+//! timeout of three seconds each. Failover is complete when the last request that had a failed
+//! attempt or was slow has finished. Requests have moved when the last of these was sent. Proxies
+//! restart before each trial, because they remember earlier failures.
 
 pub mod geo;
 mod lab;
@@ -25,13 +27,15 @@ use crate::samples::{Samples, millis};
 /// Requests that take longer than this are affected by the fault.
 const SLOW: Duration = Duration::from_millis(100);
 
-/// Runs `trials` trials of each of these faults, or of all if there are none, with `rate` requests per second.
+/// Runs `trials` trials of each of these faults, or of all if there are none, with `rate` requests
+/// per second.
 pub async fn measure(trials: u32, rate: u32, faults: &[Fault]) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(trials > 0, "-n must be at least 1");
     ensure!(
         rate >= 50,
         "--rate must be at least 50, so that requests detect the fault soon enough"
     );
+
     let envoy = Binaries::envoy().is_ok();
     let lab = FailoverLab::start(envoy, rate).await?;
     let results = interruptible(run(
@@ -44,10 +48,12 @@ pub async fn measure(trials: u32, rate: u32, faults: &[Fault]) -> anyhow::Result
         },
     ))
     .await;
+
     lab.lab.down().await?;
     if !envoy {
         eprintln!("skipped the cases with Envoy, because Envoy is not installed; run `make envoy`");
     }
+
     results
 }
 
@@ -58,6 +64,7 @@ async fn run(lab: &FailoverLab, trials: u32, faults: &[Fault]) -> anyhow::Result
     } else {
         &[Proxy::Gateway]
     };
+
     for proxy in proxies {
         for &fault in faults {
             let mut finished = Vec::new();
@@ -69,11 +76,13 @@ async fn run(lab: &FailoverLab, trials: u32, faults: &[Fault]) -> anyhow::Result
             results.extend(self::results(*proxy, fault, &finished));
         }
     }
+
     Ok(results)
 }
 
 fn results(proxy: Proxy, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
     let case = &format!("{proxy}/{fault}");
+
     let mut results = Vec::new();
     if let Some(target) = fault.target() {
         let times: Samples = trials.iter().map(|trial| trial.failover_time).collect();
@@ -83,6 +92,7 @@ fn results(proxy: Proxy, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
         };
         let p99 = result("p99", 99).with_target(millis(target));
         let moves: Samples = trials.iter().map(|trial| trial.move_time).collect();
+
         let moved = BenchResult::lower_is_better(
             "failover",
             case,
@@ -92,13 +102,18 @@ fn results(proxy: Proxy, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
             moves.count(),
         );
         results.extend([result("p50", 50), p99, result("max", 100)]);
+
         // A gateway selects a target only for new connections, and the clients keep theirs.
-        results.extend((proxy == Proxy::Envoy).then(|| moved.with_target(millis(target))));
+        if proxy == Proxy::Envoy {
+            results.push(moved.with_target(millis(target)));
+        }
     }
+
     let count = |metric, of: fn(&Trial) -> u32| {
         let sum = trials.iter().map(of).map(f64::from).sum();
         BenchResult::lower_is_better("failover", case, metric, "calls", sum, trials.len() as u64)
     };
+
     let later = count("lost-later", |trial| trial.failed_later);
     results.extend([
         count("lost-retry", |trial| trial.failed_with_retries).with_target(0.0),
@@ -111,6 +126,7 @@ fn results(proxy: Proxy, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
             later.with_target(0.0)
         },
     ]);
+
     results
 }
 
@@ -127,15 +143,18 @@ mod tests {
             failed_in_flight: 2,
             failed_later: 1,
         };
+
         let results = results(
             Proxy::Envoy,
             Fault::GatewayKilled,
             &[trial(100), trial(300)],
         );
+
         let values: Vec<_> = results
             .iter()
             .map(|result| (result.metric, result.ours, result.met))
             .collect();
+
         let expected = [
             ("p50", 100.0, None),
             ("p99", 300.0, Some(false)),
@@ -145,6 +164,7 @@ mod tests {
             ("in-flight", 4.0, None),
             ("lost-later", 2.0, Some(false)),
         ];
+
         assert_eq!(values, expected);
         assert_eq!(
             self::results(Proxy::Gateway, Fault::Drained, &[trial(0)]).len(),

@@ -1,7 +1,8 @@
 //! Resource usage of gateways, compared with HAProxy in the same run.
 //!
-//! First, one program relays TLS connections. It decrypts nothing. So a client only sends a real ClientHello, and the server returns
-//! whatever it receives. Then, two programs encrypt the connections of clients and decrypt them again.
+//! First, one program relays TLS connections. It decrypts nothing. So a client only sends a real
+//! ClientHello, and the server returns whatever it receives. Then, two programs encrypt the
+//! connections of clients and decrypt them again.
 
 pub(crate) mod agent;
 pub(crate) mod load;
@@ -23,7 +24,8 @@ const CONNECTIONS: usize = 64;
 /// How long closed connections may need memory.
 const CLOSE_TIME: Duration = Duration::from_secs(5);
 
-/// Measures in this many rounds, in which both programs take turns, with this number of idle connections.
+/// Measures in this many rounds, in which both programs take turns, with this number of idle
+/// connections.
 ///
 /// # Errors
 /// If a program cannot start, or a request fails.
@@ -91,7 +93,8 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
             .await?,
         );
     }
-    let (mut own, mut other) = (Vec::new(), Vec::new());
+    let mut own = Vec::new();
+    let mut other = Vec::new();
     for _ in 0..rounds {
         own.push(at_once(&ours, idle).await?);
         if let Some(theirs) = &theirs {
@@ -127,24 +130,29 @@ pub(crate) async fn compare(
     let mut measured = vec![(Vec::new(), Vec::new()); all.len()];
     for _ in 0..rounds {
         for (relay, (cpu, rate)) in all.iter().zip(&mut measured) {
-            let (before, start) = (relay.cpu()?, Instant::now());
+            let before = relay.cpu()?;
+            let start = Instant::now();
             let count = load::run(relay.address, &relay.hello, load, time).await?;
             cpu.push((relay.cpu()? - before).as_secs_f64() * 1e6 / count);
             rate.push(count / start.elapsed().as_secs_f64());
         }
     }
+
     let samples = rounds as u64;
     let mut medians = measured
         .iter()
         .map(|(cpu, rate)| (median(cpu), median(rate)));
     let (cpu, rate) = medians.next().unwrap_or((f64::NAN, f64::NAN));
+
     let rate_unit = if matches!(load, Load::Bulk) {
         "MB/s"
     } else {
         "1/s"
     };
+
     let cpu = BenchResult::lower_is_better(benchmark, name, "cpu", unit, cpu, samples);
     let rate = BenchResult::higher_is_better(benchmark, name, "rate", rate_unit, rate, samples);
+
     Ok(match medians.next() {
         Some(theirs) => [
             cpu.compared_with(peer, theirs.0),
@@ -163,16 +171,20 @@ async fn at_once(relay: &Relay, count: usize) -> anyhow::Result<f64> {
     Ok(time.as_secs_f64() * 1e3)
 }
 
-/// Memory per idle connection, and how much of it remains after all have been opened and closed three times.
+/// Memory per idle connection, and how much of it remains after all have been opened and closed
+/// three times.
 async fn memory(relay: &Relay, count: usize) -> anyhow::Result<(f64, f64)> {
     let resident = || relay.memory();
-    let (before, mut open) = (resident(), f64::NAN);
+    let before = resident();
+    let mut open = f64::NAN;
+
     for _ in 0..3 {
         let connections = load::open(relay.address, &relay.hello, count).await?;
         open = resident();
         drop(connections);
         sleep(CLOSE_TIME).await;
     }
+
     Ok((
         (open - before) / count as f64,
         (resident() - before) / count as f64,

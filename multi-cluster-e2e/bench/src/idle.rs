@@ -33,23 +33,29 @@ pub async fn measure(seconds: u64) -> anyhow::Result<Vec<BenchResult>> {
         ..LabSpec::default()
     })
     .await?;
+
     let measured = interruptible(watch(&lab, Duration::from_secs(seconds))).await;
     lab.down().await?;
+
     let (window, usage_by_kind) = measured?;
+
     let mut results = Vec::new();
     for (kind, usage) in &usage_by_kind {
         let percent = 100.0 * usage.cpu.as_secs_f64() / window.as_secs_f64();
         let megabytes = usage.resident_kib as f64 * 1024.0 / 1e6;
         let mut cpu =
             BenchResult::lower_is_better("idle", *kind, "cpu", "%", percent, usage.processes);
+
         let mut rss =
             BenchResult::lower_is_better("idle", *kind, "rss", "MB", megabytes, usage.processes);
         if *kind == ALL {
             cpu = cpu.with_target(TARGET_CPU);
             rss = rss.with_target(TARGET_RSS);
         }
+
         results.extend([cpu, rss]);
     }
+
     Ok(results)
 }
 
@@ -66,12 +72,14 @@ async fn watch(
     let after = readings(lab)?;
     let duration = start.elapsed();
     let mut usage_by_kind: BTreeMap<&'static str, Usage> = BTreeMap::new();
+
     for (name, (pid, cpu)) in after {
         let (_, earlier) = before
             .get(&name)
             .with_context(|| format!("{name} started during the measurement"))?;
         let resident =
             resident_kib(pid).with_context(|| format!("{name} exited during the measurement"))?;
+
         for kind in [kind(&name), ALL] {
             let usage = usage_by_kind.entry(kind).or_default();
             usage.processes += 1;
@@ -79,6 +87,7 @@ async fn watch(
             usage.resident_kib += resident;
         }
     }
+
     Ok((duration, usage_by_kind))
 }
 

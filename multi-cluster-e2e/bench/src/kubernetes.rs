@@ -1,13 +1,16 @@
-//! Time from a change at one API server until the Envoy and the ServiceImports of another cluster have it.
+//! Time from a change at one API server until the Envoy and the ServiceImports of another cluster
+//! have it.
 //!
-//! `west` exports and `east` imports, each with a kube-apiserver and an agent. `south` also exports each service, with
-//! as many endpoints, so that every endpoint change in `west` changes the weights in the Envoy of `east`. Gateways do not
-//! run, because they are not involved.
+//! `west` exports and `east` imports, each with a kube-apiserver and an agent. `south` also exports
+//! each service, with as many endpoints, so that every endpoint change in `west` changes the
+//! weights in the Envoy of `east`. Gateways do not run, because they are not involved.
 //!
-//! - `endpoint`: an endpoint in `west` becomes ready or unready. The time ends when the Envoy of `east` has applied the
-//!   new weight, by the `update_time` in its statistics.
-//! - `export`: a ServiceExport is created in `west`. The time ends when the ServiceImport in `east` is `Ready`.
-//! - `burst`: many ServiceExports are created at the same time. The time ends when the last ServiceImport is `Ready`.
+//! - `endpoint`: an endpoint in `west` becomes ready or unready. The time ends when the Envoy of
+//!   `east` has applied the new weight, by the `update_time` in its statistics.
+//! - `export`: a ServiceExport is created in `west`. The time ends when the ServiceImport in `east`
+//!   is `Ready`.
+//! - `burst`: many ServiceExports are created at the same time. The time ends when the last
+//!   ServiceImport is `Ready`.
 
 pub(crate) mod agent;
 mod clusterset;
@@ -35,8 +38,8 @@ use crate::samples::{Samples, millis};
 
 /// Number of concurrent requests when many objects are written.
 pub(crate) const CONCURRENCY: usize = 32;
-/// Time without requests to the Envoy after a change, because a request costs the Envoy more than the update. The
-/// Envoy records when it applied the update.
+/// Time without requests to the Envoy after a change, because a request costs the Envoy more than
+/// the update. The Envoy records when it applied the update.
 const QUIET_TIME: Duration = Duration::from_millis(25);
 /// Maximum time of a measurement.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,10 +82,12 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
         options.endpoints >= 2 * options.services,
         "--endpoints must be at least two for each service"
     );
+
     let clusterset = Clusterset::start().await?;
     let measured = interruptible(run(&clusterset, options)).await;
     let measured = measured.map_err(|error| clusterset.with_logs(&error));
     clusterset.stop().await?;
+
     let results = measured?;
     let Some(program) = &options.istiod else {
         eprintln!(
@@ -90,6 +95,7 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
         );
         return Ok(results);
     };
+
     let services = services::services(options.services, options.endpoints);
     let peers = istiod::measure(program, &services, options.samples).await?;
     Ok(with_peers(results, &peers))
@@ -104,6 +110,7 @@ fn with_peers(results: Vec<BenchResult>, peers: &[(Debounce, Samples)]) -> Vec<B
             "p99" => 99,
             _ => 100,
         };
+
         let compare_with = |(debounce, samples): &(Debounce, Samples)| {
             result
                 .clone()
@@ -111,6 +118,7 @@ fn with_peers(results: Vec<BenchResult>, peers: &[(Debounce, Samples)]) -> Vec<B
         };
         peers.iter().map(compare_with).collect()
     };
+
     results.into_iter().flat_map(compare).collect()
 }
 
@@ -122,14 +130,17 @@ async fn run(clusterset: &Clusterset, options: &Options) -> anyhow::Result<Vec<B
     );
     clusterset.export_in_south(&services)?;
     create_services(&clusterset.west_objects, &services).await?;
+
     let imports = Imports::watch(clusterset.east.client("admin").await?);
     create_exports(clusterset, &services).await?;
+
     imports
         .wait_all_ready(
             services.iter().map(|service| service.name.as_str()),
             SETUP_TIMEOUT,
         )
         .await?;
+
     let envoy = EnvoyView::new(clusterset.envoy_admin(), EndpointCount::Listed)?;
     for service in &services {
         envoy
@@ -137,15 +148,18 @@ async fn run(clusterset: &Clusterset, options: &Options) -> anyhow::Result<Vec<B
             .await
             .context("the Envoy of east is incomplete")?;
     }
+
     clusterset.wait_idle(SETUP_TIMEOUT).await?;
     eprintln!("measuring {} endpoint changes", options.samples);
     let mut results = measure_endpoints(clusterset, &envoy, services, options.samples).await?;
     eprintln!("measuring {} single exports", options.samples);
     results.extend(measure_exports(clusterset, &imports, options.samples).await?);
+
     if options.burst > 0 {
         eprintln!("measuring {} concurrent exports", options.burst);
         results.extend(measure_burst(clusterset, &imports, options.burst).await?);
     }
+
     Ok(results)
 }
 
@@ -161,6 +175,7 @@ pub(crate) async fn create_services(west: &Objects, services: &[Service]) -> any
             anyhow::Ok(())
         }
     };
+
     stream::iter(services.iter().map(write))
         .buffer_unordered(CONCURRENCY)
         .try_collect()
@@ -169,9 +184,11 @@ pub(crate) async fn create_services(west: &Objects, services: &[Service]) -> any
 
 async fn create_exports(clusterset: &Clusterset, services: &[Service]) -> anyhow::Result<()> {
     let write = |service: &Service| {
-        let (west, object) = (clusterset.west_objects.clone(), service.export());
+        let west = clusterset.west_objects.clone();
+        let object = service.export();
         async move { west.apply(object).await.map(drop) }
     };
+
     stream::iter(services.iter().map(write))
         .buffer_unordered(CONCURRENCY)
         .try_collect()
@@ -188,6 +205,7 @@ async fn measure_endpoints(
         change_endpoints(&clusterset.west_objects, envoy, &mut services, samples).await?;
     let [p50, p99, max] = percentiles(ENDPOINT_CASE, &apply_times);
     let [write, ..] = percentiles("endpoint-write", &request_times);
+
     Ok(vec![
         p50.with_target(TARGET_ENDPOINT.0),
         p99.with_target(TARGET_ENDPOINT.1),
@@ -196,20 +214,23 @@ async fn measure_endpoints(
     ])
 }
 
-/// Changes one endpoint at a time. Returns the durations of the requests, and the times until the Envoy has applied
-/// the changes.
+/// Changes one endpoint at a time. Returns the durations of the requests, and the times until the
+/// Envoy has applied the changes.
 async fn change_endpoints(
     west: &Objects,
     envoy: &EnvoyView,
     services: &mut [Service],
     samples: usize,
 ) -> anyhow::Result<(Samples, Samples)> {
-    let (mut request_times, mut apply_times, mut timeouts) =
-        (Samples::default(), Samples::default(), 0u32);
+    let mut request_times = Samples::default();
+    let mut apply_times = Samples::default();
+    let mut timeouts = 0u32;
+
     for index in 0..samples {
         let count = services.len();
         let service = services.get_mut(index % count).context("no services")?;
         service.toggle_endpoint();
+
         let start = Instant::now();
         let patch = json!({"endpoints": service.endpoints()});
         west.merge(
@@ -219,12 +240,14 @@ async fn change_endpoints(
             patch,
         )
         .await?;
+
         request_times.add(start.elapsed());
         tokio::time::sleep(QUIET_TIME).await;
         let applied = envoy.wait_applied(service, TIMEOUT).await;
         timeouts += u32::from(applied.is_err());
         apply_times.add(applied.map_or(TIMEOUT, |at| at.saturating_duration_since(start)));
     }
+
     report_timeouts(timeouts);
     Ok((request_times, apply_times))
 }
@@ -236,7 +259,9 @@ async fn measure_exports(
 ) -> anyhow::Result<Vec<BenchResult>> {
     let services = services::single_endpoint_services("single", samples);
     create_services(&clusterset.west_objects, &services).await?;
-    let (mut times, mut timeouts) = (Samples::default(), 0u32);
+
+    let mut times = Samples::default();
+    let mut timeouts = 0u32;
     for service in &services {
         let start = Instant::now();
         create_exports(clusterset, std::slice::from_ref(service)).await?;
@@ -244,6 +269,7 @@ async fn measure_exports(
         timeouts += u32::from(ready.is_none());
         times.add(ready.map_or(TIMEOUT, |at| at.saturating_duration_since(start)));
     }
+
     report_timeouts(timeouts);
     let [p50, p99, max] = percentiles("export", &times);
     Ok(vec![p50, p99.with_target(TARGET_EXPORT), max])
@@ -258,12 +284,14 @@ async fn measure_burst(
     create_services(&clusterset.west_objects, &services).await?;
     let start = Instant::now();
     create_exports(clusterset, &services).await?;
+
     let last = imports
         .wait_all_ready(
             services.iter().map(|service| service.name.as_str()),
             SETUP_TIMEOUT,
         )
         .await?;
+
     let duration = last.saturating_duration_since(start);
     let result = BenchResult::lower_is_better(
         "propagation-kubernetes",
@@ -273,6 +301,7 @@ async fn measure_burst(
         millis(duration),
         count as u64,
     );
+
     Ok(vec![result.with_target(TARGET_BURST)])
 }
 

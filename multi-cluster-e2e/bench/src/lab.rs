@@ -8,7 +8,8 @@ use multi_cluster_e2e_lab::ports::PortChoice;
 
 /// Starts a lab in which only the three servers run.
 pub(crate) async fn start_servers() -> anyhow::Result<Arc<Lab>> {
-    // A lab needs at least one cluster. Its processes are stopped, because they would affect the results.
+    // A lab needs at least one cluster. Its processes are stopped, because they would affect the
+    // results.
     let clusters = vec!["idle".parse()?];
     let lab = Lab::temporary(LabSpec {
         clusters,
@@ -16,14 +17,17 @@ pub(crate) async fn start_servers() -> anyhow::Result<Arc<Lab>> {
         ..LabSpec::default()
     })
     .await?;
+
     let others: Vec<String> = lab
         .processes()
         .into_keys()
         .filter(|name| !name.starts_with("server-"))
         .collect();
+
     for name in others {
         lab.stop(&name, true).await?;
     }
+
     Ok(lab)
 }
 

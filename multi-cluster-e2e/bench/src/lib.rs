@@ -1,6 +1,7 @@
 //! Benchmarks with real processes, each in a lab of its own.
 //!
-//! A failed request never counts as a fast one, and a program that could not be compared with is reported.
+//! A failed request never counts as a fast one, and a program that could not be compared with is
+//! reported.
 
 pub mod bench_result;
 pub mod dns;

@@ -12,11 +12,13 @@ pub fn description() -> String {
     let cores = std::thread::available_parallelism().map_or(0, std::num::NonZeroUsize::get);
     let memory = field(&read("/proc/meminfo"), "MemTotal").unwrap_or_default();
     let kernel = read("/proc/sys/kernel/osrelease");
+
     let build = if cfg!(debug_assertions) {
         "debug build: results are too slow"
     } else {
         "release build"
     };
+
     format!(
         "machine: {cpu}, {cores} cores, {memory}, Linux {}\nisthmus {}, {build}; Envoy: {}",
         kernel.trim(),
@@ -30,6 +32,7 @@ fn envoy() -> String {
         Ok(path) => path,
         Err(missing) => return format!("missing ({missing})"),
     };
+
     match Command::new(&path).arg("--version").output() {
         Ok(output) => {
             let text = String::from_utf8_lossy(&output.stdout);

@@ -13,7 +13,8 @@ use multi_cluster_e2e_bench::{
     scale, sidecars, trust, wan,
 };
 
-/// Many objects are allocated on one thread and freed on another, for which the allocator of glibc takes locks.
+/// Many objects are allocated on one thread and freed on another, for which the allocator of glibc
+/// takes locks.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -62,12 +63,14 @@ enum Output {
 
 #[derive(Debug, Subcommand)]
 enum Benchmark {
-    /// Time from a saved YAML file in one cluster to the first response in another, through the gateway and Envoy.
+    /// Time from a saved YAML file in one cluster to the first response in another, through the
+    /// gateway and Envoy.
     Propagation {
         /// Number of services, exported one by one.
         #[arg(short = 'n', long, default_value_t = 100)]
         samples: u32,
-        /// Measure from one API server to the Envoy and the ServiceImports of another cluster instead.
+        /// Measure from one API server to the Envoy and the ServiceImports of another cluster
+        /// instead.
         #[arg(long)]
         kubernetes: bool,
         /// Number of services that are exported before the measurement.
@@ -103,7 +106,8 @@ enum Benchmark {
         /// Only these faults.
         #[arg(long, value_enum, value_delimiter = ',')]
         fault: Vec<failover::Fault>,
-        /// Measure spill-over, evacuation and global DNS at a round trip of 80 ms instead: all parts, or these. Needs Envoy.
+        /// Measure spill-over, evacuation and global DNS at a round trip of 80 ms instead: all
+        /// parts, or these. Needs Envoy.
         #[arg(long, value_enum, value_name = "PART", value_delimiter = ',', num_args = 0..=1, conflicts_with_all = ["trials", "rate", "fault"])]
         geo: Option<Vec<failover::geo::Part>>,
     },
@@ -131,10 +135,11 @@ enum Benchmark {
         #[arg(long, default_value_t = 4_000)]
         idle: usize,
     },
-    /// Throughput and latency on a long link with CUBIC, compared with direct TCP. Needs root and ip. Only the gateway
-    /// has to be a release build.
+    /// Throughput and latency on a long link with CUBIC, compared with direct TCP. Needs root and
+    /// ip. Only the gateway has to be a release build.
     Wan(wan::Options),
-    /// CPU time of two node proxies, compared with ztunnel, and the memory of a full node. Needs root, ip, nft, nsenter and unshare.
+    /// CPU time of two node proxies, compared with ztunnel, and the memory of a full node. Needs
+    /// root, ip, nft, nsenter and unshare.
     Node {
         /// Number of measurements of each case.
         #[arg(long, default_value_t = 5)]
@@ -250,11 +255,13 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
     if matches!(arguments.benchmark, Benchmark::Node { .. }) {
         node::isolate()?;
     }
+
     eprintln!("{}", machine::description());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()?;
+
     let results: Vec<BenchResult> = runtime.block_on(async {
         match &arguments.benchmark {
             Benchmark::Propagation {
@@ -320,7 +327,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 watchers,
                 seconds,
             } => {
-                let (writers, time) = (writers.clone(), Duration::from_secs(*seconds));
+                let writers = writers.clone();
+                let time = Duration::from_secs(*seconds);
                 raft::measure(&raft::Options {
                     writers,
                     bytes: *bytes,
@@ -347,6 +355,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
                     scope,
                     calls,
                 };
+
                 scale::measure(&options).await
             }
             &Benchmark::Replicas { sidecars, services } => {
@@ -361,6 +370,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
             Benchmark::Idle { seconds } => idle::measure(*seconds).await,
         }
     })?;
+
     match arguments.output {
         Output::Json => {
             for result in &results {
@@ -369,5 +379,6 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
         }
         Output::Table => print!("{}", bench_result::table(&results)),
     }
+
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Resource usage of node proxies, compared with ztunnel in the same run. Pods and the agent are fakes.
+//! Resource usage of node proxies, compared with ztunnel in the same run. Pods and the agent are
+//! fakes.
 
 mod fake_agent;
 mod fake_pod;
@@ -35,7 +36,8 @@ const LOADS: [(Load, &str, &str); 3] = [
 /// Longer than the proxy needs to return unused memory.
 const SETTLE_TIME: Duration = Duration::from_secs(12);
 
-/// Starts this program again as the first process of new namespaces, so that no rule or connection affects the machine.
+/// Starts this program again as the first process of new namespaces, so that no rule or connection
+/// affects the machine.
 ///
 /// # Errors
 /// If `unshare` is missing.
@@ -66,23 +68,26 @@ async fn cpu(
     rounds: usize,
     ztunnel: Option<&Path>,
 ) -> anyhow::Result<Vec<BenchResult>> {
-    let (directory, client, server) = (
-        tempfile::tempdir()?,
-        FakePod::start(CLIENT).await?,
-        FakePod::start(SERVER).await?,
-    );
+    let directory = tempfile::tempdir()?;
+    let client = FakePod::start(CLIENT).await?;
+    let server = FakePod::start(SERVER).await?;
     client.link(&server)?;
+
     let _servers = [server.echo(PORT)?, server.echo(ztunnel::PORT)?];
-    let (mut agents, mut ours) = (Vec::new(), Vec::new());
+    let mut agents = Vec::new();
+    let mut ours = Vec::new();
+
     for pod in [&client, &server] {
         let (agent, proxy) = FakeAgent::start(ca).await?;
         agent.configure(std::slice::from_ref(pod), 1).await?;
         agents.push(agent);
         ours.push(proxy);
     }
+
     let theirs = ztunnel
         .map(|binary| ztunnel::start(binary, directory.path(), [&client, &server]))
         .transpose()?;
+
     let measure = async move {
         let relay = |port, programs| {
             Relay::new(
@@ -92,12 +97,14 @@ async fn cpu(
                 Vec::new(),
             )
         };
+
         let ours = relay(PORT, ours).await?;
         let theirs = match theirs {
             Some(programs) => Some(relay(ztunnel::PORT, programs).await.context("ztunnel")?),
             None => None,
         };
         let mut results = Vec::new();
+
         for load in LOADS {
             results.extend(
                 compare(
@@ -111,8 +118,10 @@ async fn cpu(
                 .await?,
             );
         }
+
         Ok(results)
     };
+
     // All sockets of this thread belong to the client.
     let in_pod = move || {
         client.network()?.enter(|| {
@@ -122,31 +131,38 @@ async fn cpu(
                 .block_on(measure))
         })?
     };
+
     tokio::task::spawn_blocking(in_pod).await?
 }
 
 /// A node with 100 pods and 1,000 services, at first and after all pods were replaced ten times.
 async fn memory(ca: &Arc<DomainCa>) -> anyhow::Result<Vec<BenchResult>> {
-    let ((agent, proxy), mut results) = (FakeAgent::start(ca).await?, Vec::new());
+    let (agent, proxy) = FakeAgent::start(ca).await?;
+    let mut results = Vec::new();
     let mut previous = Vec::new();
+
     for round in 0..=10 {
         let pods = futures::future::try_join_all(
             (0..100).map(|host| FakePod::start(Ipv4Addr::new(10, 2, round, host))),
         )
         .await?;
+
         if round == 0 {
             agent.configure(&pods, 1_000).await?;
         } else {
             agent.replace(&previous, &pods).await?;
         }
+
         previous = pods;
         let case = match round {
             0 => "100 pods",
             10 => "1,000 replaced",
             _ => continue,
         };
+
         sleep(SETTLE_TIME).await;
         let files = std::fs::read_dir(format!("/proc/{}/fd", proxy.pid()))?.count();
+
         results.push(BenchResult::lower_is_better(
             "node",
             case,
@@ -155,6 +171,7 @@ async fn memory(ca: &Arc<DomainCa>) -> anyhow::Result<Vec<BenchResult>> {
             proxy.memory() / 1e6,
             1,
         ));
+
         results.push(BenchResult::lower_is_better(
             "node",
             case,
@@ -164,5 +181,6 @@ async fn memory(ca: &Arc<DomainCa>) -> anyhow::Result<Vec<BenchResult>> {
             1,
         ));
     }
+
     Ok(results)
 }

@@ -43,6 +43,7 @@ pub fn measure(
         for id in ids.iter().cycle().skip(number).take(EXPORTERS) {
             put(&mut view, export(id, &service, ExportScope::All, 10)?);
         }
+
         let vip = u32::try_from(number)
             .ok()
             .and_then(|number| VipRanges::DEFAULT.nth(number));
@@ -63,7 +64,8 @@ pub fn measure(
         pod_access: Default::default(),
         paths: agent_imports::LocalPaths::default(),
     };
-    let (local, conditions) = (LocalView::default(), FailoverContext::default());
+    let local = LocalView::default();
+    let conditions = FailoverContext::default();
 
     let mut planner = ImportPlanner::default();
     let start = Instant::now();
@@ -79,13 +81,16 @@ pub fn measure(
             .context("the service has no exporter")?
             .as_ref()
             .clone();
+
         // The number of ready endpoints changes, and so does the traffic split.
         let ready = u32::try_from(1 + change % 9)?;
+
         changed.localities = vec![Locality {
             zone: None,
             ready,
             total: 10,
         }];
+
         put(&mut view, changed);
         let start = Instant::now();
         let next = planner.plan(&view, &local, &config, &conditions);

@@ -19,7 +19,8 @@ const MAX_RESPONSE: u64 = 16 * 1024;
 /// Maximum time of a measurement.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time from `start` until `service` responds at the address that DNS returns for `host`. `None` after a timeout.
+/// Time from `start` until `service` responds at the address that DNS returns for `host`. `None`
+/// after a timeout.
 pub async fn response_by_name(
     cluster: &LabCluster,
     host: &str,
@@ -34,7 +35,8 @@ pub async fn response_by_name(
     repeat(attempt, start).await
 }
 
-/// Time from `start` until `service` responds through the proxy at `address`. `None` after a timeout.
+/// Time from `start` until `service` responds through the proxy at `address`. `None` after a
+/// timeout.
 pub async fn response_at(
     address: SocketAddr,
     host: &str,
@@ -44,8 +46,8 @@ pub async fn response_at(
     repeat(|| request(address, host, service), start).await
 }
 
-/// The configuration that an Envoy has acknowledged: the versions of its clusters, endpoints and routes. A new service
-/// changes all three.
+/// The configuration that an Envoy has acknowledged: the versions of its clusters, endpoints and
+/// routes. A new service changes all three.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcknowledgedVersions([String; 3]);
 
@@ -56,6 +58,7 @@ impl AcknowledgedVersions {
         let acked = status
             .pointer("/xds/0/acked")
             .context("no Envoy is connected to the agent")?;
+
         let version = |kind: &str| {
             let version = acked.get(kind).and_then(Value::as_str);
             version
@@ -72,7 +75,8 @@ impl AcknowledgedVersions {
             .all(|(version, other)| version != other)
     }
 
-    /// Time from `start` until the Envoy has acknowledged other versions of all types. `None` after a timeout.
+    /// Time from `start` until the Envoy has acknowledged other versions of all types. `None` after
+    /// a timeout.
     pub async fn all_replaced(
         &self,
         observer: &Observer,
@@ -109,6 +113,7 @@ async fn request(address: SocketAddr, host: &str, service: &str) -> Option<()> {
     stream.write_all(head.as_bytes()).await.ok()?;
     let mut stream = stream.take(MAX_RESPONSE);
     let mut bytes = Vec::new();
+
     // Does not wait for the end of the connection, because a proxy may keep it open.
     while stream.read_buf(&mut bytes).await.ok()? > 0 {
         let text = String::from_utf8_lossy(&bytes);
@@ -119,10 +124,12 @@ async fn request(address: SocketAddr, host: &str, service: &str) -> Option<()> {
                 None
             };
         }
+
         if text.contains("\r\n\r\n") && !text.starts_with(SUCCESS) {
             return None;
         }
     }
+
     None
 }
 
@@ -150,6 +157,7 @@ mod tests {
         );
         assert_eq!(responding_service(&response).as_deref(), Some("p1"));
         assert_eq!(responding_service(&chunked).as_deref(), Some("p1"));
+
         for invalid in [
             "",
             "HTTP/1.1 503 no\r\n\r\n",
@@ -158,6 +166,7 @@ mod tests {
         ] {
             assert_eq!(responding_service(invalid), None, "{invalid:?}");
         }
+
         assert_eq!(responding_service(&response.replace("200", "404")), None);
     }
 }

@@ -1,8 +1,10 @@
-//! Time from a saved YAML file in `west` until clients in `east` receive a response from the new service.
+//! Time from a saved YAML file in `west` until clients in `east` receive a response from the new
+//! service.
 //!
-//! Two clients send requests at the same time: one resolves the name and connects through the gateways, the other uses
-//! the Envoy. A third measurement is the time until the Envoy has acknowledged its new configuration. Each sample
-//! exports a new service, which stays exported, so that later acknowledgements belong to the next sample.
+//! Two clients send requests at the same time: one resolves the name and connects through the
+//! gateways, the other uses the Envoy. A third measurement is the time until the Envoy has
+//! acknowledged its new configuration. Each sample exports a new service, which stays exported, so
+//! that later acknowledgements belong to the next sample.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -58,8 +60,10 @@ pub async fn measure(samples: u32) -> anyhow::Result<Vec<BenchResult>> {
         ..LabSpec::default()
     })
     .await?;
+
     let measured = interruptible(run(&lab, samples)).await;
     lab.down().await?;
+
     let measured = measured?;
     if measured.timeouts > 0 {
         eprintln!(
@@ -68,6 +72,7 @@ pub async fn measure(samples: u32) -> anyhow::Result<Vec<BenchResult>> {
             TIMEOUT.as_secs()
         );
     }
+
     let mut results = results("gateway", &measured.gateway);
     if envoy {
         results.extend(self::results("envoy", &measured.envoy));
@@ -75,6 +80,7 @@ pub async fn measure(samples: u32) -> anyhow::Result<Vec<BenchResult>> {
     } else {
         eprintln!("skipped the cases with Envoy, because Envoy is not installed; run `make envoy`");
     }
+
     Ok(results)
 }
 
@@ -83,6 +89,7 @@ async fn run(lab: &Arc<Lab>, samples: u32) -> anyhow::Result<Measured> {
     let west = lab.cluster("west")?;
     let mut measured = Measured::default();
     let mut ports = Ports::new(PortChoice::Random);
+
     for number in 0..samples {
         let service = format!("p{number}");
         let host = format!("{service}.{NAMESPACE}.svc.clusterset.local");
@@ -131,6 +138,7 @@ async fn run(lab: &Arc<Lab>, samples: u32) -> anyhow::Result<Measured> {
         }
         lab.stop(&process, true).await?;
     }
+
     Ok(measured)
 }
 
@@ -139,6 +147,7 @@ fn results(case: &str, samples: &Samples) -> Vec<BenchResult> {
         let value = samples.percentile_ms(percent);
         BenchResult::lower_is_better("propagation", case, metric, "ms", value, samples.count())
     };
+
     vec![
         result("p50", 50),
         result("p99", 99).with_target(TARGET_P99),

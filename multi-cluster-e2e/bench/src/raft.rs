@@ -1,10 +1,12 @@
 //! Replicated writes to three servers, compared with etcd on the same disk.
 //!
-//! Each writer has its own connection to one server, and writes its own value repeatedly. In Isthmus a write is a
-//! published export, over mTLS; in etcd a `Put`, over plain TCP. Both flush to disk before they acknowledge a write.
+//! Each writer has its own connection to one server, and writes its own value repeatedly. In
+//! Isthmus a write is a published export, over mTLS; in etcd a `Put`, over plain TCP. Both flush to
+//! disk before they acknowledge a write.
 //!
-//! Another case has one writer and many watchers: each write waits until all watchers have received the last one. In
-//! the last case a follower of Isthmus is killed during the writes to the other servers.
+//! Another case has one writer and many watchers: each write waits until all watchers have received
+//! the last one. In the last case a follower of Isthmus is killed during the writes to the other
+//! servers.
 
 mod cluster;
 mod etcd;
@@ -65,6 +67,7 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
         options.writers.iter().all(|count| *count > 0),
         "--writers must be at least 1"
     );
+
     let ours = isthmus::measure(options).await?;
     let theirs = etcd::measure(options).await?;
     let cases = options
@@ -74,9 +77,11 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     let mut results: Vec<BenchResult> = cases
         .flat_map(|(writers, (ours, theirs))| load_results(*writers, ours, theirs))
         .collect();
+
     if let (Some(ours), Some(theirs)) = (&ours.fan_out, &theirs.fan_out) {
         results.extend(fan_out_results(options.watchers, ours, theirs));
     }
+
     results.extend(
         ours.follower_killed
             .iter()
@@ -97,6 +102,7 @@ fn fan_out_results(watchers: usize, ours: &FanOut, theirs: &FanOut) -> Vec<Bench
         )
         .compared_with("etcd", theirs.percentile_ms(percent))
     };
+
     vec![
         result("seen p50", 50, &ours.each, &theirs.each),
         result("seen p99", 99, &ours.each, &theirs.each),
@@ -108,6 +114,7 @@ fn fan_out_results(watchers: usize, ours: &FanOut, theirs: &FanOut) -> Vec<Bench
 fn follower_killed_results(durations: &FollowerKilled) -> [BenchResult; 3] {
     let case = format!("{} writers", durations.writers);
     let before = durations.before.percentile_ms(99);
+
     let result = |metric, value, count| {
         BenchResult::lower_is_better(
             "raft",
@@ -118,6 +125,7 @@ fn follower_killed_results(durations: &FollowerKilled) -> [BenchResult; 3] {
             count,
         )
     };
+
     [
         result("p99 before", before, durations.before.count()),
         result(
@@ -143,9 +151,11 @@ fn load_results(writers: usize, ours: &Load, theirs: &Load) -> Vec<BenchResult> 
             result
         }
     };
+
     let count = ours.samples.count();
     let rate =
         BenchResult::higher_is_better("raft", case.clone(), "writes", "1/s", ours.rate(), count);
+
     let latency = |metric, percent| {
         BenchResult::lower_is_better(
             "raft",
@@ -157,6 +167,7 @@ fn load_results(writers: usize, ours: &Load, theirs: &Load) -> Vec<BenchResult> 
         )
         .compared_with("etcd", theirs.samples.percentile_ms(percent))
     };
+
     vec![
         add_target(rate.compared_with("etcd", theirs.rate())),
         latency("p50", 50),

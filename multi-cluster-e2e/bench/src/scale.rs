@@ -1,11 +1,12 @@
 //! Propagation time and resource usage with many clusters and three servers.
 //!
-//! The servers are processes of a lab. All agents run in this process, with only their connection to the federation, by
-//! `federation-client`. The benchmark measures, in this order:
+//! The servers are processes of a lab. All agents run in this process, with only their connection
+//! to the federation, by `federation-client`. The benchmark measures, in this order:
 //!
 //! 1. The first synchronization: all agents start at the same time without any data.
-//! 2. Changes at a constant rate: each changes the number of ready endpoints of a service. The time ends when the view
-//!    of an importing cluster contains the change or a later one. At most [`OBSERVERS`] clusters measure it.
+//! 2. Changes at a constant rate: each changes the number of ready endpoints of a service. The time
+//!    ends when the view of an importing cluster contains the change or a later one. At most
+//!    [`OBSERVERS`] clusters measure it.
 //! 3. The failure of the leader: it is killed, and all clusters publish a change.
 //!
 //! Sent bytes are the gRPC messages of watches, without the overhead of HTTP/2 and TLS.
@@ -48,7 +49,8 @@ const TARGET_SYNC: f64 = 30.0;
 
 /// Target for the disk usage of a server: a multiple of the catalog size, plus a constant in MB.
 const TARGET_DISK: (f64, f64) = (3.0, 64.0);
-/// Target for the growth of the memory usage, and the minimum duration of a run to check it, in seconds.
+/// Target for the growth of the memory usage, and the minimum duration of a run to check it, in
+/// seconds.
 const TARGET_GROWTH: (f64, u64) = (1.05, 600);
 
 /// Target for the time from the leader's failure to the next commit, in milliseconds.
@@ -78,11 +80,13 @@ impl Options {
         let scope = self
             .scope
             .map_or_else(String::new, |scope| format!(" to {scope}"));
+
         let calls = if self.calls > 0 {
             format!(", {} called", self.calls)
         } else {
             String::new()
         };
+
         format!(
             "{}x{}x{}{scope}{calls}",
             self.clusters, self.services, self.endpoints
@@ -108,6 +112,7 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
         "--changes and --seconds must be at least 1"
     );
     ensure!(options.endpoints >= 1, "--endpoints must be at least 1");
+
     let lab = start_servers().await?;
     let measured = interruptible(run(&lab, options)).await;
     lab.down().await?;
@@ -145,7 +150,8 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     let servers = ServerUsage::watch(lab)?;
     let changes = Arc::new(Changes::default());
     let observers = Observers::start(&fleet, &changes, options);
-    let (sent, cpu) = (servers.sent(lab).await?, servers.cpu()?);
+    let sent = servers.sent(lab).await?;
+    let cpu = servers.cpu()?;
     let own_cpu = ProcStat::read(std::process::id())
         .map(|stat| stat.cpu)
         .unwrap_or_default();
@@ -212,6 +218,7 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
             result("rss", "MB", megabytes(used.max_resident_kib() * 1024))
                 .with_target(TARGET_SERVER),
         );
+
         let (max_growth, min_seconds) = TARGET_GROWTH;
         let growth = result("rss-growth", "x", used.growth());
         results.push(if options.seconds >= min_seconds {
@@ -219,6 +226,7 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
         } else {
             growth
         });
+
         results.push(
             result("disk", "MB", used.max_disk_bytes / 1e6).with_target(factor * state + constant),
         );
@@ -249,6 +257,7 @@ async fn catalog_size(lab: &Lab) -> anyhow::Result<u64> {
         bytes += chunk.len() as u64;
         anyhow::Ok(())
     };
+
     match lab.operator()?.backup(add).await {
         Ok(()) => Ok(bytes),
         Err(StreamError::Client(error)) => Err(error.into()),

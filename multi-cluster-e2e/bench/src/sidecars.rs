@@ -1,14 +1,17 @@
-//! How fast an agent configures many sidecars. The sidecars are xDS clients that request what an Envoy would: the shared
-//! listeners, and the clusters and endpoints of the services that its pod calls. All call the same services, so every
-//! change concerns all of them.
+//! How fast an agent configures many sidecars. The sidecars are xDS clients that request what an
+//! Envoy would: the shared listeners, and the clusters and endpoints of the services that its pod
+//! calls. All call the same services, so every change concerns all of them.
 //!
-//! - `endpoint`: an endpoint becomes ready or unready. The time ends when the last sidecar has acknowledged it.
-//! - `rule`: each Service has a VirtualService, and a weight of one of them changes. The time ends when the last sidecar has
+//! - `endpoint`: an endpoint becomes ready or unready. The time ends when the last sidecar has
 //!   acknowledged it.
-//! - `policy`: there are as many AuthorizationPolicies as Services, and one that applies to all pods changes. The time ends when the
-//!   last sidecar has acknowledged it.
-//! - `service`: a Service is created. The time ends when the last sidecar has acknowledged the listener with its address.
-//! - `restart`: the agent is killed and starts again. The time ends when all sidecars have their complete configuration.
+//! - `rule`: each Service has a VirtualService, and a weight of one of them changes. The time ends
+//!   when the last sidecar has acknowledged it.
+//! - `policy`: there are as many AuthorizationPolicies as Services, and one that applies to all
+//!   pods changes. The time ends when the last sidecar has acknowledged it.
+//! - `service`: a Service is created. The time ends when the last sidecar has acknowledged the
+//!   listener with its address.
+//! - `restart`: the agent is killed and starts again. The time ends when all sidecars have their
+//!   complete configuration.
 
 mod cluster;
 mod proxy;
@@ -58,6 +61,7 @@ pub async fn measure(
         sidecars > 0 && services > 0 && samples > 0,
         "--sidecars, --services and -n must be at least 1"
     );
+
     let cluster = MeshCluster::start("").await?;
     let measured = interruptible(run(&cluster, sidecars, services, samples)).await;
     let measured = measured.map_err(|error| cluster.with_log(&error));
@@ -190,7 +194,8 @@ impl Changes {
         {}
     }
 
-    /// Waits until all sidecars have acknowledged a change of this part. Returns the time since `start`.
+    /// Waits until all sidecars have acknowledged a change of this part. Returns the time since
+    /// `start`.
     async fn wait(&mut self, part: Part, start: Instant) -> anyhow::Result<Duration> {
         self.wait_for(0..self.sidecars, part, start).await
     }
@@ -215,6 +220,7 @@ impl Changes {
                 }
             }
         };
+
         let result = tokio::time::timeout(TIMEOUT, all).await;
         result.with_context(|| format!("{} sidecars have no new {part:?}", waiting.len()))?
     }

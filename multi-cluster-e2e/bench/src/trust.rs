@@ -1,4 +1,5 @@
-//! Rate of issued certificates and duration of TLS handshakes, compared with the underlying libraries alone.
+//! Rate of issued certificates and duration of TLS handshakes, compared with the underlying
+//! libraries alone.
 
 mod handshake;
 mod issue;
@@ -41,11 +42,14 @@ fn compare(
         let start = Instant::now();
         operation().map(|()| start.elapsed())
     };
-    let (mut our_times, mut their_times): (Vec<Duration>, Vec<Duration>) = (Vec::new(), Vec::new());
+    let mut our_times: Vec<Duration> = Vec::new();
+
+    let mut their_times: Vec<Duration> = Vec::new();
     for _ in 0..count {
         our_times.push(measure(&ours)?);
         their_times.push(measure(&theirs)?);
     }
+
     Ok((
         our_times.into_iter().collect(),
         their_times.into_iter().collect(),

@@ -11,18 +11,19 @@ fn run(args: &[&str]) -> anyhow::Result<()> {
         .args(args)
         .args(["-o", "json"])
         .output()?;
-    let (stdout, stderr) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(
         output.status.success() && !stderr.contains("timed out"),
         "{args:?}: {stderr}"
     );
+
     let results: Vec<Value> = stdout
         .lines()
         .map(serde_json::from_str)
         .collect::<Result<_, _>>()?;
+
     let has_samples = |result: &Value| result.get("samples").and_then(Value::as_u64) > Some(0);
     ensure!(
         !results.is_empty() && results.iter().all(has_samples),
@@ -124,11 +125,11 @@ fn gateway() -> anyhow::Result<()> {
 
 #[test]
 fn wan() -> anyhow::Result<()> {
-    let is_required = std::env::var_os("ISTHMUS_REQUIRE").is_some_and(|what| what == "all");
-    if !is_required && LinkMode::detect() == LinkMode::Proxy {
-        eprintln!("skipped: links with real packets need root");
+    if LinkMode::detect() == LinkMode::Proxy {
+        federation_testkit::skip("links with real packets need root");
         return Ok(());
     }
+
     run(&[
         "wan",
         "--case=upload,mixed",
@@ -140,11 +141,11 @@ fn wan() -> anyhow::Result<()> {
 
 #[test]
 fn wan_relays() -> anyhow::Result<()> {
-    let is_required = std::env::var_os("ISTHMUS_REQUIRE").is_some_and(|what| what == "all");
-    if !is_required && check_nat_support().is_err() {
-        eprintln!("skipped: real NAT needs root and nft");
+    if check_nat_support().is_err() {
+        federation_testkit::skip("real NAT needs root and nft");
         return Ok(());
     }
+
     run(&[
         "wan",
         "--relays",

@@ -46,6 +46,7 @@ pub fn check(history: &History) -> Report {
     violations.extend(scopes::violations(&writes, &observations));
     violations.extend(stable_vips::violations(&observations));
     violations.extend(convergence::violations(history));
+
     Report {
         counts: count(history, &writes, &observations),
         violations,
@@ -54,6 +55,7 @@ pub fn check(history: &History) -> Report {
 
 fn count(history: &History, writes: &Writes, observations: &Observations) -> Counts {
     let all = || writes.by_slot.values().flatten();
+
     let watched = |event: &&Event| {
         matches!(
             event,
@@ -64,6 +66,7 @@ fn count(history: &History, writes: &Writes, observations: &Observations) -> Cou
                 | Event::Progressed { .. }
         )
     };
+
     Counts {
         proposed: all().count(),
         acknowledged: all().filter(|write| write.acknowledged.is_some()).count(),
@@ -87,6 +90,7 @@ mod tests {
     fn correct_history_has_no_violations() {
         let report = check(&correct_history());
         assert_eq!(report.violations, []);
+
         let expected = Counts {
             proposed: 5,
             acknowledged: 4,

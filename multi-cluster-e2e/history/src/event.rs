@@ -6,10 +6,10 @@ use federation_model::export::ExportScope;
 use federation_model::{ClusterId, Revision, ServiceId, Vip};
 use serde::{Deserialize, Serialize};
 
-/// The export of one service by one cluster. Only that cluster writes it, one write after the other.
+/// The export of one service by one cluster. Only that cluster writes it, one write after the
+/// other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot {
-    /// The service.
     pub service: ServiceId,
     /// The exporting cluster.
     pub cluster: ClusterId,
@@ -81,7 +81,6 @@ impl fmt::Display for WatcherName {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WatchedKey {
-    /// An export.
     Export(Slot),
     /// The VIP of a service.
     Vip(ServiceId),
@@ -91,16 +90,13 @@ pub enum WatchedKey {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WatchedItem {
-    /// An export.
     Export {
-        /// Its slot.
         slot: Slot,
         /// The write in its value; absent if it contains none.
         write: Option<WriteId>,
     },
     /// The VIP of a service.
     Vip {
-        /// The service.
         service: ServiceId,
         /// The addresses.
         vip: Vip,
@@ -111,7 +107,8 @@ pub enum WatchedItem {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "event")]
 pub enum Event {
-    /// A client is about to send a write. Until it is acknowledged or refused, it may or may not happen.
+    /// A client is about to send a write. Until it is acknowledged or refused, it may or may not
+    /// happen.
     Proposed {
         /// A new id.
         write: WriteId,
@@ -123,21 +120,18 @@ pub enum Event {
     },
     /// A client learned that its write is committed. This can repeat.
     Acknowledged {
-        /// The write.
         write: WriteId,
         /// Its revision, if the client learned it.
         revision: Option<Revision>,
     },
     /// A client learned that its write will never happen.
     Refused {
-        /// The write.
         write: WriteId,
         /// The reason given by the server.
         reason: String,
     },
     /// A watcher opened a new stream. Incomplete data of the previous one is dropped.
     Connected {
-        /// The watcher.
         watcher: WatcherName,
         /// Its identity.
         viewer: Viewer,
@@ -145,21 +139,15 @@ pub enum Event {
         server: String,
     },
     /// A snapshot starts, which replaces all items of the watcher.
-    SnapshotBegan {
-        /// The watcher.
-        watcher: WatcherName,
-    },
+    SnapshotBegan { watcher: WatcherName },
     /// An item was added or changed.
     Upserted {
-        /// The watcher.
         watcher: WatcherName,
-        /// The item.
         #[serde(rename = "piece")]
         item: WatchedItem,
     },
     /// An item was removed.
     Removed {
-        /// The watcher.
         watcher: WatcherName,
         /// The key of the item.
         #[serde(rename = "name")]
@@ -167,23 +155,16 @@ pub enum Event {
     },
     /// The snapshot is complete: the watcher has the catalog at this revision.
     SnapshotEnded {
-        /// The watcher.
         watcher: WatcherName,
-        /// The revision.
         revision: Revision,
     },
     /// The watcher has the catalog at this revision.
     Progressed {
-        /// The watcher.
         watcher: WatcherName,
-        /// The revision.
         revision: Revision,
     },
     /// All faults have ended, and the recorder waited until these watchers caught up.
-    Settled {
-        /// The watchers.
-        watchers: Vec<WatcherName>,
-    },
+    Settled { watchers: Vec<WatcherName> },
     /// A comment for readers, such as an injected fault.
     Note {
         /// The comment.

@@ -2,11 +2,11 @@
 
 use crate::event::Event;
 
-/// Events in the order of the recorder. It records a write before the client sends it, and everything else after the
-/// client received it, so that the order never makes correct behavior look wrong.
+/// Events in the order of the recorder. It records a write before the client sends it, and
+/// everything else after the client received it, so that the order never makes correct behavior
+/// look wrong.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
-    /// The events.
     pub events: Vec<Event>,
 }
 
@@ -46,6 +46,7 @@ impl History {
             })?;
             events.push(event);
         }
+
         Ok(Self { events })
     }
 }

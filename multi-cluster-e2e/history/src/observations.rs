@@ -13,7 +13,6 @@ use crate::violation::Violation;
 pub struct Point {
     /// The index of the event.
     pub at: usize,
-    /// The revision.
     pub revision: Revision,
     /// The server that sent it.
     pub server: String,
@@ -24,13 +23,13 @@ pub struct Point {
 /// What one watcher saw.
 #[derive(Debug, Clone)]
 pub struct WatcherObservations {
-    /// The watcher.
     pub watcher: WatcherName,
     /// Its identity.
     pub viewer: Viewer,
     /// All complete views, in order.
     pub points: Vec<Point>,
-    /// For each slot: the points at which it saw a new write. Before the first one the slot was empty.
+    /// For each slot: the points at which it saw a new write. Before the first one the slot was
+    /// empty.
     pub runs: BTreeMap<Slot, Vec<(usize, WriteId)>>,
     /// For each slot: the points at which it became empty.
     pub ends: BTreeMap<Slot, Vec<usize>>,
@@ -44,8 +43,10 @@ impl WatcherObservations {
     ) -> impl Iterator<Item = (&'a Point, Option<WriteId>)> + 'a {
         let runs = self.runs.get(slot).map(Vec::as_slice).unwrap_or_default();
         let ends = self.ends.get(slot).map(Vec::as_slice).unwrap_or_default();
-        let (mut runs, mut ends) = (runs.iter().peekable(), ends.iter().peekable());
+        let mut runs = runs.iter().peekable();
+        let mut ends = ends.iter().peekable();
         let mut present = None;
+
         self.points.iter().enumerate().map(move |(number, point)| {
             if ends.next_if(|from| **from == number).is_some() {
                 present = None;
@@ -63,11 +64,9 @@ impl WatcherObservations {
 pub struct ReceivedItem {
     /// The index of the event.
     pub at: usize,
-    /// The watcher.
     pub watcher: WatcherName,
     /// Its identity.
     pub viewer: Viewer,
-    /// The item.
     pub item: WatchedItem,
 }
 
@@ -102,6 +101,7 @@ impl Observations {
         let mut observations = Self::default();
         let mut violations = Vec::new();
         let mut streams: BTreeMap<WatcherName, Stream> = BTreeMap::new();
+
         for (at, event) in history.events.iter().enumerate() {
             if let Event::Connected {
                 watcher,
@@ -115,9 +115,11 @@ impl Observations {
                 stream.connect(server);
                 continue;
             }
+
             let Some(watcher) = watcher_of(event) else {
                 continue;
             };
+
             let Some(stream) = streams.get_mut(watcher) else {
                 violations.push(Violation::InvalidStream {
                     watcher: watcher.clone(),
@@ -125,6 +127,7 @@ impl Observations {
                 });
                 continue;
             };
+
             if let Event::Upserted { item, .. } = event {
                 let viewer = stream.seen.viewer.clone();
                 observations.received.push(ReceivedItem {
@@ -134,6 +137,7 @@ impl Observations {
                     item: item.clone(),
                 });
             }
+
             observations.snapshots += usize::from(matches!(event, Event::SnapshotBegan { .. }));
             if let Err(problem) = stream.take(at, event) {
                 violations.push(Violation::InvalidStream {
@@ -142,6 +146,7 @@ impl Observations {
                 });
             }
         }
+
         observations.watchers = streams.into_values().map(|stream| stream.seen).collect();
         (observations, violations)
     }
@@ -167,7 +172,10 @@ impl Stream {
             runs: BTreeMap::new(),
             ends: BTreeMap::new(),
         };
-        let (published, next) = (View::default(), View::default());
+
+        let published = View::default();
+        let next = View::default();
+
         Self {
             seen,
             server: String::new(),
@@ -226,11 +234,13 @@ impl Stream {
             Event::Progressed { revision, .. } => self.point(at, *revision),
             _ => {}
         }
+
         Ok(())
     }
 
     fn point(&mut self, at: usize, revision: Revision) {
         let number = self.seen.points.len();
+
         for (slot, write) in &self.next.exports {
             // Ignore a value without a write id here. It is reported by `scopes`.
             if let Some(write) = write
@@ -243,6 +253,7 @@ impl Stream {
                     .push((number, *write));
             }
         }
+
         for slot in self
             .published
             .exports
@@ -251,19 +262,23 @@ impl Stream {
         {
             self.seen.ends.entry(slot.clone()).or_default().push(number);
         }
+
         let exported: BTreeSet<&ServiceId> =
             self.next.exports.keys().map(|slot| &slot.service).collect();
         let without_vip = exported
             .iter()
             .filter(|service| !self.next.vips.contains_key(**service))
             .copied();
+
         // Operators see all VIPs, including those without an export.
         let is_cluster = matches!(self.seen.viewer, Viewer::Cluster(_));
+
         let without_export = self
             .next
             .vips
             .keys()
             .filter(|service| is_cluster && !exported.contains(service));
+
         let unmatched_vips = without_vip.chain(without_export).cloned().collect();
         self.seen.points.push(Point {
             at,
@@ -305,6 +320,7 @@ mod tests {
                 "a removal inside a snapshot",
             ),
         ];
+
         for (events, expected) in cases {
             assert_eq!(
                 problems(events),
@@ -325,8 +341,10 @@ mod tests {
             removed("east", "a"),
             progress("east", 7),
         ];
+
         let (observations, violations) = Observations::of(&History { events });
         assert!(violations.is_empty(), "{violations:?}");
+
         let seen: Vec<_> = observations.watchers[0]
             .of(&slot("a"))
             .map(|(point, write)| (point.revision.0, write))

@@ -1,5 +1,5 @@
-//! Builders for histories. All slots are `demo/<name> of west`, and exports are visible to all clusters unless stated
-//! otherwise.
+//! Builders for histories. All slots are `demo/<name> of west`, and exports are visible to all
+//! clusters unless stated otherwise.
 
 use federation_model::export::ExportScope;
 use federation_model::{ClusterId, Revision, ServiceId, Vip};
@@ -86,6 +86,7 @@ pub(crate) fn connect(name: &str, server: u64) -> Event {
         "operator" => Viewer::Operator,
         name => Viewer::Cluster(cluster(name)),
     };
+
     Event::Connected {
         watcher: watcher(name),
         viewer,
@@ -122,6 +123,7 @@ pub(crate) fn saw_vip(name: &str, service_name: &str, last: u8) -> Event {
         v4: [240, 240, 0, last].into(),
         v6: u128::from(last).into(),
     };
+
     Event::Upserted {
         watcher: watcher(name),
         item: WatchedItem::Vip {
@@ -195,5 +197,6 @@ pub(crate) fn correct_history() -> History {
             text: "round 1 is complete".to_owned(),
         },
     ];
+
     History { events }
 }

@@ -14,7 +14,6 @@ pub enum Violation {
     LostWrite {
         /// The missing write.
         acknowledged: WriteId,
-        /// Its slot.
         slot: Slot,
         /// The revision at which it was committed at the latest.
         by: Revision,
@@ -32,7 +31,6 @@ pub enum Violation {
         "{slot} went back: {earlier} was seen at revision {earlier_revision}, and {watcher} saw {saw} at revision {revision} of {server}"
     )]
     RevertedSlot {
-        /// The slot.
         slot: Slot,
         /// The newer write.
         earlier: WriteId,
@@ -50,9 +48,7 @@ pub enum Violation {
     /// Two watchers saw different data at the same revision.
     #[error("at revision {revision} {one} saw {one_saw} in {slot}, and {other} saw {other_saw}")]
     InconsistentRevision {
-        /// The revision.
         revision: Revision,
-        /// The slot.
         slot: Slot,
         /// The first watcher.
         one: WatcherName,
@@ -66,9 +62,7 @@ pub enum Violation {
     /// A refused write was seen.
     #[error("{write} of {slot} was refused, and {watcher} saw it at revision {revision}")]
     RejectedWriteSeen {
-        /// The write.
         write: WriteId,
-        /// Its slot.
         slot: Slot,
         /// The watcher that saw it.
         watcher: WatcherName,
@@ -80,9 +74,7 @@ pub enum Violation {
         "{write} of {slot} was proposed when revision {after} had been acknowledged, and {watcher} saw it at revision {revision}"
     )]
     SeenBeforeProposal {
-        /// The write.
         write: WriteId,
-        /// Its slot.
         slot: Slot,
         /// The latest revision acknowledged before the proposal.
         after: Revision,
@@ -94,11 +86,9 @@ pub enum Violation {
     /// A watcher received a value that was never written to this slot.
     #[error("{watcher} received {saw} in {slot}, which was not written there before")]
     UnknownValue {
-        /// The watcher.
         watcher: WatcherName,
         /// The value.
         saw: Seen,
-        /// The slot.
         slot: Slot,
     },
     /// A write has no later revision than one acknowledged before it was proposed.
@@ -116,7 +106,6 @@ pub enum Violation {
     /// A watcher went back to an older revision.
     #[error("{watcher} went from revision {from} at {from_server} to {to} at {to_server}")]
     RevisionWentBack {
-        /// The watcher.
         watcher: WatcherName,
         /// The newer revision.
         from: Revision,
@@ -130,13 +119,10 @@ pub enum Violation {
     /// A watcher received an export outside of its scope.
     #[error("{watcher}, as {viewer}, received {write} of {slot}, which is out of scope")]
     OutOfScope {
-        /// The watcher.
         watcher: WatcherName,
         /// Its identity.
         viewer: Viewer,
-        /// The write.
         write: WriteId,
-        /// Its slot.
         slot: Slot,
     },
     /// A watcher had an export without its VIP, or a VIP without an export.
@@ -144,11 +130,8 @@ pub enum Violation {
         "{watcher} had a VIP or an export of {service} without the other at revision {revision} of {server}"
     )]
     UnmatchedVip {
-        /// The watcher.
         watcher: WatcherName,
-        /// The service.
         service: ServiceId,
-        /// The revision.
         revision: Revision,
         /// The server that sent it.
         server: String,
@@ -156,7 +139,6 @@ pub enum Violation {
     /// The VIP of a service changed.
     #[error("the VIP of {service} changed from {} to {}, as seen by {watcher}", .from.v4, .to.v4)]
     VipMoved {
-        /// The service.
         service: ServiceId,
         /// The old VIP.
         from: Vip,
@@ -168,7 +150,6 @@ pub enum Violation {
     /// Two services have the same VIP.
     #[error("the VIP {} belongs to {one} and to {other}, as seen by {watcher}", .vip.v4)]
     VipShared {
-        /// The VIP.
         vip: Vip,
         /// The first service.
         one: ServiceId,
@@ -182,7 +163,6 @@ pub enum Violation {
         "{watcher} was still at revision {at} at the end, and revision {acknowledged} had been acknowledged"
     )]
     WatcherBehind {
-        /// The watcher.
         watcher: WatcherName,
         /// Its revision.
         at: Revision,
@@ -192,29 +172,18 @@ pub enum Violation {
     /// A watch stream contains an unexpected message.
     #[error("{watcher} received {problem}")]
     InvalidStream {
-        /// The watcher.
         watcher: WatcherName,
-        /// The problem.
         problem: &'static str,
     },
     /// The recorder used an id twice.
     #[error("{write} was proposed twice")]
-    ProposedTwice {
-        /// The write.
-        write: WriteId,
-    },
+    ProposedTwice { write: WriteId },
     /// A write was answered without a proposal.
     #[error("{write} was answered and never proposed")]
-    NeverProposed {
-        /// The write.
-        write: WriteId,
-    },
+    NeverProposed { write: WriteId },
     /// A write got contradictory answers.
     #[error("{write} was both refused and acknowledged")]
-    BothRefusedAndAcknowledged {
-        /// The write.
-        write: WriteId,
-    },
+    BothRefusedAndAcknowledged { write: WriteId },
 }
 
 /// What a watcher saw in a slot.

@@ -11,7 +11,6 @@ use crate::violation::Violation;
 /// A write and its result.
 #[derive(Debug, Clone)]
 pub struct Write {
-    /// Its id.
     pub id: WriteId,
     /// What it does.
     pub kind: WriteKind,
@@ -35,11 +34,13 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// Collects all writes. Contradictory events are violations, because a checker must not skip what it does not
-    /// understand.
+    /// Collects all writes. Contradictory events are violations, because a checker must not skip
+    /// what it does not understand.
     pub fn of(history: &History) -> (Self, Vec<Violation>) {
-        let (mut writes, mut violations) = (Self::default(), Vec::new());
+        let mut writes = Self::default();
+        let mut violations = Vec::new();
         let mut latest = Revision(0);
+
         for (at, event) in history.events.iter().enumerate() {
             match event {
                 Event::Proposed {
@@ -55,6 +56,7 @@ impl Writes {
                     {
                         violations.push(Violation::ProposedTwice { write: *id });
                     }
+
                     of_slot.push(Write {
                         id: *id,
                         kind: kind.clone(),
@@ -69,6 +71,7 @@ impl Writes {
                     revision,
                 } => {
                     latest = latest.max(revision.unwrap_or_default());
+
                     match writes.get_mut(*id) {
                         Some(write) => {
                             if write.refused {
@@ -92,6 +95,7 @@ impl Writes {
                 _ => {}
             }
         }
+
         (writes, violations)
     }
 

@@ -1,4 +1,5 @@
-//! Checks random histories of a model federation: correct ones have no violations, and broken ones have some.
+//! Checks random histories of a model federation: correct ones have no violations, and broken ones
+//! have some.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -97,6 +98,7 @@ fn vip(service: &ServiceId) -> Vip {
     } else {
         2
     };
+
     Vip {
         v4: [240, 240, 0, last].into(),
         v6: u128::from(last).into(),
@@ -109,12 +111,15 @@ impl Model {
             log: vec![Contents::new()],
             ..Self::default()
         };
+
         for number in 0..VIEWERS.len() {
             model.connect(number, true);
         }
+
         for step in steps {
             model.step(step);
         }
+
         model
     }
 
@@ -137,6 +142,7 @@ impl Model {
         match *step {
             Step::Propose { slot: number, kind } => {
                 self.proposed += 1;
+
                 let write = WriteId(self.proposed);
                 let east: ClusterId = "east".parse().unwrap();
                 let kind = match kind {
@@ -148,6 +154,7 @@ impl Model {
                         scope: ExportScope::Clusters([east].into()),
                     },
                 };
+
                 self.events.push(Event::Proposed {
                     write,
                     slot: slot(number),
@@ -207,7 +214,11 @@ impl Model {
 
     fn take(&mut self, slot: usize) -> Option<(WriteId, WriteKind)> {
         let pending = self.pending.get_mut(&slot)?;
-        (!pending.is_empty()).then(|| pending.remove(0))
+        if pending.is_empty() {
+            return None;
+        }
+
+        Some(pending.remove(0))
     }
 
     fn apply(&mut self, slot: usize) -> Option<(WriteId, WriteKind)> {
@@ -229,9 +240,13 @@ impl Model {
     fn view(&self, number: usize, revision: u64) -> BTreeMap<Slot, WriteId> {
         let viewer = watcher(number).1;
         let visible = |(slot, (write, kind)): (&Slot, &(WriteId, WriteKind))| {
-            kind.shows(&slot.cluster, &viewer)
-                .then(|| (slot.clone(), *write))
+            if kind.shows(&slot.cluster, &viewer) {
+                Some((slot.clone(), *write))
+            } else {
+                None
+            }
         };
+
         self.log[revision as usize]
             .iter()
             .filter_map(visible)
@@ -246,14 +261,17 @@ impl Model {
             viewer,
             server,
         });
+
         if !snapshot {
             return;
         }
+
         let now = self.now();
         self.cursors.insert(number, now);
         self.events.push(Event::SnapshotBegan {
             watcher: name.clone(),
         });
+
         self.send(number, &BTreeMap::new(), &self.view(number, now));
         self.events.push(Event::SnapshotEnded {
             watcher: name,
@@ -266,6 +284,7 @@ impl Model {
         let to = from.saturating_add(by).min(self.now());
         self.cursors.insert(number, to);
         self.send(number, &self.view(number, from), &self.view(number, to));
+
         let (watcher, _) = watcher(number);
         self.events.push(Event::Progressed {
             watcher,
@@ -286,6 +305,7 @@ impl Model {
         let exports = to
             .iter()
             .filter(|(slot, write)| from.get(slot) != Some(write));
+
         let exports = exports.map(|(slot, write)| WatchedItem::Export {
             slot: slot.clone(),
             write: Some(*write),
@@ -294,27 +314,32 @@ impl Model {
             .difference(&services(from))
             .cloned()
             .collect::<Vec<_>>();
+
         let new_vips = new_services.into_iter().map(|service| WatchedItem::Vip {
             vip: vip(&service),
             service,
         });
         let pieces = new_vips.chain(exports);
+
         let upserts: Vec<_> = pieces
             .map(|item| Event::Upserted {
                 watcher: name.clone(),
                 item,
             })
             .collect();
+
         let removed = from
             .keys()
             .filter(|slot| !to.contains_key(*slot))
             .cloned()
             .map(WatchedKey::Export);
+
         let vips = services(from)
             .difference(&services(to))
             .cloned()
             .map(WatchedKey::Vip)
             .collect::<Vec<_>>();
+
         let removals: Vec<_> = removed
             .chain(vips)
             .map(|item| Event::Removed {
@@ -322,12 +347,14 @@ impl Model {
                 key: item,
             })
             .collect();
+
         self.events.extend(upserts);
         self.events.extend(removals);
     }
 }
 
-/// Removes an acknowledged write that all watchers should see. Returns whether the check must notice.
+/// Removes an acknowledged write that all watchers should see. Returns whether the check must
+/// notice.
 fn lose_one(model: &mut Model) -> bool {
     let Some((number, (write, _))) =
         model
@@ -340,11 +367,14 @@ fn lose_one(model: &mut Model) -> bool {
     else {
         return false;
     };
+
     let mut without = model.log[model.log.len() - 1].clone();
     without.remove(&slot(number));
     model.log.push(without);
+
     // Gives an upper bound for the revision of the lost write.
     model.commit_alone((number + 1) % (SERVICES.len() * OWNERS.len()));
+
     // A later write could have replaced it, even without an answer.
     let replaceable = model.events.iter().any(|event| {
         matches!(event, Event::Proposed { write: other, slot: of, .. } if *of == slot(number) && *other > write)

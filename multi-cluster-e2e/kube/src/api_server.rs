@@ -1,7 +1,7 @@
 //! Starts and stops one API server with its etcd.
 
 use std::ffi::OsString;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ use crate::objects::{Kind, Objects};
 use crate::options::{ADMIN, Options, User};
 use crate::{certificates, crds, kubeconfig};
 
-/// How long an API server may take to become ready. It usually needs 5 s, and much longer on a machine that also
-/// compiles.
+/// How long an API server may take to become ready. It usually needs 5 s, and much longer on a
+/// machine that also compiles.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Log lines that an error message includes.
 const LOG_LINES: usize = 15;
@@ -35,13 +35,13 @@ const CONTROLLERS: &str = "kube-controller-manager";
 /// The controllers that work without nodes and pods.
 const ENABLED_CONTROLLERS: &str = "namespace-controller,garbage-collector-controller,endpointslice-controller,\
                                serviceaccount-controller,service-lb-controller";
-/// A documentation address (RFC 5737), because the API server refuses to advertise a loopback address. It is not
-/// published.
+/// A documentation address (RFC 5737), because the API server refuses to advertise a loopback
+/// address. It is not published.
 const ADVERTISED_ADDRESS: &str = "192.0.2.1";
 const AUDIT_POLICY: &str = "apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived]\nrules: [{level: Metadata}]\n";
 
-/// A running API server. Stop it with [`ApiServer::stop`]. If it is dropped or the test is killed, the reaper kills
-/// its processes and removes its directory.
+/// A running API server. Stop it with [`ApiServer::stop`]. If it is dropped or the test is killed,
+/// the reaper kills its processes and removes its directory.
 #[derive(Debug)]
 pub struct ApiServer {
     // Drop order: the processes, then their directory, then their address.
@@ -56,22 +56,24 @@ impl ApiServer {
     /// Starts an API server and waits until it is ready.
     ///
     /// # Errors
-    /// If a program is missing, or a process exits or is not ready in time. The error contains the end of its log.
+    /// If a program is missing, or a process exits or is not ready in time. The error contains the
+    /// end of its log.
     pub async fn start(options: Options) -> anyhow::Result<Self> {
         let binaries = Binaries::find()?;
         let reaper = Reaper::start(&IsthmusBinaries::locate()?.program("isthmus-lab")?)?;
-        let block = LoopbackBlock::reserve(1, PortChoice::Random)?
-            .pop()
-            .context("no loopback address block is free")?;
-        let ip = IpAddr::V4(Ipv4Addr::new(127, block.octet(), 253, 1));
+        let block = LoopbackBlock::reserve_one()?;
+        let ip = block.daemon_address();
         let dir = TempDir::with_prefix("isthmus-kube-")?;
         let supervisor = Supervisor::new(reaper);
         supervisor.remove_on_death(dir.path().to_owned());
         certificates::create(dir.path(), ip)?;
+
         let ca = std::fs::read_to_string(dir.path().join("ca.crt"))?;
         let mut ports = Ports::new(PortChoice::Random);
-        let (clients, peers, address) =
-            (ports.pick(ip, 0)?, ports.pick(ip, 0)?, ports.pick(ip, 0)?);
+        let clients = ports.pick(ip, 0)?;
+        let peers = ports.pick(ip, 0)?;
+        let address = ports.pick(ip, 0)?;
+
         let this = Self {
             supervisor,
             dir,
@@ -79,13 +81,16 @@ impl ApiServer {
             address,
             ca,
         };
+
         this.write_users(&options)?;
         this.launch(&binaries, ETCD, &etcd_args(this.path(), clients, peers))?;
+
         this.launch(
             &binaries,
             API,
             &api_args(this.path(), clients, address, options.audit),
         )?;
+
         this.wait_ready().await?;
         if options.controller_manager {
             this.launch(
@@ -95,6 +100,7 @@ impl ApiServer {
             )?;
             this.wait_for_controllers().await?;
         }
+
         Ok(this)
     }
 
@@ -102,6 +108,7 @@ impl ApiServer {
     pub async fn stop(self) {
         // A frozen process does not handle SIGTERM.
         let _ = self.thaw();
+        let _ = self.set_etcd_frozen(false);
         self.supervisor.stop_all().await;
         self.supervisor.dismiss_reaper().await;
     }
@@ -166,7 +173,8 @@ impl ApiServer {
         self.supervisor.stop(API, true).await
     }
 
-    /// Starts the API server again, with the same data on the same address, and waits until it is ready.
+    /// Starts the API server again, with the same data on the same address, and waits until it is
+    /// ready.
     ///
     /// # Errors
     /// If it already runs or does not become ready.
@@ -189,6 +197,21 @@ impl ApiServer {
     /// If it does not run.
     pub fn thaw(&self) -> anyhow::Result<()> {
         self.signal(API, Signal::SIGCONT)
+    }
+
+    /// Freezes or continues etcd. Meanwhile, the API server keeps its connections and watches open.
+    ///
+    /// # Errors
+    /// If etcd does not run.
+    pub fn set_etcd_frozen(&self, is_frozen: bool) -> anyhow::Result<()> {
+        self.signal(
+            ETCD,
+            if is_frozen {
+                Signal::SIGSTOP
+            } else {
+                Signal::SIGCONT
+            },
+        )
     }
 
     /// The states of its processes, by name.
@@ -241,6 +264,7 @@ impl ApiServer {
             name: ADMIN.to_owned(),
             groups: vec!["system:masters".to_owned()],
         };
+
         let tokens: String = std::iter::once(&admin)
             .chain(&options.users)
             .map(User::csv)
@@ -270,12 +294,14 @@ impl ApiServer {
                     bail!("{name} exited unexpectedly ({how})");
                 }
             }
+
             let request = http::Request::get("/readyz").body(Vec::new())?;
             let response = client.request_text(request).await;
             Ok(Condition::from_result(
                 response.map(drop).context("/readyz does not return 200"),
             ))
         };
+
         match wait_until("the API server to be ready", READY_TIMEOUT, poll).await {
             Ok(_) => Ok(()),
             Err(error) => Err(anyhow!(
@@ -286,7 +312,8 @@ impl ApiServer {
         }
     }
 
-    /// Waits until the controllers have created the default service account, without which no pod can be created.
+    /// Waits until the controllers have created the default service account, without which no pod
+    /// can be created.
     async fn wait_for_controllers(&self) -> anyhow::Result<()> {
         let objects = self.objects().await?;
         let poll = || async {
@@ -298,12 +325,14 @@ impl ApiServer {
                 |_| Condition::Met(()),
             ))
         };
+
         let waited = wait_until(
             "the controllers to create the default service account",
             READY_TIMEOUT,
             poll,
         )
         .await;
+
         waited
             .map(drop)
             .map_err(|error| anyhow!("{error:#}\n{}", self.log_tail(CONTROLLERS)))
@@ -322,8 +351,9 @@ impl ApiServer {
             .status(name)?
             .pid()
             .with_context(|| format!("{name} does not run"))?;
-        // The pid cannot be reused before the signal: this process reaps it, and no test stops and freezes at the
-        // same time.
+
+        // The pid cannot be reused before the signal: this process reaps it, and no test stops and
+        // freezes at the same time.
         kill(Pid::from_raw(pid.try_into()?), signal)
             .with_context(|| format!("cannot send {signal} to {name}"))
     }
@@ -362,10 +392,12 @@ fn api_args(dir: &Path, etcd: SocketAddr, address: SocketAddr, audit: bool) -> V
         "--disable-admission-plugins=ServiceAccount".to_owned(),
         "--profiling=false".to_owned(),
     ];
+
     if audit {
         args.push(format!("--audit-policy-file={}", file("audit-policy.yaml")));
         args.push(format!("--audit-log-path={}", file("audit.log")));
     }
+
     args
 }
 

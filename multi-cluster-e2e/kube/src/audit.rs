@@ -33,7 +33,6 @@ pub struct AuditEvent {
     /// The requested object. Absent for requests such as `/readyz`.
     #[serde(default)]
     pub object_ref: Option<ObjectRef>,
-    /// The response status.
     #[serde(default)]
     pub response_status: Option<ResponseStatus>,
 }
@@ -89,6 +88,7 @@ impl AuditEvent {
         } else {
             "/"
         };
+
         let code = self.response_status.map_or(0, |status| status.code);
         format!(
             "{} {}{slash}{} {}/{} {code}",
@@ -105,6 +105,7 @@ pub(crate) fn mark(log: &Path) -> anyhow::Result<AuditMark> {
             log.display()
         )
     })?;
+
     // A partial last line belongs to the events after the mark.
     let bytes = text
         .iter()
@@ -121,6 +122,7 @@ pub(crate) fn since(log: &Path, since: &AuditMark) -> anyhow::Result<Vec<AuditEv
             log.display()
         )
     })?;
+
     let text = text
         .get(since.bytes..)
         .context("the audit log is shorter than the mark")?;
@@ -162,6 +164,7 @@ mod tests {
                 .replace("serviceimports", resource);
             events(&format!("{line}\n")).unwrap().remove(0).is_write()
         };
+
         assert!(
             is_write("patch", "services")
                 && is_write("create", "events")

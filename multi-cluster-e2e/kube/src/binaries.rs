@@ -12,7 +12,8 @@ pub struct Binaries {
 }
 
 impl Binaries {
-    /// Finds the directory `ISTHMUS_KUBERNETES`, or the build of `deploy/setup/kubernetes.sh` in the cache.
+    /// Finds the directory `ISTHMUS_KUBERNETES`, or the build of `deploy/setup/kubernetes.sh` in
+    /// the cache.
     ///
     /// # Errors
     /// If a program is missing.
@@ -26,6 +27,7 @@ impl Binaries {
                 );
             }
         }
+
         Ok(Self { dir })
     }
 

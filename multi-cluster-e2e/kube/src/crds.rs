@@ -21,12 +21,14 @@ pub fn ours() -> anyhow::Result<Vec<PathBuf>> {
     let listing =
         std::fs::read_dir(&dir).with_context(|| format!("{} contains no CRDs", dir.display()))?;
     let mut found = Vec::new();
+
     for entry in listing {
         let path = entry?.path();
         if path.extension().is_some_and(|ending| ending == "yaml") {
             found.push(path);
         }
     }
+
     found.sort();
     ensure!(!found.is_empty(), "{} contains no CRDs", dir.display());
     Ok(found)
@@ -64,6 +66,7 @@ pub async fn install_one(objects: &Objects, crd: Value) -> anyhow::Result<()> {
         .context("the CRD has no name")?
         .to_owned();
     objects.apply(crd).await?;
+
     let poll = || async {
         let found = objects.get(Kind::CRD, "", &name).await?.unwrap_or_default();
         let conditions = found
@@ -71,17 +74,20 @@ pub async fn install_one(objects: &Objects, crd: Value) -> anyhow::Result<()> {
             .and_then(Value::as_array)
             .cloned()
             .unwrap_or_default();
+
         let established = conditions.iter().any(|condition| {
             let is =
                 |key: &str, value: &str| condition.get(key).and_then(Value::as_str) == Some(value);
             is("type", "Established") && is("status", "True")
         });
+
         Ok(if established {
             Condition::Met(())
         } else {
             Condition::NotMet(format!("conditions {conditions:?}"))
         })
     };
+
     wait_until(
         &format!("the CRD {name} to be established"),
         ESTABLISHED_TIMEOUT,

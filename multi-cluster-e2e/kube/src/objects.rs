@@ -81,7 +81,8 @@ impl Objects {
         Self { client }
     }
 
-    /// Creates or changes an object, as `kubectl apply --server-side --force-conflicts` does, and returns the result.
+    /// Creates or changes an object, as `kubectl apply --server-side --force-conflicts` does, and
+    /// returns the result.
     ///
     /// # Errors
     /// If the object has no kind or name, or the API server refuses it.
@@ -93,10 +94,14 @@ impl Objects {
                 .unwrap_or_default()
                 .to_owned()
         };
-        let (api_version, kind) = (text("/apiVersion"), text("/kind"));
-        let (namespace, name) = (text("/metadata/namespace"), text("/metadata/name"));
+
+        let api_version = text("/apiVersion");
+        let kind = text("/kind");
+        let namespace = text("/metadata/namespace");
+        let name = text("/metadata/name");
         let (group, version) = api_version.split_once('/').unwrap_or(("", &api_version));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind));
+
         let patch = Patch::Apply(&object);
         let applied = self
             .api(&resource, &namespace)
@@ -139,8 +144,8 @@ impl Objects {
         found.map(to_value).transpose()
     }
 
-    /// Returns all objects of a kind in a namespace (`""`: all namespaces) that match a label selector (`""`: all
-    /// objects).
+    /// Returns all objects of a kind in a namespace (`""`: all namespaces) that match a label
+    /// selector (`""`: all objects).
     ///
     /// # Errors
     /// If the API server does not answer or refuses.
@@ -216,6 +221,7 @@ impl Objects {
         let created = accounts
             .create_token_request(account, &PostParams::default(), &request)
             .await;
+
         let created = created
             .with_context(|| format!("cannot create a token for the pod {namespace}/{pod}"))?;
         created
@@ -233,7 +239,8 @@ impl Objects {
         self.apply(object).await.map(drop)
     }
 
-    /// Waits until `expected` returns a value for an object (`None`: it does not exist), and returns that value.
+    /// Waits until `expected` returns a value for an object (`None`: it does not exist), and
+    /// returns that value.
     ///
     /// # Errors
     /// If that does not happen in time. The error contains the object's last state.
@@ -254,6 +261,7 @@ impl Objects {
                 Err(error) => Condition::NotMet(format!("{error:#}")),
             })
         };
+
         Ok(
             wait_until(&format!("{} {namespace}/{name}", kind.kind), timeout, poll)
                 .await?

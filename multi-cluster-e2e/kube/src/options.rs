@@ -3,11 +3,12 @@
 /// The cluster administrator of every API server.
 pub const ADMIN: &str = "admin";
 
-/// How to start an API server. By default it has no controllers, no audit log, and only the user [`ADMIN`].
+/// How to start an API server. By default it has no controllers, no audit log, and only the user
+/// [`ADMIN`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Also run kube-controller-manager, with the controllers that delete namespaces and owned objects, create
-    /// EndpointSlices, and create service accounts.
+    /// Also run kube-controller-manager, with the controllers that delete namespaces and owned
+    /// objects, create EndpointSlices, and create service accounts.
     pub controller_manager: bool,
     /// Write an audit log for [`crate::ApiServer::audit`].
     pub audit: bool,
@@ -46,7 +47,8 @@ pub struct User {
 }
 
 impl User {
-    /// The static token of a user. It needs no secret, because the API server listens only on loopback during a test.
+    /// The static token of a user. It needs no secret, because the API server listens only on
+    /// loopback during a test.
     pub(crate) fn token(name: &str) -> String {
         format!("{name}-token")
     }

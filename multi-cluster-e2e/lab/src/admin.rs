@@ -11,8 +11,8 @@ use federation_trust::Identity;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-/// Creates an operator's client with the identity in the directory `admin` (`cert.pem`, `key.pem`, `ca.pem`). It
-/// connects on the first call.
+/// Creates an operator's client with the identity in the directory `admin` (`cert.pem`, `key.pem`,
+/// `ca.pem`). It connects on the first call.
 pub fn connect(admin: &Path, servers: &[SocketAddr]) -> anyhow::Result<AdminClient> {
     let read = |name: &str| {
         let path = admin.join(name);
@@ -21,12 +21,14 @@ pub fn connect(admin: &Path, servers: &[SocketAddr]) -> anyhow::Result<AdminClie
     let identity = Identity::from_pem(&read("cert.pem")?, &read("key.pem")?)?;
     let ca = CertificateDer::from_pem_slice(read("ca.pem")?.as_bytes())
         .map_err(|error| anyhow!("ca.pem holds no certificate: {error:?}"))?;
+
     let bundle = Bundle::new(
         identity.id().trust_domain().clone(),
         vec![CaCertificate(ca.to_vec())],
         0,
         0,
     );
+
     let servers = Servers::new(servers.iter().map(ToString::to_string).collect())?;
     Ok(AdminClient::connect(
         servers,

@@ -1,6 +1,7 @@
 //! The sample backend: an HTTP server that returns its own name and the request it received.
 //!
-//! While the file `/tmp/not-ready` exists, the path `/ready` returns status 503, so that Kubernetes sends no traffic.
+//! While the file `/tmp/not-ready` exists, the path `/ready` returns status 503, so that Kubernetes
+//! sends no traffic.
 
 mod behavior;
 mod workers;
@@ -22,9 +23,7 @@ pub use self::behavior::Behavior;
 /// The identity of a sample backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pod {
-    /// Its cluster.
     pub cluster: String,
-    /// Its service.
     pub service: String,
     /// Its pod name.
     pub pod: String,
@@ -58,6 +57,7 @@ pub async fn serve(
     let router = behavior
         .apply(Router::new().fallback(respond).with_state(pod))?
         .route("/ready", get(ready));
+
     axum::serve(listener, router)
         .with_graceful_shutdown(stop)
         .await
@@ -80,11 +80,13 @@ async fn respond(State(pod): State<Pod>, request: Request) -> Json<BackendRespon
         .iter()
         .map(|(name, value)| (name.to_string(), text(value)))
         .collect();
+
     let Pod {
         cluster,
         service,
         pod,
     } = pod;
+
     Json(BackendResponse {
         cluster,
         service,

@@ -21,7 +21,8 @@ impl Binaries {
         Self { dir }
     }
 
-    /// Searches the directory of this executable and its parent, because cargo puts tests into `deps`.
+    /// Searches the directory of this executable and its parent, because cargo puts tests into
+    /// `deps`.
     pub fn locate() -> anyhow::Result<Self> {
         let exe = std::env::current_exe().context("cannot find the path of this program")?;
         let beside = exe
@@ -32,6 +33,7 @@ impl Binaries {
             .into_iter()
             .flatten()
             .find(|dir| dir.join("isthmus-lab").is_file());
+
         match dir {
             Some(dir) => Ok(Self {
                 dir: dir.to_owned(),
@@ -57,8 +59,8 @@ impl Binaries {
         Ok(path)
     }
 
-    /// The path of `prometheus` or `promtool`, in the directory `ISTHMUS_PROMETHEUS` or the cache of the set-up
-    /// script.
+    /// The path of `prometheus` or `promtool`, in the directory `ISTHMUS_PROMETHEUS` or the cache
+    /// of the set-up script.
     pub fn prometheus(program: &str) -> anyhow::Result<PathBuf> {
         let path = cache::path("ISTHMUS_PROMETHEUS", "prometheus").join(program);
         if !path.is_file() {

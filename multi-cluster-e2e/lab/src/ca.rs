@@ -1,5 +1,5 @@
-//! Creates the certificates that a lab starts with: the clusterset's CA, an operator's certificate and, with a shared
-//! root, the clusters' CAs. The daemons issue all other certificates themselves.
+//! Creates the certificates that a lab starts with: the clusterset's CA, an operator's certificate
+//! and, with a shared root, the clusters' CAs. The daemons issue all other certificates themselves.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -27,8 +27,8 @@ pub fn create(layout: &Layout, clusterset: &TrustDomain) -> anyhow::Result<()> {
     write(layout, &new_ca(clusterset)?)
 }
 
-/// Creates the same files, with all CAs issued by a new root, and a CA for each cluster. The root's files are those
-/// of `isthmus ca init`, so that `isthmus ca issue` can issue more CAs.
+/// Creates the same files, with all CAs issued by a new root, and a CA for each cluster. The root's
+/// files are those of `isthmus ca init`, so that `isthmus ca issue` can issue more CAs.
 pub fn create_shared(layout: &Layout, topology: &Topology) -> anyhow::Result<()> {
     let lifetime = Lifetime::starting_at(SystemTime::now(), LIFETIME);
     let root = RootCa::create(KeyKind::EcdsaP256, lifetime)?;
@@ -38,9 +38,11 @@ pub fn create_shared(layout: &Layout, topology: &Topology) -> anyhow::Result<()>
     )?;
     write_secret(&layout.ca().join("root-cert.pem"), &root.chain().to_pem())?;
     write_secret(&layout.ca().join("root-key.pem"), &root.key_pem())?;
+
     for cluster in &topology.clusters {
         issue_cluster_ca(layout, topology, cluster.id.as_str(), &root)?;
     }
+
     Ok(())
 }
 
@@ -102,7 +104,8 @@ pub fn issue(ca: &DomainCa, id: &SpiffeId) -> anyhow::Result<Identity> {
     Ok(Identity::new(chain, &key)?)
 }
 
-/// Issues a certificate for `id` from the CA of another trust domain, as the owner of that CA's key could.
+/// Issues a certificate for `id` from the CA of another trust domain, as the owner of that CA's key
+/// could.
 pub fn forge(ca: &DomainCa, id: &SpiffeId) -> anyhow::Result<Identity> {
     let key = PrivateKey::generate()?;
     let pair = rcgen::KeyPair::from_pem(&key.to_pem())?;
@@ -111,8 +114,10 @@ pub fn forge(ca: &DomainCa, id: &SpiffeId) -> anyhow::Result<Identity> {
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.subject_alt_names = vec![rcgen::SanType::URI(id.to_string().try_into()?)];
     params.key_usages = vec![rcgen::KeyUsagePurpose::DigitalSignature];
+
     let issuer = rcgen::Issuer::from_ca_cert_der(ca.certificate(), signer)?;
     let certificate = params.signed_by(&pair, &issuer)?.der().clone();
+
     // Includes the root, so that rejection cannot be due to an incomplete chain.
     let chain = std::iter::once(&certificate)
         .chain(ca.chain().certificates())

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// Returns the path in the environment variable `override_var`, or else `within` the cache directory:
-/// `$ISTHMUS_CACHE`, or `isthmus` in the user's cache directory. The path may not exist.
+/// Returns the path in the environment variable `override_var`, or else `within` the cache
+/// directory: `$ISTHMUS_CACHE`, or `isthmus` in the user's cache directory. The path may not exist.
 pub fn path(override_var: &str, within: &str) -> PathBuf {
     path_in(|name| std::env::var_os(name), override_var, within)
 }
@@ -14,6 +14,7 @@ fn path_in(env: impl Fn(&str) -> Option<OsString>, override_var: &str, within: &
     if let Some(path) = env(override_var) {
         return path;
     }
+
     let cache = env("ISTHMUS_CACHE")
         .or_else(|| env("XDG_CACHE_HOME").map(|dir| dir.join("isthmus")))
         .or_else(|| env("HOME").map(|dir| dir.join(".cache/isthmus")));
@@ -44,6 +45,7 @@ mod tests {
                     .find(|(variable, _)| *variable == name)
                     .map(|(_, value)| value.into())
             };
+
             assert_eq!(
                 path_in(env, "ISTHMUS_ENVOY", "envoy-1/envoy"),
                 Path::new(expected)

@@ -1,7 +1,7 @@
 //! `isthmus-lab check`: tests every feature in a temporary lab, one module per step.
 //!
-//! A step observes the clusterset from outside, as a client, an operator or an attacker would, and reports what it
-//! observed. The run ends at the first step that fails.
+//! A step observes the clusterset from outside, as a client, an operator or an attacker would, and
+//! reports what it observed. The run ends at the first step that fails.
 
 mod context;
 mod step_result;
@@ -21,8 +21,8 @@ use crate::plan::LabSpec;
 use crate::ports::PortChoice;
 use context::CheckContext;
 
-/// Starts a temporary lab, runs all steps in it and removes it. Calls `on_result` after each step. Returns whether
-/// all steps passed.
+/// Starts a temporary lab, runs all steps in it and removes it. Calls `on_result` after each step.
+/// Returns whether all steps passed.
 pub async fn run(
     options: &CheckOptions,
     progress: &Progress,
@@ -35,6 +35,7 @@ pub async fn run(
         ports: PortChoice::Random,
         ..LabSpec::default()
     };
+
     let started = Instant::now();
     let lab = Lab::up(&spec, Layout::temporary()?, progress).await?;
     let steps = steps::ALL.len();
@@ -42,6 +43,7 @@ pub async fn run(
         "a temporary lab is up after {} ms; running {steps} steps",
         started.elapsed().as_millis()
     ));
+
     let context = CheckContext::new(lab, options.clone());
     let passed = run_steps(&context, on_result).await;
     context.lab.down().await?;

@@ -1,5 +1,5 @@
-//! Clients that behave like a pod of a cluster: they resolve names with the cluster's DNS server and connect to the
-//! result.
+//! Clients that behave like a pod of a cluster: they resolve names with the cluster's DNS server
+//! and connect to the result.
 
 pub mod connection;
 pub mod dns;

@@ -24,8 +24,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand, ValueEnum};
 use multi_cluster_e2e_lab::check::StepResult;
 
-/// Runs a whole clusterset on this machine, as real processes with real certificates. Needs no Docker, Kubernetes or
-/// root.
+/// Runs a whole clusterset on this machine, as real processes with real certificates. Needs no
+/// Docker, Kubernetes or root.
 #[derive(Debug, Parser)]
 #[command(name = "isthmus-lab", version, after_help = EXAMPLES)]
 pub(crate) struct Arguments {
@@ -125,11 +125,13 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         reaper::run();
         return Ok(ExitCode::SUCCESS);
     }
+
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()?;
     let result = runtime.block_on(dispatch(arguments.command));
+
     // Does not wait for a blocking read of a terminal or pipe.
     runtime.shutdown_background();
     result

@@ -1,4 +1,5 @@
-//! Commands to a running lab: one JSON line each way over a Unix socket that only its owner can open.
+//! Commands to a running lab: one JSON line each way over a Unix socket that only its owner can
+//! open.
 
 mod client;
 mod server;
@@ -37,7 +38,6 @@ pub enum Request {
     Link {
         /// The names of its two ends.
         between: [String; 2],
-        /// The change.
         change: LinkChange,
     },
     /// List the open connections of a link. The reply is JSON.
@@ -53,10 +53,7 @@ pub enum Request {
         port: u16,
     },
     /// Make the NAT of a cluster lose its state.
-    FlushNat {
-        /// The cluster.
-        cluster: String,
-    },
+    FlushNat { cluster: String },
     /// Stop the whole lab. The reply comes after all processes have ended.
     Down,
 }

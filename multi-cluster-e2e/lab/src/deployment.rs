@@ -19,7 +19,8 @@ const FIRST_POD: usize = 100;
 /// How long a process may take to listen.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The pods of one service in one cluster. The pod and its process are named `CLUSTER-SERVICE-NUMBER`, from 1.
+/// The pods of one service in one cluster. The pod and its process are named
+/// `CLUSTER-SERVICE-NUMBER`, from 1.
 #[derive(Debug)]
 pub struct Deployment<'a> {
     lab: &'a Lab,
@@ -80,22 +81,26 @@ impl<'a> Deployment<'a> {
             behavior,
             manifest,
         } = self;
+
         let name = format!(
             "{}-{}-{}",
             cluster.id,
             manifest.name,
             manifest.pods.len() + 1
         );
+
         let ip = next_pod_address(lab, cluster)?;
         let address = match manifest.pods.first() {
             Some(first) => SocketAddr::new(ip, first.address.port()),
             None => Ports::new(PortChoice::Random).pick(ip, 0)?,
         };
+
         let mut args = backend_args(cluster, &manifest.name, &name, address);
         args.extend(behavior.iter().map(OsString::from));
         lab.launch(&name, lab.binaries().program("isthmus-lab")?, args)?;
         wait_listening(lab, &name, address).await?;
         manifest.pod_zones.insert(name.clone(), zone.to_owned());
+
         manifest.pods.push(PodEntry {
             name,
             address,
@@ -111,7 +116,8 @@ impl<'a> Deployment<'a> {
     }
 }
 
-/// An address for the next process of the lab. A lab never forgets a process, so their number identifies the next one.
+/// An address for the next process of the lab. A lab never forgets a process, so their number
+/// identifies the next one.
 pub(crate) fn next_pod_address(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<IpAddr> {
     let index = u8::try_from(FIRST_POD + lab.processes().len())
         .ok()
@@ -137,6 +143,7 @@ pub(crate) async fn wait_listening(
                 .map_err(Into::into),
         ))
     };
+
     let waited = wait_until(&format!("{name} to listen"), START_TIMEOUT, poll).await;
     waited.map(drop).map_err(|error| lab.with_log(&error, name))
 }

@@ -41,21 +41,25 @@ pub struct EnvoySpec {
     pub protocol: XdsProtocol,
 }
 
-/// Starts the Envoy of a cluster, if it has one. It routes its clients' HTTP requests by the Host header.
+/// Starts the Envoy of a cluster, if it has one. It routes its clients' HTTP requests by the Host
+/// header.
 pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<()> {
     let Some(envoy) = &cluster.envoy else {
         return Ok(());
     };
+
     let mut meta = NodeMeta {
         outbound: Some(envoy.outbound),
         namespace: Some(NAMESPACE.parse()?),
         service_account: Some("client".to_owned()),
         ..NodeMeta::default()
     };
+
     if let Some((listen, pod)) = envoy.inbound.zip(cluster.backends_of("echo").next()) {
         meta.labels = Some(std::sync::Arc::new(
             [("app".to_owned(), GUARDED.to_owned())].into(),
         ));
+
         meta.inbound.push(Inbound {
             service: GUARDED.parse()?,
             namespace: NAMESPACE.parse()?,
@@ -64,6 +68,7 @@ pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Resu
             backend: pod.address,
         });
     }
+
     let spec = EnvoySpec {
         name: cluster.envoy_name(),
         admin: envoy.admin,
@@ -79,6 +84,7 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
         .layout()
         .cluster(cluster.id.as_str())
         .join(format!("{}.json", spec.name));
+
     let bootstrap = bootstrap::render(&Bootstrap {
         node_id: spec.name.clone(),
         node_cluster: cluster.id.to_string(),
@@ -87,6 +93,7 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
         agent: LocalAddr::Unix(cluster.agent_socket.clone()),
         protocol: spec.protocol,
     });
+
     write_secret(&path, &bootstrap)?;
     let options = [
         "--disable-hot-restart",
@@ -96,6 +103,7 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
         "warning",
         "-c",
     ];
+
     let mut args: Vec<OsString> = options.into_iter().map(OsString::from).collect();
     args.push(path.into());
     lab.launch(&spec.name, Binaries::envoy()?, args).map(drop)
@@ -106,6 +114,7 @@ pub(crate) async fn wait_ready(lab: &Lab, cluster: &LabCluster) -> anyhow::Resul
     let Some(envoy) = &cluster.envoy else {
         return Ok(());
     };
+
     let name = cluster.envoy_name();
     let poll = || async {
         lab.expect_running(&name)?;
@@ -117,6 +126,7 @@ pub(crate) async fn wait_ready(lab: &Lab, cluster: &LabCluster) -> anyhow::Resul
                 .context("the outbound listener is not open yet")
         })))
     };
+
     let waited = wait_until(&format!("{name} to be ready"), READY_TIMEOUT, poll).await;
     waited
         .map(drop)
@@ -131,6 +141,7 @@ pub async fn xds_counters(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<Xds
             cluster.id
         )
     };
+
     let stats = lab
         .observer()
         .get(envoy.admin, "/stats?filter=update_(success|rejected)")
@@ -148,6 +159,7 @@ fn sum(stats: &str) -> XdsCounters {
             counters.rejected += value;
         }
     }
+
     counters
 }
 

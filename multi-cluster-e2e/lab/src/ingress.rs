@@ -1,4 +1,5 @@
-//! An ingress gateway with one global host in each cluster, and the answers of the authoritative name servers.
+//! An ingress gateway with one global host in each cluster, and the answers of the authoritative
+//! name servers.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -37,21 +38,24 @@ pub struct GlobalIngress<'a> {
 impl<'a> GlobalIngress<'a> {
     /// Starts a backend and an ingress gateway in each cluster. The lab needs `global_dns`.
     pub async fn start(lab: &'a Lab) -> anyhow::Result<Self> {
-        let (mut gateways, mut backends) = (Vec::new(), Vec::new());
+        let mut gateways = Vec::new();
+
+        let mut backends = Vec::new();
         for cluster in &lab.topology().clusters {
             let mut backend = Deployment::new(lab, cluster.id.as_str(), SERVICE)?;
             backend.add_pod().await?;
             backends.push(backend);
-            let (ip, mut ports) = (
-                next_pod_address(lab, cluster)?,
-                Ports::new(PortChoice::Random),
-            );
+
+            let ip = next_pod_address(lab, cluster)?;
+            let mut ports = Ports::new(PortChoice::Random);
             let address = SocketAddr::new(ip, ports.pick(Ipv4Addr::UNSPECIFIED.into(), 0)?.port());
+
             let yaml = include_str!("render/ingress.yaml")
                 .replace("$ADDRESS", &ip.to_string())
                 .replace("$LISTENER_PORT", &address.port().to_string())
                 .replace("$HOST", HOST)
                 .replace("$SERVICE", SERVICE);
+
             lab.save_manifest_text(cluster.id.as_str(), "ingress.yaml", &yaml)?;
             let meta = NodeMeta {
                 gateway: true,
@@ -60,17 +64,22 @@ impl<'a> GlobalIngress<'a> {
                 service_account: Some("edge-isthmus".to_owned()),
                 ..NodeMeta::default()
             };
-            let (name, admin) = (format!("{}-ingress", cluster.id), ports.pick(ip, 0)?);
+
+            let name = format!("{}-ingress", cluster.id);
+            let admin = ports.pick(ip, 0)?;
+
             let spec = EnvoySpec {
                 name: name.clone(),
                 admin,
                 meta,
                 protocol: XdsProtocol::Delta,
             };
+
             envoy::start(lab, cluster, spec)?;
             wait_listening(lab, &name, address).await?;
             gateways.push((cluster.id.clone(), address));
         }
+
         Ok(Self {
             lab,
             gateways,
@@ -88,12 +97,14 @@ impl<'a> GlobalIngress<'a> {
         dns::query(server, HOST, "A").await
     }
 
-    /// The cluster to which an answer leads. An error unless it has exactly one address, of an ingress gateway.
+    /// The cluster to which an answer leads. An error unless it has exactly one address, of an
+    /// ingress gateway.
     pub fn cluster_in(&self, answer: &DnsAnswer) -> anyhow::Result<&str> {
         self.gateway_in(answer).map(|(cluster, _)| cluster.as_str())
     }
 
-    /// Requests the host at the address in an answer, and returns the cluster whose backend responded.
+    /// Requests the host at the address in an answer, and returns the cluster whose backend
+    /// responded.
     pub async fn call(&self, answer: &DnsAnswer) -> anyhow::Result<String> {
         Ok(call(self.gateway_in(answer)?.1, HOST).await?.cluster)
     }
@@ -117,11 +128,13 @@ impl<'a> GlobalIngress<'a> {
             };
             wait_until(&format!("{cluster} to answer for {HOST}"), TIMEOUT, poll).await?;
         }
+
         Ok(())
     }
 
-    /// Waits until the name server of the first cluster of each pair answers with the second, ten times in a row. Fails at
-    /// once if an answer is empty. SERVFAIL is not: resolvers then ask another name server.
+    /// Waits until the name server of the first cluster of each pair answers with the second, ten
+    /// times in a row. Fails at once if an answer is empty. SERVFAIL is not: resolvers then ask
+    /// another name server.
     pub async fn wait_answers(&self, expected: &[(&str, &str)]) -> anyhow::Result<()> {
         let poll = || async {
             for (server, cluster) in std::iter::repeat_n(expected, 10).flatten() {
@@ -134,10 +147,13 @@ impl<'a> GlobalIngress<'a> {
                         Err(error) => bail!("{server}: {error}"),
                     },
                 };
+
                 return Ok(Condition::NotMet(format!("{server}: {state}")));
             }
+
             Ok(Condition::Met(()))
         };
+
         wait_until(&format!("the answers {expected:?}"), TIMEOUT, poll)
             .await
             .map(drop)

@@ -1,4 +1,5 @@
-//! `isthmus-lab kind-check`: runs the tests of `multi-cluster-e2e/pods` that need only the sample application, in a running kind lab.
+//! `isthmus-lab kind-check`: runs the tests of `multi-cluster-e2e/pods` that need only the sample
+//! application, in a running kind lab.
 
 use std::path::Path;
 
@@ -65,8 +66,8 @@ const STEPS: [(&str, &str); 15] = [
     ),
 ];
 
-/// Runs all steps until one fails, or only one step. `state` is the directory `.kind` of a checkout. Calls `on_result` after each
-/// step. Returns whether all steps passed.
+/// Runs all steps until one fails, or only one step. `state` is the directory `.kind` of a
+/// checkout. Calls `on_result` after each step. Returns whether all steps passed.
 ///
 /// # Errors
 /// If there is no such lab or step, or `on_result` fails.
@@ -80,15 +81,18 @@ pub async fn run(
         "there is no kind lab in {}: run deploy/kind/up.sh first",
         state.display()
     );
+
     let steps: Vec<_> = STEPS
         .iter()
         .filter(|(name, _)| only.is_none_or(|only| *name == only))
         .collect();
+
     ensure!(
         !steps.is_empty(),
         "there is no step {}",
         only.unwrap_or_default()
     );
+
     for (name, tests) in steps {
         let result = StepResult::new(name, run_tests(state, tests).await);
         on_result(&result)?;
@@ -96,6 +100,7 @@ pub async fn run(
             return Ok(false);
         }
     }
+
     Ok(true)
 }
 
@@ -106,6 +111,7 @@ async fn run_tests(state: &Path, tests: &str) -> anyhow::Result<String> {
         .kill_on_drop(true)
         .output()
         .await;
+
     let output = output.with_context(|| format!("cannot run {}", script.display()))?;
     ensure!(
         output.status.success(),

@@ -36,7 +36,8 @@ pub type Progress = dyn Fn(&str) + Send + Sync;
 /// Discards progress messages.
 pub fn ignore_progress(_: &str) {}
 
-/// A running lab. Stop it with [`Lab::down`]. If it is dropped or its process is killed, the reaper stops it.
+/// A running lab. Stop it with [`Lab::down`]. If it is dropped or its process is killed, the reaper
+/// stops it.
 #[derive(Debug)]
 pub struct Lab {
     layout: Layout,
@@ -50,8 +51,8 @@ pub struct Lab {
 }
 
 impl Lab {
-    /// Starts a lab in `layout`, and returns when every cluster can call every service that it may import. If it
-    /// fails, nothing is left behind.
+    /// Starts a lab in `layout`, and returns when every cluster can call every service that it may
+    /// import. If it fails, nothing is left behind.
     pub async fn up(
         spec: &LabSpec,
         layout: Layout,
@@ -68,6 +69,7 @@ impl Lab {
             lab.down().await?;
             return Err(error);
         }
+
         Ok(lab)
     }
 
@@ -82,9 +84,11 @@ impl Lab {
         for program in ["isthmus-server", "isthmus-agent", "isthmus-gateway"] {
             binaries.program(program)?;
         }
+
         if spec.envoy {
             Binaries::envoy()?;
         }
+
         let previous = LabState::read(layout.root())
             .ok()
             .map(|state| state.topology);
@@ -92,9 +96,11 @@ impl Lab {
         let supervisor = Arc::new(Supervisor::new(Reaper::start(
             &binaries.program("isthmus-lab")?,
         )?));
+
         for path in layout.removed_at_end() {
             supervisor.remove_on_death(path);
         }
+
         let open_links = || Wan::open(spec, &topology, &Arc::downgrade(&supervisor));
         let wan = spec.has_links().then(open_links).transpose()?;
         Ok(Self {
@@ -116,6 +122,7 @@ impl Lab {
         } else {
             Ok(())
         };
+
         remove(&self.layout);
         self.supervisor.dismiss_reaper().await;
         saved
@@ -165,6 +172,7 @@ impl Lab {
             args,
             log,
         })?;
+
         self.save()?;
         Ok(pid)
     }
@@ -209,7 +217,8 @@ impl Lab {
         self.supervisor.statuses()
     }
 
-    /// Waits until a daemon is ready, and returns how long that took. Fails at once if the daemon exits.
+    /// Waits until a daemon is ready, and returns how long that took. Fails at once if the daemon
+    /// exits.
     pub async fn wait_ready(
         &self,
         name: &str,
@@ -272,7 +281,8 @@ impl Lab {
         )
     }
 
-    /// Writes a FailoverPolicy for one service to a cluster. `settings` are fields of its `spec` in YAML's flow style.
+    /// Writes a FailoverPolicy for one service to a cluster. `settings` are fields of its `spec` in
+    /// YAML's flow style.
     pub fn save_failover_policy(
         &self,
         cluster: &str,
@@ -293,6 +303,7 @@ impl Lab {
             .clusters
             .iter()
             .position(|c| c.id.as_str() == cluster);
+
         let index = index.with_context(|| format!("this lab has no cluster {cluster:?}"))?;
         let samples = crate::samples::samples(index, &self.cluster_ids());
         let sample = samples.iter().find(|s| s.name == service);
@@ -316,12 +327,14 @@ impl Lab {
             let log = self.layout.log(&name);
             (name, ProcessState { status, log })
         };
+
         let processes = self
             .supervisor
             .statuses()
             .into_iter()
             .map(with_log)
             .collect();
+
         LabState::new(
             &self.layout,
             self.layout.keep() == Keep::No,

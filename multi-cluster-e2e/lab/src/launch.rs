@@ -1,5 +1,6 @@
-//! Starts a lab in order: CA, servers, join tokens, agents and backends, gateways, Envoys. Each step waits until the
-//! next one can start, and the last step waits until the example commands work.
+//! Starts a lab in order: CA, servers, join tokens, agents and backends, gateways, Envoys. Each
+//! step waits until the next one can start, and the last step waits until the example commands
+//! work.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -74,6 +75,7 @@ pub(crate) async fn start_all(
     for (index, cluster) in topology.clusters.iter().enumerate() {
         write_manifests(lab, cluster, index, spec.samples)?;
         start_sample_backends(lab, cluster)?;
+
         let config = agent_toml(lab.layout(), topology, cluster, system_name_servers())?;
         let path = cluster_file(lab, cluster, "agent.toml");
         start_daemon(
@@ -148,17 +150,17 @@ fn start_daemon(
     environment: &[(String, String)],
 ) -> anyhow::Result<()> {
     write_secret(path, config)?;
-    let (program, args) = (
-        lab.binaries().program(program)?,
-        vec![OsString::from("--config"), path.into()],
-    );
+    let program = lab.binaries().program(program)?;
+    let args = vec![OsString::from("--config"), path.into()];
     if environment.is_empty() {
         return lab.launch(name, program, args).map(drop);
     }
+
     // `env` replaces itself with the daemon, which keeps the pid.
     let variables = environment
         .iter()
         .map(|(key, value)| OsString::from(format!("{key}={value}")));
+
     lab.launch(
         name,
         "env".into(),
@@ -172,6 +174,7 @@ async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
     for server in &topology.servers {
         let dir = lab.layout().server(server.id);
         create_private_dir(&dir)?;
+
         let config = server_toml(lab.layout(), topology, server)?;
         start_daemon(
             lab,
@@ -182,9 +185,11 @@ async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
             &[],
         )?;
     }
+
     for server in &topology.servers {
         lab.wait_ready(&server.name(), server.http).await?;
     }
+
     Ok(())
 }
 
@@ -198,10 +203,12 @@ async fn create_join_tokens(lab: &Lab) -> anyhow::Result<()> {
         create_private_dir(&lab.layout().cluster(cluster.id.as_str()))?;
         write_secret(&cluster_file(lab, cluster, "join-token"), &token)?;
     }
+
     Ok(())
 }
 
-/// Writes the initial manifests, unless the directory exists: then it holds the user's files from an earlier lab.
+/// Writes the initial manifests, unless the directory exists: then it holds the user's files from
+/// an earlier lab.
 fn write_manifests(
     lab: &Lab,
     cluster: &LabCluster,
@@ -213,15 +220,18 @@ fn write_manifests(
     if kept {
         return Ok(());
     }
+
     let files = if samples {
         sample_files(cluster, index, &lab.cluster_ids())
     } else {
         common_files()
     };
+
     for (name, text) in files {
         let path = cluster.manifests.join(name);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
+
     Ok(())
 }
 
@@ -236,6 +246,7 @@ fn start_sample_backends(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<()> 
             backend.address,
         )?;
     }
+
     Ok(())
 }
 
@@ -263,7 +274,8 @@ pub(crate) fn backend_args(
     pod: &str,
     listen: SocketAddr,
 ) -> Vec<OsString> {
-    let (listen, cluster) = (listen.to_string(), cluster.id.as_str());
+    let listen = listen.to_string();
+    let cluster = cluster.id.as_str();
     let args = [
         "backend",
         "--listen",
@@ -275,6 +287,7 @@ pub(crate) fn backend_args(
         "--pod",
         pod,
     ];
+
     args.into_iter().map(OsString::from).collect()
 }
 
@@ -283,11 +296,13 @@ pub fn add_exporter(lab: &Lab, cluster: &str, service: &str) -> anyhow::Result<(
     let cluster = lab.cluster(cluster)?;
     let ip = LabCluster::pod_address(cluster.octet, ADDED_POD);
     let address = Ports::new(PortChoice::Random).pick(ip, 0)?;
+
     let pod = PodEntry {
         name: format!("{service}-1"),
         address,
         ready: true,
     };
+
     start_backend(
         lab,
         &format!("{}-{}", cluster.id, pod.name),
@@ -296,6 +311,7 @@ pub fn add_exporter(lab: &Lab, cluster: &str, service: &str) -> anyhow::Result<(
         &pod.name,
         address,
     )?;
+
     lab.save_manifest(
         cluster.id.as_str(),
         &ServiceManifest::exported(cluster, service, pod),
@@ -307,7 +323,8 @@ async fn wait_samples_callable(lab: &Lab) -> anyhow::Result<()> {
     if call_samples(lab).await? {
         return Ok(());
     }
-    // The services count as down for a minute if the last report about their calls contains these failures.
+    // The services count as down for a minute if the last report about their calls contains these
+    // failures.
     tokio::time::sleep(CALLS_REPORTED).await;
     call_samples(lab).await.map(drop)
 }
@@ -315,12 +332,14 @@ async fn wait_samples_callable(lab: &Lab) -> anyhow::Result<()> {
 /// Calls the sample services until each has answered. Returns whether the first calls succeeded.
 async fn call_samples(lab: &Lab) -> anyhow::Result<bool> {
     let ids = lab.cluster_ids();
+
     let mut at_once = true;
     for (index, exporter) in lab.topology().clusters.iter().enumerate() {
         for sample in samples(index, &ids) {
             if edited_by_user(lab, exporter, sample.name) {
                 continue;
             }
+
             for importer in &lab.topology().clusters {
                 let exported = match &sample.export_to {
                     ExportTo::NoCluster => false,
@@ -333,6 +352,7 @@ async fn call_samples(lab: &Lab) -> anyhow::Result<bool> {
             }
         }
     }
+
     Ok(at_once)
 }
 
@@ -346,7 +366,8 @@ fn edited_by_user(lab: &Lab, exporter: &LabCluster, service: &str) -> bool {
     text != sample.to_yaml()
 }
 
-/// Returns whether the first call succeeded. A headless service is not called, but its name must be resolved.
+/// Returns whether the first call succeeded. A headless service is not called, but its name must be
+/// resolved.
 async fn wait_callable(
     lab: &Lab,
     importer: &LabCluster,
@@ -356,9 +377,11 @@ async fn wait_callable(
     let host = format!("{service}.{NAMESPACE}.svc.clusterset.local");
     let url = format!("http://{host}:{SERVICE_PORT}/");
     let failed = AtomicBool::new(false);
+
     let poll = || async {
         lab.expect_running(&importer.agent_name())?;
         lab.expect_running(&importer.gateway_name())?;
+
         let answer = match dns::query(importer.dns, &host, "A").await {
             Ok(answer) => answer,
             Err(error) => return Ok(Condition::NotMet(format!("{error:#}"))),
@@ -366,15 +389,18 @@ async fn wait_callable(
         if answer.addresses().is_empty() {
             return Ok(Condition::NotMet(answer.brief()));
         }
+
         if headless {
             return Ok(Condition::Met(()));
         }
+
         let called = http::get(importer, &url)
             .await
             .and_then(|response| response.backend());
         failed.fetch_or(called.is_err(), Ordering::Relaxed);
         Ok(Condition::from_result(called.map(drop)))
     };
+
     let what = format!("{service} to be callable from {}", importer.id);
     let waited = wait_until(&what, CONVERGE_TIMEOUT, poll).await;
     waited.map_err(|error| lab.with_log(&error, &importer.agent_name()))?;

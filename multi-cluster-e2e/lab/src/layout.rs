@@ -29,8 +29,8 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Creates the directory, or reuses that of an earlier lab: the YAML files stay as they are, and everything else
-    /// is replaced. Fails if the directory contains anything else.
+    /// Creates the directory, or reuses that of an earlier lab: the YAML files stay as they are,
+    /// and everything else is replaced. Fails if the directory contains anything else.
     pub fn create(root: &Path, keep: Keep) -> anyhow::Result<Self> {
         create_private_dir(root)?;
         let root = root
@@ -42,7 +42,8 @@ impl Layout {
         Ok(Self { root, run, keep })
     }
 
-    /// Creates a directory under the system's temporary directory, which is removed when the lab ends.
+    /// Creates a directory under the system's temporary directory, which is removed when the lab
+    /// ends.
     pub fn temporary() -> anyhow::Result<Self> {
         let dir = std::env::temp_dir().join(format!("isthmus-lab-{:08x}", rand::random::<u32>()));
         Self::create(&dir, Keep::No)
@@ -152,19 +153,23 @@ fn remove_previous_lab(root: &Path) -> anyhow::Result<()> {
             .map(|e| e.path())
             .collect())
     };
+
     let found = entries(root)?;
     if found.is_empty() {
         return Ok(());
     }
+
     if !Layout::state_file(root).exists() {
         bail!(
             "{} contains files but no lab (lab.json is missing): choose an empty or new directory with --dir",
             root.display()
         );
     }
+
     for path in ["ca", "admin", "servers", "logs", "run"].map(|name| root.join(name)) {
         remove_all(&path)?;
     }
+
     let clusters = root.join("clusters");
     for cluster in if clusters.exists() {
         entries(&clusters)?
@@ -178,6 +183,7 @@ fn remove_previous_lab(root: &Path) -> anyhow::Result<()> {
             remove_all(&path)?;
         }
     }
+
     Ok(())
 }
 
@@ -191,19 +197,22 @@ pub fn remove_all(path: &Path) -> anyhow::Result<()> {
     removed.with_context(|| format!("cannot remove {}", path.display()))
 }
 
-/// The directory for sockets: inside the lab's directory, unless that path is too long for a Unix socket.
+/// The directory for sockets: inside the lab's directory, unless that path is too long for a Unix
+/// socket.
 fn runtime_dir(root: &Path) -> anyhow::Result<PathBuf> {
     let fits = |dir: &Path| dir.as_os_str().len() + 1 + LONGEST_SOCKET_NAME <= MAX_SOCKET_PATH;
     let inside = root.join("run");
     if fits(&inside) {
         return Ok(inside);
     }
+
     for base in [std::env::temp_dir(), PathBuf::from("/tmp")] {
         let dir = base.join(format!("isthmus-run-{:08x}", rand::random::<u32>()));
         if fits(&dir) {
             return Ok(dir);
         }
     }
+
     bail!(
         "the temporary directory has a path that is too long for Unix sockets: set TMPDIR to a shorter one"
     )

@@ -1,11 +1,11 @@
 //! Reserves a block of loopback addresses for each cluster's VIPs and pods.
 //!
-//! VIPs use the services' own ports, so labs on the same machine must not share a block. A listening socket marks a
-//! block as reserved; the kernel closes it however the lab ends.
+//! VIPs use the services' own ports, so labs on the same machine must not share a block. A
+//! listening socket marks a block as reserved; the kernel closes it however the lab ends.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, TcpListener};
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use rand::seq::SliceRandom;
 
 use crate::ports::PortChoice;
@@ -37,13 +37,28 @@ impl LoopbackBlock {
                 blocks.push(Self { octet, _lock: lock });
             }
         }
+
         if blocks.len() < count {
             bail!(
                 "only {} of {count} loopback address blocks are free: stop another lab first",
                 blocks.len()
             );
         }
+
         Ok(blocks)
+    }
+
+    /// Reserves one random block, for processes outside a lab.
+    pub fn reserve_one() -> anyhow::Result<Self> {
+        Self::reserve(1, PortChoice::Random)?
+            .pop()
+            .context("no loopback address block is free")
+    }
+
+    /// The address for the listeners of daemons. Unlike on 127.0.0.1, no other lab or test can take
+    /// one of its ports between the probe and its use, or while the daemon restarts.
+    pub fn daemon_address(&self) -> IpAddr {
+        Ipv4Addr::new(127, self.octet, 253, 1).into()
     }
 
     /// The second octet.

@@ -1,10 +1,11 @@
-//! Simulates a slow, lossy or cut network between processes on one machine: a TCP proxy in front of a port finds out
-//! which process connected, and delays, holds or resets each direction.
+//! Simulates a slow, lossy or cut network between processes on one machine: a TCP proxy in front of
+//! a port finds out which process connected, and delays, holds or resets each direction.
 //!
-//! A lossy network never loses or changes bytes of a TCP connection, because TCP retransmits. So the proxy delays
-//! bytes, holds them, or resets the connection.
+//! A lossy network never loses or changes bytes of a TCP connection, because TCP retransmits. So
+//! the proxy delays bytes, holds them, or resets the connection.
 //!
-//! Reading order: [`Quality`] → `schedule` (arrival times) → `forward` (one direction of a connection) → `proxy`.
+//! Reading order: [`Quality`] → `schedule` (arrival times) → `forward` (one direction of a
+//! connection) → `proxy`.
 
 mod forward;
 mod proxy;
@@ -27,8 +28,8 @@ use crate::process::socket_owner::SocketOwner;
 pub enum Traffic {
     /// Traffic passes, delayed as the quality says.
     Open(Quality),
-    /// Bytes are held as if all packets were lost: connections stay open, and the bytes arrive once the direction
-    /// opens again.
+    /// Bytes are held as if all packets were lost: connections stay open, and the bytes arrive once
+    /// the direction opens again.
     Held,
     /// Open connections are reset, and new ones refused.
     Refused,
@@ -45,8 +46,8 @@ pub type ClientLookup<E> = Box<dyn Fn(SocketAddr, SocketAddr) -> SocketOwner<E> 
 
 type Directions<E> = BTreeMap<(E, E), watch::Sender<Traffic>>;
 
-/// The network between ends of type `E`. Every direction is open and perfect until [`Network::set`] changes it.
-/// Clones share the same network; dropping the last clone stops its proxies.
+/// The network between ends of type `E`. Every direction is open and perfect until [`Network::set`]
+/// changes it. Clones share the same network; dropping the last clone stops its proxies.
 #[derive(Debug, Clone)]
 pub struct Network<E> {
     directions: SharedDirections<E>,
@@ -96,8 +97,9 @@ impl<E: Ord + Clone + Send + 'static> Network<E> {
         }
     }
 
-    /// Starts a proxy that forwards connections from `listen` to `target`, which belongs to the end `to`. Returns the
-    /// listening address. Connections of processes that `client_lookup` does not know are forwarded without delay.
+    /// Starts a proxy that forwards connections from `listen` to `target`, which belongs to the end
+    /// `to`. Returns the listening address. Connections of processes that `client_lookup` does not
+    /// know are forwarded without delay.
     ///
     /// # Errors
     /// If the address cannot be bound.
@@ -114,12 +116,14 @@ impl<E: Ord + Clone + Send + 'static> Network<E> {
         });
         let listener = listener.with_context(|| format!("cannot listen on {listen}"))?;
         let address = listener.local_addr()?;
+
         let proxy = proxy::Proxy {
             directions: self.directions.clone(),
             to,
             target,
             client_lookup,
         };
+
         self.proxies.spawn("network proxy", proxy.run(listener));
         Ok(address)
     }

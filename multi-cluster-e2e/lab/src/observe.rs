@@ -37,8 +37,8 @@ impl Observer {
         serde_json::from_str(&text).with_context(|| format!("http://{address}/status is not JSON"))
     }
 
-    /// The sum of a metric over all label sets that contain `labels`, a part of the text between the braces. Empty:
-    /// all label sets.
+    /// The sum of a metric over all label sets that contain `labels`, a part of the text between
+    /// the braces. Empty: all label sets.
     pub async fn metric(
         &self,
         address: SocketAddr,
@@ -61,14 +61,17 @@ impl Observer {
             .send()
             .await
             .with_context(|| format!("no response from {url}"))?;
+
         let status = response.status();
         let text = response
             .text()
             .await
             .with_context(|| format!("the response of {url} was interrupted"))?;
+
         if !status.is_success() {
             bail!("{url} returned {status}: {}", text.trim());
         }
+
         Ok(text)
     }
 }
@@ -81,11 +84,13 @@ fn sum_metric(text: &str, name: &str, labels: &str) -> f64 {
             None if rest.starts_with(' ') => ("", rest),
             None => return None,
         };
+
         found
             .contains(labels)
             .then(|| number.trim().parse().ok())
             .flatten()
     };
+
     text.lines().filter_map(value).sum()
 }
 

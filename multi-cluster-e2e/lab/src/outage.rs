@@ -11,15 +11,17 @@ pub fn set_links(lab: &Lab, cluster: &str, status: LinkStatus) -> anyhow::Result
         .iter()
         .map(|it| it.id.as_str())
         .filter(|id| *id != cluster);
+
     for other in others.chain(["servers"]) {
         lab.wan()?
             .change([cluster, other], &LinkChange::Status(status))?;
     }
+
     Ok(())
 }
 
-/// Kills the agent, the east-west gateway and the ingress gateway of a cluster. Its links are cut first, so that no peer
-/// sees a connection close, as after a power failure.
+/// Kills the agent, the east-west gateway and the ingress gateway of a cluster. Its links are cut
+/// first, so that no peer sees a connection close, as after a power failure.
 pub async fn kill_cluster(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
     set_links(lab, cluster, LinkStatus::Down)?;
     for name in daemons(lab, cluster) {

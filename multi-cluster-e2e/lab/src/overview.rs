@@ -1,4 +1,5 @@
-//! The overview that `isthmus-lab up` and `isthmus-lab status` print: processes, files, and commands to try.
+//! The overview that `isthmus-lab up` and `isthmus-lab status` print: processes, files, and
+//! commands to try.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -21,6 +22,7 @@ pub fn text(state: &LabState, program: &str) -> String {
     let mut out = processes(state);
     let root = state.root();
     out += "\nKubernetes manifests (edit and save them; changes apply at once):\n";
+
     for cluster in &state.topology.clusters {
         out += &format!(
             "  {:<10} {}\n",
@@ -28,11 +30,13 @@ pub fn text(state: &LabState, program: &str) -> String {
             cluster.manifests.display()
         );
     }
+
     let dir = format!(" --dir {}", root.display());
     out += "\nTry:\n";
     for Example { command, flags } in examples(&state.topology) {
         out += &format!("  {program} {command}{dir}{flags}\n");
     }
+
     let isthmus = Path::new(program).with_file_name("isthmus");
     let servers: Vec<String> = state
         .topology
@@ -40,6 +44,7 @@ pub fn text(state: &LabState, program: &str) -> String {
         .iter()
         .map(ToString::to_string)
         .collect();
+
     let identity = Layout::admin_of(root);
     out += &format!(
         "  {} --servers {} --identity {} status\n",
@@ -47,16 +52,19 @@ pub fn text(state: &LabState, program: &str) -> String {
         servers.join(","),
         identity.display()
     );
+
     let prometheus = Layout::prometheus_of(root);
     out += &format!(
         "\nPrometheus configuration for all metrics: {}\n",
         prometheus.display()
     );
+
     let kept = if state.removed_at_end {
         "is removed when the lab ends (use `up --dir DIR` to keep it)"
     } else {
         "is kept when the lab ends"
     };
+
     out += &format!("The directory {} {kept}.\n", root.display());
     out += &format!("\nTo stop the lab: Ctrl-C in its terminal, or {program} down{dir}\n");
     out
@@ -71,15 +79,19 @@ struct Example {
 fn examples(topology: &Topology) -> Vec<Example> {
     let mut examples = Vec::new();
     let mut add = |command: String, flags| examples.push(Example { command, flags });
+
     if let [first, second, ..] = topology.clusters.as_slice() {
         let echo = format!("echo.{NAMESPACE}.svc.clusterset.local");
-        let (east, west) = (&first.id, &second.id);
+        let east = &first.id;
+        let west = &second.id;
         add(format!("curl {east} http://{echo}:{SERVICE_PORT}/"), "");
+
         if first.envoy.is_some() {
             add(
                 format!("curl {east} http://{echo}:{SERVICE_PORT}/"),
                 " --envoy",
             );
+
             for (service, path) in [
                 ("whoami", "canary"),
                 ("whoami", "fault"),
@@ -93,14 +105,17 @@ fn examples(topology: &Topology) -> Vec<Example> {
                 );
             }
         }
+
         add(format!("dig {east} {echo}"), "");
         add(format!("stop {west}-echo-1"), "");
         add(format!("logs {west}-gateway"), " -f");
+
         if first.link_proxy.is_some() {
             add(format!("link {east} {west}"), " --down");
             add("link".to_owned(), "");
         }
     }
+
     add("stop server-1".to_owned(), " --hard");
     examples
 }
@@ -108,6 +123,7 @@ fn examples(topology: &Topology) -> Vec<Example> {
 fn processes(state: &LabState) -> String {
     let header = ["PROCESS", "STATE", "LISTENS ON", "STATUS PAGE"];
     let mut rows: Vec<[String; 4]> = vec![header.map(str::to_owned)];
+
     let mut row = |name: String, addresses: String, http: Option<SocketAddr>| {
         let status = state.processes.get(&name).map(|process| &process.status);
         let status = match status {
@@ -116,11 +132,13 @@ fn processes(state: &LabState) -> String {
             Some(Status::Exited { how }) => format!("exited ({how})"),
             None => "not started".to_owned(),
         };
+
         let page = http
             .map(|address| format!("http://{address}/status"))
             .unwrap_or_default();
         rows.push([name, status, addresses, page]);
     };
+
     for server in &state.topology.servers {
         row(
             server.name(),
@@ -128,31 +146,37 @@ fn processes(state: &LabState) -> String {
             Some(server.http),
         );
     }
+
     for cluster in &state.topology.clusters {
         row(
             cluster.agent_name(),
             format!("DNS {}", cluster.dns),
             Some(cluster.agent_http),
         );
+
         let role = match &cluster.connectivity {
             Some(connectivity) if !connectivity.inbound => " (no inbound address)",
             Some(connectivity) if connectivity.relay => " (relay)",
             _ => "",
         };
+
         let gateway = format!(
             "mTLS {}{role}, VIPs {}",
             cluster.gateway,
             cluster.vip_view()
         );
+
         row(cluster.gateway_name(), gateway, Some(cluster.gateway_http));
         if let Some(envoy) = &cluster.envoy {
             let addresses = format!("HTTP proxy {}, admin {}", envoy.outbound, envoy.admin);
             row(cluster.envoy_name(), addresses, None);
         }
+
         for backend in &cluster.backends {
             row(backend.name(), format!("HTTP {}", backend.address), None);
         }
     }
+
     table(&rows)
 }
 
@@ -165,12 +189,14 @@ fn table(rows: &[[String; 4]]) -> String {
             .max()
             .unwrap_or(0)
     };
+
     let [a, b, c] = [width(0), width(1), width(2)];
     let mut out = String::new();
     for [name, state, addresses, page] in rows {
         let line = format!("{name:<a$}  {state:<b$}  {addresses:<c$}  {page}");
         out += &format!("{}\n", line.trim_end());
     }
+
     out
 }
 

@@ -30,7 +30,8 @@ pub struct LabSpec {
     pub clusters: Vec<ClusterId>,
     /// Whether to run an Envoy in each cluster.
     pub envoy: bool,
-    /// Whether to run and export the sample services. Some have only one exporter, so a drain of their cluster is rejected.
+    /// Whether to run and export the sample services. Some have only one exporter, so a drain of
+    /// their cluster is rejected.
     pub samples: bool,
     /// Whether each agent is an authoritative name server for global hosts.
     pub global_dns: bool,
@@ -50,7 +51,8 @@ pub struct LabSpec {
     pub environment: BTreeMap<ClusterId, Vec<(String, String)>>,
     /// Which ports to try first.
     pub ports: PortChoice,
-    /// One port for the APIs of all servers and for all gateways, each of which then has its own IP address. Not with links.
+    /// One port for the APIs of all servers and for all gateways, each of which then has its own IP
+    /// address. Not with links.
     pub published_port: Option<u16>,
     /// The build to run, for example of another release. `None`: that of this executable.
     pub binaries: Option<Binaries>,
@@ -63,7 +65,9 @@ impl Default for LabSpec {
             .iter()
             .filter_map(|id| id.parse().ok())
             .collect();
-        let (trust, wan) = (Trust::Separate, WanSpec::default());
+        let trust = Trust::Separate;
+        let wan = WanSpec::default();
+
         Self {
             servers: 3,
             clusters,
@@ -85,7 +89,8 @@ impl Default for LabSpec {
 }
 
 impl LabSpec {
-    /// Whether traffic between clusters passes proxies or the router. Real NAT is a part of the router.
+    /// Whether traffic between clusters passes proxies or the router. Real NAT is a part of the
+    /// router.
     pub(crate) fn has_links(&self) -> bool {
         !self.wan.is_none() || self.real_nat
     }
@@ -99,12 +104,14 @@ impl LabSpec {
                 );
             }
         }
+
         for id in &self.relays {
             ensure!(
                 !self.nat.contains(id),
                 "the relay {id} needs an inbound address: remove it from --nat"
             );
         }
+
         ensure!(
             !self.real_nat || self.links != LinkMode::Proxy,
             "real NAT needs links with real packets"
@@ -117,8 +124,9 @@ impl LabSpec {
     }
 }
 
-/// Chooses all addresses. The returned blocks must be kept as long as the lab. `previous` is an earlier lab in the
-/// same directory: its backend addresses are reused, because the user's YAML contains them.
+/// Chooses all addresses. The returned blocks must be kept as long as the lab. `previous` is an
+/// earlier lab in the same directory: its backend addresses are reused, because the user's YAML
+/// contains them.
 pub fn plan(
     spec: &LabSpec,
     layout: &Layout,
@@ -129,24 +137,30 @@ pub fn plan(
         "--servers must be odd and at most {MAX_SERVERS}, not {}",
         spec.servers
     );
+
     ensure!(
         (1..=MAX_CLUSTERS).contains(&spec.clusters.len()),
         "--clusters must name 1 to {MAX_CLUSTERS} clusters, not {}",
         spec.clusters.len()
     );
+
     for (index, id) in spec.clusters.iter().enumerate() {
         ensure!(
             !spec.clusters.iter().take(index).any(|other| other == id),
             "--clusters names {id} twice"
         );
     }
+
     spec.validate_paths()?;
     let blocks = LoopbackBlock::reserve(spec.clusters.len(), spec.ports)?;
     let first_block = blocks.first().context("the lab has no clusters")?;
     let local = local_address(spec.ports, first_block);
     let mut ports = Ports::new(spec.ports);
-    // With simulated links, each server and gateway needs a second port for a proxy, or a second address for the router.
+
+    // With simulated links, each server and gateway needs a second port for a proxy, or a second
+    // address for the router.
     let mut sites = 0;
+
     let mut link_proxy = |ports: &mut Ports, real: SocketAddr, proxy_port| match spec.links {
         _ if !spec.has_links() => Ok(None),
         LinkMode::Proxy => ports.pick(local, proxy_port).map(Some),
@@ -157,6 +171,7 @@ pub fn plan(
             ))
         }
     };
+
     let mut hosts = 1;
     let mut publish = |address: SocketAddr| {
         hosts += 1;
@@ -164,7 +179,9 @@ pub fn plan(
         spec.published_port
             .map_or(address, |port| (ip, port).into())
     };
+
     let mut servers = Vec::new();
+
     for id in 1..=u16::try_from(spec.servers)? {
         let base = 7400 + 10 * (id - 1);
         let api = publish(ports.pick(local, base)?);
@@ -176,11 +193,13 @@ pub fn plan(
             link_proxy: link_proxy(&mut ports, api, base + 3)?,
         });
     }
+
     let mut clusters = Vec::new();
     for ((index, id), block) in spec.clusters.iter().enumerate().zip(&blocks) {
         let mut cluster = plan_cluster(&mut ports, layout, local, index, id, block.octet())?;
         cluster.gateway = publish(cluster.gateway);
         cluster.link_proxy = link_proxy(&mut ports, cluster.gateway, shifted(15444, index))?;
+
         if !spec.nat.is_empty() || !spec.relays.is_empty() {
             cluster.connectivity = Some(LabConnectivity {
                 inbound: !spec.nat.contains(id),
@@ -194,15 +213,18 @@ pub fn plan(
                 internal: ports.pick(local, shifted(15445, index))?,
             });
         }
+
         cluster.envoy = if spec.envoy {
             Some(plan_envoy(&mut ports, local, index)?)
         } else {
             None
         };
+
         cluster.global_dns = spec
             .global_dns
             .then(|| ports.pick(local, shifted(15054, index)))
             .transpose()?;
+
         cluster.backends =
             match previous.and_then(|previous| previous.clusters.iter().find(|c| &c.id == id)) {
                 _ if !spec.samples => Vec::new(),
@@ -211,6 +233,7 @@ pub fn plan(
             };
         clusters.push(cluster);
     }
+
     Ok((
         Topology {
             clusterset: CLUSTERSET.parse()?,
@@ -222,12 +245,11 @@ pub fn plan(
     ))
 }
 
-/// The address on which the daemons listen. Labs with random ports use an address from their own block, so that no
-/// other lab can take a port between its probe and its use.
+/// The address on which the daemons listen.
 fn local_address(choice: PortChoice, block: &LoopbackBlock) -> IpAddr {
     match choice {
         PortChoice::Defaults => Ipv4Addr::LOCALHOST.into(),
-        PortChoice::Random => Ipv4Addr::new(127, block.octet(), 253, 1).into(),
+        PortChoice::Random => block.daemon_address(),
     }
 }
 
@@ -280,10 +302,12 @@ fn plan_backends(
     clusters: &[ClusterId],
 ) -> anyhow::Result<Vec<LabBackend>> {
     let mut backends = Vec::new();
+
     let mut pod = 0;
     for sample in samples(index, clusters) {
         // All pods of a service use the same port, because an EndpointSlice has one port list.
         let port = ports.pick(LabCluster::pod_address(octet, pod), 8080)?;
+
         for number in 1..=sample.pods {
             backends.push(LabBackend {
                 cluster: id.clone(),
@@ -294,6 +318,7 @@ fn plan_backends(
             pod = pod.checked_add(1).context("too many sample pods")?;
         }
     }
+
     Ok(backends)
 }
 
@@ -319,14 +344,17 @@ mod tests {
             ports: PortChoice::Random,
             ..LabSpec::default()
         };
+
         let (topology, _blocks) = plan(&spec, &layout, None).unwrap();
         let mut all = Vec::new();
+
         all.extend(
             topology
                 .servers
                 .iter()
                 .flat_map(|s| [s.api, s.raft, s.http, s.link_proxy.unwrap()]),
         );
+
         for cluster in &topology.clusters {
             all.extend([
                 cluster.dns,
@@ -334,10 +362,12 @@ mod tests {
                 cluster.gateway,
                 cluster.gateway_http,
             ]);
+
             all.extend(cluster.link_proxy);
             all.extend(cluster.envoy.iter().flat_map(|e| [e.outbound, e.admin]));
             all.extend(cluster.backends.iter().map(|b| b.address));
         }
+
         let distinct: BTreeSet<_> = all.iter().collect();
         assert_eq!(distinct.len(), all.len());
     }
@@ -353,6 +383,7 @@ mod tests {
             })
             .contains("must be odd")
         );
+
         assert!(
             error(LabSpec {
                 clusters: vec![],
@@ -360,6 +391,7 @@ mod tests {
             })
             .contains("1 to 10 clusters")
         );
+
         let twice = vec!["east".parse().unwrap(), "east".parse().unwrap()];
         assert!(
             error(LabSpec {
@@ -368,6 +400,7 @@ mod tests {
             })
             .contains("east twice")
         );
+
         let only = |id: &str| vec![id.parse().unwrap()];
         assert!(
             error(LabSpec {
@@ -376,6 +409,7 @@ mod tests {
             })
             .contains("--nat names north")
         );
+
         let hidden_relay = LabSpec {
             nat: only("west"),
             relays: only("west"),
@@ -393,6 +427,7 @@ mod tests {
         };
         let (first, blocks) = plan(&spec, &layout, None).unwrap();
         drop(blocks);
+
         let (second, _blocks) = plan(&spec, &layout, Some(&first)).unwrap();
         assert_eq!(first.clusters[1].backends, second.clusters[1].backends);
     }

@@ -6,9 +6,10 @@ use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use anyhow::bail;
 use rand::Rng;
 
-/// The range of random ports. It is below the kernel's ephemeral ports, so that no outgoing connection takes a port
-/// between the probe and its use.
-const RANDOM_PORTS: std::ops::Range<u16> = 12_000..32_000;
+/// The range of random ports. It is below the kernel's ephemeral ports, so that no outgoing
+/// connection takes a port between the probe and its use. It is above the default ports, which some
+/// proxies bind on all addresses.
+const RANDOM_PORTS: std::ops::Range<u16> = 16_000..32_000;
 /// Maximum number of random ports that are probed.
 const MAX_PROBES: usize = 400;
 
@@ -37,12 +38,13 @@ impl Ports {
         }
     }
 
-    /// Returns a free port of `ip`: with default ports `preferred`, if it is free. A port is free if both TCP and UDP
-    /// can bind it.
+    /// Returns a free port of `ip`: with default ports `preferred`, if it is free. A port is free
+    /// if both TCP and UDP can bind it.
     pub fn pick(&mut self, ip: IpAddr, preferred: u16) -> anyhow::Result<SocketAddr> {
         if self.choice == PortChoice::Defaults && self.try_assign(SocketAddr::new(ip, preferred)) {
             return Ok(SocketAddr::new(ip, preferred));
         }
+
         let mut random = rand::rng();
         for _ in 0..MAX_PROBES {
             let address = SocketAddr::new(ip, random.random_range(RANDOM_PORTS));
@@ -50,6 +52,7 @@ impl Ports {
                 return Ok(address);
             }
         }
+
         bail!("no free port on {ip} after {MAX_PROBES} probes")
     }
 

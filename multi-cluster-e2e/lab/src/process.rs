@@ -1,7 +1,7 @@
 //! Starts, stops and watches the lab's processes.
 //!
-//! Each child leads its own process group, so that Ctrl-C in a terminal reaches only the lab, which then stops the
-//! children in order. If the lab itself is killed, the [`reaper`] kills them.
+//! Each child leads its own process group, so that Ctrl-C in a terminal reaches only the lab, which
+//! then stops the children in order. If the lab itself is killed, the [`reaper`] kills them.
 
 mod child;
 pub mod proc_stat;

@@ -1,5 +1,5 @@
-//! Renders the files that a lab needs before it starts: configuration of the daemons and of Prometheus, and the
-//! clusters' manifests.
+//! Renders the files that a lab needs before it starts: configuration of the daemons and of
+//! Prometheus, and the clusters' manifests.
 
 pub mod agent;
 pub mod gateway;

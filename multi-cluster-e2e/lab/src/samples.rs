@@ -32,8 +32,8 @@ pub enum ExportTo {
     Cluster(ClusterId),
 }
 
-/// The sample services of the cluster at `index` of `clusters`. The checks call from the first cluster to the second;
-/// one service is exported only to the third.
+/// The sample services of the cluster at `index` of `clusters`. The checks call from the first
+/// cluster to the second; one service is exported only to the third.
 pub fn samples(index: usize, clusters: &[ClusterId]) -> Vec<Sample> {
     let service = |name, export_to| Sample {
         name,
@@ -41,6 +41,7 @@ pub fn samples(index: usize, clusters: &[ClusterId]) -> Vec<Sample> {
         headless: false,
         export_to,
     };
+
     match index {
         0 => vec![service("whoami", ExportTo::AllClusters)],
         1 => vec![

@@ -75,6 +75,7 @@ impl LabState {
                 dir.display()
             )
         })?;
+
         let state: Self = serde_json::from_str(&text)
             .with_context(|| format!("cannot parse {}", path.display()))?;
         if state.version != VERSION {
@@ -84,6 +85,7 @@ impl LabState {
                 state.version
             );
         }
+
         Ok(state)
     }
 
@@ -100,6 +102,7 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
         .file_name()
         .context("the path has no file name")?
         .to_string_lossy();
+
     // The temporary file is hidden and has another extension, so that directory watchers ignore it.
     let temporary = path.with_file_name(format!(".{name}.{:08x}~", rand::random::<u32>()));
     std::fs::write(&temporary, bytes)

@@ -1,4 +1,5 @@
-//! The addresses of a lab. They are chosen before anything starts and do not change while the lab runs.
+//! The addresses of a lab. They are chosen before anything starts and do not change while the lab
+//! runs.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -8,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The clusterset of every lab, and the trust domain of its servers.
 pub const CLUSTERSET: &str = "lab";
-/// The federation's VIP range. No process listens there: since all clusters share one kernel, each maps the range to
-/// its own block (see [`LabCluster::vip_view`]).
+/// The federation's VIP range. No process listens there: since all clusters share one kernel, each
+/// maps the range to its own block (see [`LabCluster::vip_view`]).
 pub const VIP_RANGE_V4: &str = "127.240.0.0/16";
 /// The federation's IPv6 VIP range.
 pub const VIP_RANGE_V6: &str = "fd69:7374:686d::/48";
@@ -19,12 +20,14 @@ pub const SERVICE_PORT: u16 = 8080;
 /// The zone of the global hosts.
 pub const GLOBAL_ZONE: &str = "global.example.com";
 
-/// The address behind which the packet router has the site with this number, in the loopback block `octet`.
+/// The address behind which the packet router has the site with this number, in the loopback block
+/// `octet`.
 pub(crate) fn router_address(octet: u8, site: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, octet, 252, site)
 }
 
-/// Where the CAs of the clusters come from. Either way, a cluster's certificates are verified only with its own CA.
+/// Where the CAs of the clusters come from. Either way, a cluster's certificates are verified only
+/// with its own CA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Trust {
@@ -76,7 +79,8 @@ impl LabServer {
         self.link_proxy.unwrap_or(self.api)
     }
 
-    /// The address that other servers connect to. It differs from `raft` only if the links have real packets.
+    /// The address that other servers connect to. It differs from `raft` only if the links have
+    /// real packets.
     pub fn advertised_raft_address(&self) -> SocketAddr {
         SocketAddr::new(self.advertised_address().ip(), self.raft.port())
     }
@@ -102,12 +106,14 @@ pub struct LabCluster {
     pub agent_socket: PathBuf,
     /// The address on which its gateway accepts mTLS from other clusters.
     pub gateway: SocketAddr,
-    /// The address of the proxy or router that other clusters connect to, if the lab simulates links.
+    /// The address of the proxy or router that other clusters connect to, if the lab simulates
+    /// links.
     #[serde(default, rename = "front")]
     pub link_proxy: Option<SocketAddr>,
     /// The admin HTTP address of its gateway.
     pub gateway_http: SocketAddr,
-    /// Absent unless the lab has a relay or a cluster behind NAT, because earlier releases reject these settings.
+    /// Absent unless the lab has a relay or a cluster behind NAT, because earlier releases reject
+    /// these settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectivity: Option<LabConnectivity>,
     /// Its Envoy, if the lab runs Envoys.
@@ -117,7 +123,8 @@ pub struct LabCluster {
 }
 
 impl LabCluster {
-    /// The gateway address that other clusters connect to. Behind NAT, it is the address of the NAT, and is not published.
+    /// The gateway address that other clusters connect to. Behind NAT, it is the address of the
+    /// NAT, and is not published.
     pub fn advertised_address(&self) -> SocketAddr {
         self.link_proxy.unwrap_or(self.gateway)
     }
@@ -163,8 +170,8 @@ impl LabCluster {
         format!("127.{}.0.0/16", self.octet)
     }
 
-    /// The address of pod number `index` (from 0). Pods are at the end of the block, because VIPs start at its
-    /// beginning.
+    /// The address of pod number `index` (from 0). Pods are at the end of the block, because VIPs
+    /// start at its beginning.
     pub fn pod_address(octet: u8, index: u8) -> IpAddr {
         Ipv4Addr::new(127, octet, 254, index.saturating_add(1)).into()
     }
@@ -198,7 +205,8 @@ pub struct LabConnectivity {
 pub struct LabEnvoy {
     /// The address for its clients' HTTP requests to any service. It routes by the Host header.
     pub outbound: SocketAddr,
-    /// Where it accepts mTLS for the service [`GUARDED`](crate::samples::GUARDED), in the second cluster.
+    /// Where it accepts mTLS for the service [`GUARDED`](crate::samples::GUARDED), in the second
+    /// cluster.
     #[serde(default)]
     pub inbound: Option<SocketAddr>,
     /// The admin address.

@@ -27,6 +27,7 @@ pub async fn start(lab: &Lab, program: PathBuf) -> anyhow::Result<SocketAddr> {
             .iter()
             .filter_map(|cluster| cluster.global_dns),
     );
+
     let first = servers
         .first()
         .context("the lab has no authoritative name servers")?;
@@ -38,13 +39,16 @@ pub async fn start(lab: &Lab, program: PathBuf) -> anyhow::Result<SocketAddr> {
     Ok(address)
 }
 
-/// No query leaves the machine: unbound sends from a loopback address, and a stub zone replaces its built-in root hints.
+/// No query leaves the machine: unbound sends from a loopback address, and a stub zone replaces its
+/// built-in root hints.
 fn config(address: SocketAddr, servers: &[SocketAddr]) -> String {
-    let (ip, port) = (address.ip(), address.port());
+    let ip = address.ip();
+    let port = address.port();
     let stubs: String = servers
         .iter()
         .map(|it| format!("  stub-addr: {}@{}\n", it.ip(), it.port()))
         .collect();
+
     format!(
         r#"server:
   interface: {ip}@{port}

@@ -13,7 +13,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub enum Condition<T> {
     /// The condition holds.
     Met(T),
-    /// The condition does not hold yet. The text describes the present state, for the timeout error.
+    /// The condition does not hold yet. The text describes the present state, for the timeout
+    /// error.
     NotMet(String),
 }
 
@@ -27,8 +28,9 @@ impl<T> Condition<T> {
     }
 }
 
-/// Calls `poll` until the condition holds. Returns its value and the time it took. An `Err` of `poll` ends the wait
-/// at once. `what` describes the condition for the error, as in "the gateway to be ready".
+/// Calls `poll` until the condition holds. Returns its value and the time it took. An `Err` of
+/// `poll` ends the wait at once. `what` describes the condition for the error, as in "the gateway
+/// to be ready".
 pub async fn wait_until<T, F, Fut>(
     what: &str,
     timeout: Duration,
@@ -39,6 +41,7 @@ where
     Fut: Future<Output = anyhow::Result<Condition<T>>>,
 {
     let started = Instant::now();
+
     let mut last_state = "unknown".to_owned();
     loop {
         let left = timeout.saturating_sub(started.elapsed());
@@ -48,12 +51,14 @@ where
                 timeout.as_millis()
             );
         }
+
         match tokio::time::timeout(left, poll()).await {
             Ok(Ok(Condition::Met(value))) => return Ok((value, started.elapsed())),
             Ok(Ok(Condition::NotMet(state))) => last_state = state,
             Ok(Err(error)) => return Err(error.context(format!("while waiting for {what}"))),
             Err(_) => {}
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,8 +1,10 @@
-//! Simulated network links between every two clusters, between each cluster and the federation servers, and with real
-//! packets between every two servers. A running lab can slow them down, cut them and heal them.
+//! Simulated network links between every two clusters, between each cluster and the federation
+//! servers, and with real packets between every two servers. A running lab can slow them down, cut
+//! them and heal them.
 //!
-//! Gateways and servers advertise an address of a TCP proxy or of a packet router. Both run in the lab's own process,
-//! which knows the pid of every daemon. Without `--wan` and real NAT there are no links.
+//! Gateways and servers advertise an address of a TCP proxy or of a packet router. Both run in the
+//! lab's own process, which knows the pid of every daemon. Without `--wan` and real NAT there are
+//! no links.
 
 mod change;
 mod site;
@@ -55,7 +57,8 @@ pub struct Wan {
 }
 
 impl Wan {
-    /// Starts the links of a process lab. Links that `spec` does not name have no delay and no loss.
+    /// Starts the links of a process lab. Links that `spec` does not name have no delay and no
+    /// loss.
     pub(crate) fn open(
         spec: &LabSpec,
         topology: &Topology,
@@ -66,6 +69,7 @@ impl Wan {
             .iter()
             .map(|cluster| cluster.id.clone())
             .collect();
+
         let mut sites = Site::all(&clusters);
         let transport = match spec.links.shaper() {
             None => Transport::start_proxies(&sites, topology, processes)?,
@@ -79,6 +83,7 @@ impl Wan {
                 Transport::route_loopback(&sites, topology, processes, shaper)?
             }
         };
+
         // The router knows sites by their index, and the clusters come first.
         for (site, cluster) in topology.clusters.iter().enumerate() {
             if spec.real_nat && !cluster.has_inbound() {
@@ -87,11 +92,13 @@ impl Wan {
                     .add_nat(site, cluster.advertised_address().ip())?;
             }
         }
+
         Self::new(&spec.wan, sites, transport)
     }
 
-    /// Starts the links on a node of the cluster `local` in a kind lab. They affect the packets that `interface` receives
-    /// from the `nodes` of other clusters, so each node needs the same links and changes.
+    /// Starts the links on a node of the cluster `local` in a kind lab. They affect the packets
+    /// that `interface` receives from the `nodes` of other clusters, so each node needs the same
+    /// links and changes.
     pub fn open_on_node(
         spec: &WanSpec,
         local: &ClusterId,
@@ -122,14 +129,17 @@ impl Wan {
                 }
             }
         }
+
         links.extend(
             spec.links(&sites)?
                 .into_iter()
                 .map(|(ends, quality)| (ends, Link::new(quality))),
         );
+
         for (ends, link) in &links {
             transport.apply(&sites, ends, link)?;
         }
+
         Ok(Self {
             sites,
             transport,
@@ -140,6 +150,7 @@ impl Wan {
     /// Changes the links between two ends and returns their new states.
     pub fn change(&self, ends: [&str; 2], change: &LinkChange) -> anyhow::Result<Vec<LinkState>> {
         let mut links = self.lock();
+
         let mut states = Vec::new();
         for [from, to] in resolve(&self.sites, ends)? {
             let ends = sorted([from.clone(), to]);
@@ -152,6 +163,7 @@ impl Wan {
             states.push(link.state(&ends));
             links.insert(ends, link);
         }
+
         Ok(states)
     }
 
@@ -163,7 +175,8 @@ impl Wan {
             .collect()
     }
 
-    /// The open connections between two ends, the busiest direction first. An error without real packets.
+    /// The open connections between two ends, the busiest direction first. An error without real
+    /// packets.
     pub fn connections(&self, ends: [&str; 2]) -> anyhow::Result<Vec<FlowState>> {
         let mut states = Vec::new();
         for [one, other] in resolve(&self.sites, ends)? {
@@ -174,8 +187,10 @@ impl Wan {
                 } else {
                     [&other, &one]
                 };
-                let ([from, to], [from_port, to_port]) =
-                    (sites.map(|site| site.as_str().to_owned()), flow.ports);
+
+                let [from, to] = sites.map(|site| site.as_str().to_owned());
+                let [from_port, to_port] = flow.ports;
+
                 states.push(FlowState {
                     from,
                     from_port,
@@ -185,12 +200,13 @@ impl Wan {
                 });
             }
         }
+
         states.sort_by_key(|state| Reverse(state.bytes));
         Ok(states)
     }
 
-    /// Drops all further packets of the open connections between two ends that use `port`. An error if there is no such
-    /// connection, or without real packets.
+    /// Drops all further packets of the open connections between two ends that use `port`. An error
+    /// if there is no such connection, or without real packets.
     pub fn kill_connection(&self, ends: [&str; 2], port: u16) -> anyhow::Result<()> {
         let mut found = false;
         for [one, other] in resolve(&self.sites, ends)? {
@@ -199,23 +215,26 @@ impl Wan {
                 .router()?
                 .kill(direction(&self.sites, &one, &other)?, port);
         }
+
         if !found {
             bail!(
                 "no connection between {} uses port {port}: list them with --connections",
                 ends.join(" and ")
             );
         }
+
         Ok(())
     }
 
-    /// Makes the NAT of a cluster lose its state: it drops all further packets of the open connections. An error if the
-    /// cluster is not behind real NAT.
+    /// Makes the NAT of a cluster lose its state: it drops all further packets of the open
+    /// connections. An error if the cluster is not behind real NAT.
     pub fn flush_nat(&self, cluster: &str) -> anyhow::Result<()> {
         let site = self.sites.iter().position(|site| site.as_str() == cluster);
         let flushed = match (self.transport.router(), site) {
             (Ok(router), Some(site)) => router.flush_nat(site)?,
             _ => false,
         };
+
         ensure!(
             flushed,
             "{cluster} is not behind real NAT: start the lab as root with `--nat {cluster}`"

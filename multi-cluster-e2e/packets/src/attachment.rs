@@ -1,4 +1,5 @@
-//! Leads packets to the router's device: those between processes on one machine, or those from other machines.
+//! Leads packets to the router's device: those between processes on one machine, or those from
+//! other machines.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,9 +11,9 @@ use crate::flows::Direction;
 
 /// Which packets a router handles.
 pub enum Attachment {
-    /// TCP between processes on this machine, with CUBIC. The router swaps the source and destination address of each
-    /// packet. So a connection to any address in `subnet` reaches the same port of `local`, and the replies pass the
-    /// router too.
+    /// TCP between processes on this machine, with CUBIC. The router swaps the source and
+    /// destination address of each packet. So a connection to any address in `subnet` reaches the
+    /// same port of `local`, and the replies pass the router too.
     Loopback {
         /// The address on which the processes listen.
         local: IpAddr,
@@ -21,8 +22,9 @@ pub enum Attachment {
         /// Called for each SYN.
         lookup: DirectionLookup,
     },
-    /// Packets that arrive from other machines, each of which has a router for the opposite direction. They pass the
-    /// router before connection tracking and NAT. The router replaces the interface's ingress qdisc.
+    /// Packets that arrive from other machines, each of which has a router for the opposite
+    /// direction. They pass the router before connection tracking and NAT. The router replaces the
+    /// interface's ingress qdisc.
     Ingress {
         /// The interface on which they arrive.
         interface: String,
@@ -34,6 +36,7 @@ pub enum Attachment {
 impl Attachment {
     pub(crate) fn attach(&self, device: &Device) -> anyhow::Result<()> {
         let name = &device.name;
+
         match self {
             Self::Loopback { local, subnet, .. } => {
                 device.set_ipv4("route_localnet", "1")?;
@@ -43,12 +46,15 @@ impl Attachment {
                 ))
             }
             Self::Ingress { interface, sources } => {
-                // Replies leave through the interface. Loose mode allows that, but only for a device with an address.
+                // Replies leave through the interface. Loose mode allows that, but only for a
+                // device with an address.
                 device.set_ipv4("rp_filter", "2")?;
                 run(&format!("ip address add 127.0.0.2/32 dev {name}"))?;
+
                 // A router that was killed has left its filters.
                 self.detach();
                 run(&format!("tc qdisc add dev {interface} ingress"))?;
+
                 sources.keys().flat_map(filters).try_for_each(|filter| {
                     run(&format!(
                         "tc filter add dev {interface} parent ffff: {filter} action mirred egress redirect dev {name}"

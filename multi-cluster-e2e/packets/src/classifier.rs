@@ -1,4 +1,5 @@
-//! Finds the direction of new connections on a second thread. A lookup can block, and must delay no other packet.
+//! Finds the direction of new connections on a second thread. A lookup can block, and must delay no
+//! other packet.
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -12,7 +13,8 @@ use crate::packet::Segment;
 /// Maximum number of waiting SYNs. Further ones are lost.
 const BACKLOG: usize = 4_096;
 
-/// Finds the direction of a new TCP connection from its client's and its server's address. `None`: it takes no link.
+/// Finds the direction of a new TCP connection from its client's and its server's address. `None`:
+/// it takes no link.
 pub type DirectionLookup = Arc<dyn Fn(SocketAddr, SocketAddr) -> Option<Direction> + Send + Sync>;
 
 /// The first packet of a connection.
@@ -31,10 +33,11 @@ pub(crate) struct Classifier {
 
 impl Classifier {
     pub(crate) fn start(lookup: DirectionLookup) -> io::Result<Self> {
-        let ((requests, waiting), (classified, results)) =
-            (sync_channel::<Syn>(BACKLOG), channel());
+        let (requests, waiting) = sync_channel::<Syn>(BACKLOG);
+        let (classified, results) = channel();
         let (ready, mut notify) = UnixStream::pair()?;
         ready.set_nonblocking(true)?;
+
         std::thread::Builder::new()
             .name("classifier".to_owned())
             .spawn(move || {
@@ -46,6 +49,7 @@ impl Classifier {
                     }
                 }
             })?;
+
         Ok(Self {
             requests,
             results,

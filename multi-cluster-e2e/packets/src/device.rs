@@ -11,7 +11,8 @@ pub(crate) const MTU: usize = 1_500;
 /// Packets that the kernel keeps while the router waits for a CPU: 0.8 s at 300 Mbit/s.
 const QUEUE_PACKETS: usize = 20_000;
 
-/// A non-blocking TUN device. It has no offloads, so the kernel splits large segments and computes their checksums.
+/// A non-blocking TUN device. It has no offloads, so the kernel splits large segments and computes
+/// their checksums.
 pub(crate) struct Device {
     tun: SyncDevice,
     pub(crate) name: String,
@@ -26,6 +27,7 @@ impl Device {
             .build_sync();
         let tun = tun.context("cannot create a TUN device: links with real packets need root")?;
         tun.set_nonblocking(true)?;
+
         let device = Self {
             name: tun.name()?,
             tun,
@@ -64,7 +66,8 @@ impl AsFd for Device {
 /// Checks that this process can create links with real packets.
 ///
 /// # Errors
-/// Without root, TUN devices or iproute2, or if the kernel's settings are read-only, as in many containers.
+/// Without root, TUN devices or iproute2, or if the kernel's settings are read-only, as in many
+/// containers.
 pub fn check_support() -> anyhow::Result<()> {
     Device::create()?.set_ipv4("route_localnet", "1")
 }
@@ -74,11 +77,13 @@ pub(crate) fn run(command: &str) -> anyhow::Result<()> {
     let mut words = command.split_whitespace();
     let program = words.next().unwrap_or_default();
     let output = Command::new(program).args(words).output();
+
     let package = if program == "nft" {
         "nftables"
     } else {
         "iproute2"
     };
+
     let output = output.with_context(|| format!("cannot run {program}: install {package}"))?;
     ensure!(
         output.status.success(),

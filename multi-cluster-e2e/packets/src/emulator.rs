@@ -1,4 +1,5 @@
-//! Delay, loss and bandwidth of one direction, for kernels without netem. Pure: time and random numbers are passed in.
+//! Delay, loss and bandwidth of one direction, for kernels without netem. Pure: time and random
+//! numbers are passed in.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -27,11 +28,13 @@ impl Emulator {
             loss,
             bandwidth,
         } = self.quality;
+
         let start = self.busy_until.unwrap_or(now).max(now);
         let is_full = start - now > self.quality.queue_time() || self.packets.len() >= MAX_PACKETS;
         if is_full || random() < loss.probability() {
             return;
         }
+
         let sent = bandwidth.map_or(start, |bandwidth| {
             start + bandwidth.transfer_time(packet.len())
         });
@@ -59,16 +62,19 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    /// Sends a packet of 1000 bytes for each random number, all at once. Returns the milliseconds at which they arrive.
+    /// Sends a packet of 1000 bytes for each random number, all at once. Returns the milliseconds
+    /// at which they arrive.
     fn arrivals(quality: &str, random: &[f64]) -> Vec<u64> {
         let mut emulator = Emulator {
             quality: quality.parse().unwrap(),
             ..Emulator::default()
         };
         let start = Instant::now();
+
         for number in random {
             emulator.send(&[0; 1_000], start, || *number);
         }
+
         let mut arrivals = Vec::new();
         for millis in 0..1_000 {
             while emulator
@@ -78,6 +84,7 @@ mod tests {
                 arrivals.push(millis);
             }
         }
+
         arrivals
     }
 

@@ -1,4 +1,5 @@
-//! Tracks TCP connections, so that the router knows their link and can drop the packets of a single one.
+//! Tracks TCP connections, so that the router knows their link and can drop the packets of a single
+//! one.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -6,9 +7,11 @@ use std::time::{Duration, Instant};
 
 use crate::packet::Segment;
 
-/// How long a flow is kept after its last packet, once it is closed. It may still acknowledge data of the opposite flow.
+/// How long a flow is kept after its last packet, once it is closed. It may still acknowledge data
+/// of the opposite flow.
 const KEEP_CLOSED: Duration = Duration::from_secs(600);
-/// A flow that its receiver has reset sends nothing more, so a silent flow is not listed. Longer than the daemons' keepalive.
+/// A flow that its receiver has reset sends nothing more, so a silent flow is not listed. Longer
+/// than the daemons' keepalive.
 const LIST_SILENT: Duration = Duration::from_secs(60);
 
 /// One direction of a link between two sites. The caller numbers the sites.
@@ -61,7 +64,8 @@ impl Flow {
 pub(crate) struct Flows(HashMap<[SocketAddr; 2], Flow>);
 
 impl Flows {
-    /// Replaces the flow of an earlier connection with the same addresses. Flows without a direction are not tracked.
+    /// Replaces the flow of an earlier connection with the same addresses. Flows without a
+    /// direction are not tracked.
     pub(crate) fn open(
         &mut self,
         addresses: [SocketAddr; 2],
@@ -74,6 +78,7 @@ impl Flows {
             self.0
                 .retain(|_, flow| !flow.closed || now - flow.last_packet < KEEP_CLOSED);
         }
+
         let ports = addresses.map(|address| address.port());
         self.0.insert(
             addresses,

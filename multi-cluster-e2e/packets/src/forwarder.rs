@@ -1,6 +1,8 @@
-//! The path of a packet: from the device to its direction, past the faults, through the queue, and back to the device.
+//! The path of a packet: from the device to its direction, past the faults, through the queue, and
+//! back to the device.
 //!
-//! The NAT of a site is at the far end of its links: packets pass it after the queue, and replies before the queue.
+//! The NAT of a site is at the far end of its links: packets pass it after the queue, and replies
+//! before the queue.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
@@ -58,10 +60,12 @@ impl Forwarder {
     pub(crate) fn attach(attachment: Attachment) -> anyhow::Result<Self> {
         let device = Arc::new(Device::create()?);
         attachment.attach(&device)?;
+
         let classifier = match &attachment {
             Attachment::Loopback { lookup, .. } => Some(Classifier::start(Arc::clone(lookup))?),
             Attachment::Ingress { .. } => None,
         };
+
         let (flows, faults, queues, nats) = Default::default();
         Ok(Self {
             attachment,
@@ -89,16 +93,19 @@ impl Forwarder {
             };
             self.queues.insert(direction, queue);
         }
+
         match self.queues.get_mut(&direction) {
             Some(Queue::Emulator(emulator)) => emulator.quality = quality,
             Some(Queue::Netem(netem)) => netem.set(quality)?,
             None => {}
         }
+
         self.faults.insert(direction, fault);
         Ok(())
     }
 
-    /// Forwards waiting packets. Call it again when one of the returned files is readable, or at the returned time.
+    /// Forwards waiting packets. Call it again when one of the returned files is readable, or at
+    /// the returned time.
     pub(crate) fn forward(&mut self, buffer: &mut [u8]) -> (Vec<Arc<dyn AsFd>>, Option<Instant>) {
         for _ in 0..BATCH {
             let Some(packet) = self.device.receive(buffer) else {
@@ -106,39 +113,49 @@ impl Forwarder {
             };
             self.accept(packet, Instant::now());
         }
+
         while let Some((syn, direction)) =
             self.classifier.as_ref().and_then(Classifier::next_result)
         {
             self.open_connection(syn, direction);
         }
+
         let mut files: Vec<Arc<dyn AsFd>> = vec![self.device.clone()];
         if let Some(classifier) = &self.classifier {
             files.push(classifier.ready.clone());
         }
+
         let nats: Vec<_> = self
             .nats
             .values()
             .map(|nat| (nat.inside.clone(), nat.outside.clone()))
             .collect();
+
         for (inside, outside) in nats {
             while let Some(reply) = inside.receive(buffer) {
                 self.accept(reply, Instant::now());
             }
+
             while let Some(packet) = outside.receive(buffer) {
                 // Not the kernel's router solicitations.
                 if Headers::parse(packet).is_some_and(|headers| headers.tcp.is_some()) {
                     self.device.send(packet);
                 }
             }
+
             files.push(inside);
             files.push(outside);
         }
-        let (now, mut next_arrival) = (Instant::now(), None);
+
+        let now = Instant::now();
+
+        let mut next_arrival = None;
         for (direction, queue) in &mut self.queues {
             let exit = self
                 .nats
                 .get(&direction.from)
                 .map_or(&self.device, |nat| &nat.inside);
+
             match queue {
                 Queue::Emulator(emulator) => {
                     while let Some(packet) = emulator.receive(now) {
@@ -157,6 +174,7 @@ impl Forwarder {
                 }
             }
         }
+
         (files, next_arrival)
     }
 
@@ -164,6 +182,7 @@ impl Forwarder {
         let Some(headers) = Headers::parse(packet) else {
             return;
         };
+
         let destination = headers.tcp.map(|segment| segment.destination.ip());
         if let Some(nat) = self
             .nats
@@ -172,6 +191,7 @@ impl Forwarder {
         {
             return nat.outside.send(packet);
         }
+
         match (headers.tcp, &self.classifier, &self.attachment) {
             (Some(segment), Some(classifier), _) if segment.opens_connection() => {
                 return classifier.submit(Syn {
@@ -189,6 +209,7 @@ impl Forwarder {
             }
             _ => {}
         }
+
         self.route(packet, headers, now);
     }
 
@@ -210,6 +231,7 @@ impl Forwarder {
         self.flows.open([client, server], direction, now);
         self.flows
             .open(replies, direction.map(Direction::reverse), now);
+
         self.route(
             &mut packet,
             Headers {
@@ -225,6 +247,7 @@ impl Forwarder {
         if flow.is_some_and(|flow| flow.killed) {
             return;
         }
+
         let direction = match &self.attachment {
             // The kernel's router solicitations.
             Attachment::Loopback { .. } if source.is_ipv6() => return,
@@ -234,18 +257,22 @@ impl Forwarder {
             }
             Attachment::Ingress { sources, .. } => sources.get(&source).copied(),
         };
+
         let Some(direction) = direction else {
             return self.device.send(packet);
         };
+
         let exit = self
             .nats
             .get(&direction.from)
             .map_or(&self.device, |nat| &nat.inside);
+
         match (self.faults.get(&direction).copied().flatten(), tcp) {
             (Some(Fault::DropAll), _) => return,
             (Some(Fault::DropSyn), Some(segment)) if segment.opens_connection() => return,
             (Some(Fault::Reset), Some(segment)) => {
-                // The receiver closes its socket, and then answers the original packet with a reset.
+                // The receiver closes its socket, and then answers the original packet with a
+                // reset.
                 if let Some(reset) = segment.to_reset(packet) {
                     exit.send(&reset);
                 }
@@ -253,6 +280,7 @@ impl Forwarder {
             }
             _ => {}
         }
+
         match self.queues.get_mut(&direction) {
             Some(Queue::Emulator(emulator)) => emulator.send(packet, now, || self.random.random()),
             Some(Queue::Netem(netem)) => netem.device.send(packet),

@@ -1,8 +1,9 @@
-//! Network links for real IP packets, so that the kernel's TCP reacts to delay, loss and a full queue as it does between
-//! regions. It needs Linux, `CAP_NET_ADMIN` and iproute2.
+//! Network links for real IP packets, so that the kernel's TCP reacts to delay, loss and a full
+//! queue as it does between regions. It needs Linux, `CAP_NET_ADMIN` and iproute2.
 //!
-//! A [`Router`] reads packets from a TUN device, and writes them back late or not at all. The kernel removes the device
-//! and its routes when the process ends. This crate is optimized in debug builds too, because it handles each packet.
+//! A [`Router`] reads packets from a TUN device, and writes them back late or not at all. The
+//! kernel removes the device and its routes when the process ends. This crate is optimized in debug
+//! builds too, because it handles each packet.
 //!
 //! Reading order:
 //! - [`quality`]: the properties of a link

@@ -1,7 +1,9 @@
-//! Real NAT in front of one site: nftables and connection tracking, in a network namespace between two TUN devices.
+//! Real NAT in front of one site: nftables and connection tracking, in a network namespace between
+//! two TUN devices.
 //!
-//! The router has already swapped the addresses of the packets that it passes in. So the site's clients have addresses of the
-//! router's subnet, and all servers have the local address. The namespace ends when the devices are closed.
+//! The router has already swapped the addresses of the packets that it passes in. So the site's
+//! clients have addresses of the router's subnet, and all servers have the local address. The
+//! namespace ends when the devices are closed.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -29,8 +31,10 @@ impl Nat {
             .spawn(move || {
                 unshare(CloneFlags::CLONE_NEWNET)
                     .context("cannot create a network namespace: NAT needs root")?;
-                let (inside, outside) = (Arc::new(Device::create()?), Arc::new(Device::create()?));
+                let inside = Arc::new(Device::create()?);
+                let outside = Arc::new(Device::create()?);
                 run(&format!("nft {}", rules(&inside.name, public)))?;
+
                 for (device, network) in [
                     (&inside, format!("{subnet}/24")),
                     (&outside, local.to_string()),
@@ -39,19 +43,22 @@ impl Nat {
                     device.set_ipv4("forwarding", "1")?;
                     run(&format!("ip route add {network} dev {}", device.name))?;
                 }
+
                 Ok(Self {
                     public,
                     inside,
                     outside,
                 })
             })?;
+
         creation
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
-/// Only a SYN from inside creates state. Other packets without state get no reset, which is the harder case for both ends.
+/// Only a SYN from inside creates state. Other packets without state get no reset, which is the
+/// harder case for both ends.
 fn rules(inside: &str, public: IpAddr) -> String {
     format!(
         "table ip nat {{

@@ -1,7 +1,7 @@
 //! Delay, loss and bandwidth of one direction by the kernel's netem.
 //!
-//! Filters of `tc` cannot tell which process sent a packet. So the router writes the packet to a device of its direction,
-//! which returns it through netem.
+//! Filters of `tc` cannot tell which process sent a packet. So the router writes the packet to a
+//! device of its direction, which returns it through netem.
 
 use std::sync::Arc;
 
@@ -23,6 +23,7 @@ impl Netem {
             device: Arc::new(Device::create()?),
         };
         netem.set(Quality::default())?;
+
         let name = &netem.device.name;
         run(&format!("tc qdisc add dev {name} ingress"))?;
         run(&format!(
@@ -47,8 +48,11 @@ fn options(quality: Quality) -> String {
         loss,
         bandwidth,
     } = quality;
+
     // The jitter of netem is a deviation to both sides.
-    let (delay, deviation) = ((round_trip + jitter) / 2, jitter / 2);
+    let delay = (round_trip + jitter) / 2;
+    let deviation = jitter / 2;
+
     // The limit includes the packets on the wire.
     let limit = bandwidth.map_or(MAX_PACKETS, |bandwidth| {
         let packets = (delay + quality.queue_time()).as_nanos()
@@ -57,8 +61,10 @@ fn options(quality: Quality) -> String {
             .unwrap_or(MAX_PACKETS)
             .clamp(MIN_PACKETS, MAX_PACKETS)
     });
+
     // Without a rate, netem would keep the previous rate, and jitter would reorder packets.
     let rate = bandwidth.map_or_else(|| "1000gbit".to_owned(), |bandwidth| bandwidth.to_string());
+
     format!(
         "limit {limit} delay {}us {}us loss {loss} rate {rate}",
         delay.as_micros(),

@@ -37,6 +37,7 @@ impl Headers {
         let first = packet.first()?;
         let v4 = |offset| field::<4>(packet, offset).map(IpAddr::from);
         let v6 = |offset| field::<16>(packet, offset).map(IpAddr::from);
+
         let (protocol, source, destination, offset) = match first >> 4 {
             4 => (
                 packet.get(9)?,
@@ -47,9 +48,11 @@ impl Headers {
             6 => (packet.get(6)?, v6(8)?, v6(24)?, 40),
             _ => return None,
         };
+
         if *protocol != TCP {
             return Some(Self { source, tcp: None });
         }
+
         let port = |offset| field(packet, offset).map(u16::from_be_bytes);
         let segment = Segment {
             source: (source, port(offset)?).into(),
@@ -57,6 +60,7 @@ impl Headers {
             flags: *packet.get(offset + FLAGS)?,
             offset,
         };
+
         Some(Self {
             source,
             tcp: Some(segment),
@@ -79,13 +83,16 @@ impl Segment {
         self.flags & (FIN | RST) != 0
     }
 
-    /// A copy of `packet` that resets the receiver's socket. `None` if the receiver has none yet, or if `packet` is a reset.
+    /// A copy of `packet` that resets the receiver's socket. `None` if the receiver has none yet,
+    /// or if `packet` is a reset.
     pub(crate) fn to_reset(self, packet: &[u8]) -> Option<Vec<u8>> {
         if self.flags & (ACK | RST) != ACK {
             return None;
         }
+
         let mut reset = packet.to_vec();
         *reset.get_mut(self.offset + FLAGS)? = ACK | RST;
+
         // An incremental update (RFC 1624).
         let add = |one: u16, other: u16| {
             let (sum, carry) = one.overflowing_add(other);

@@ -19,13 +19,14 @@ pub struct Quality {
     pub jitter: Duration,
     /// The packet loss in each direction.
     pub loss: Loss,
-    /// The bandwidth in each direction: of the link with real packets, of each connection with proxies. `None`: unlimited.
+    /// The bandwidth in each direction: of the link with real packets, of each connection with
+    /// proxies. `None`: unlimited.
     pub bandwidth: Option<Bandwidth>,
 }
 
 impl Quality {
-    /// How long a packet may wait for bandwidth. One round trip lets a single TCP connection fill the link; the minimum
-    /// leaves room for bursts on short links.
+    /// How long a packet may wait for bandwidth. One round trip lets a single TCP connection fill
+    /// the link; the minimum leaves room for bursts on short links.
     pub(crate) fn queue_time(&self) -> Duration {
         self.round_trip.max(Duration::from_millis(10))
     }
@@ -111,6 +112,7 @@ pub fn delay(text: &str) -> anyhow::Result<Duration> {
     let micros =
         micros.with_context(|| format!("{text:?} is not a time: write 80ms, 500us or 1.5s"))?;
     let time = Duration::from_micros(micros);
+
     ensure!(
         time <= LONGEST,
         "{text} is longer than {} s: use `isthmus-lab link A B --down` to cut the link",
@@ -127,8 +129,8 @@ pub fn format_delay(time: Duration) -> String {
     }
 }
 
-/// Parses a decimal number with at most `digits` decimal places, and returns it times 10^`digits`: `1.5` with 2 is
-/// 150.
+/// Parses a decimal number with at most `digits` decimal places, and returns it times 10^`digits`:
+/// `1.5` with 2 is 150.
 fn decimal(text: &str, digits: usize) -> Option<u64> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let digit = |c: char| c.is_ascii_digit();
@@ -139,6 +141,7 @@ fn decimal(text: &str, digits: usize) -> Option<u64> {
     {
         return None;
     }
+
     format!("{whole}{part:0<digits$}").parse().ok()
 }
 
@@ -146,7 +149,11 @@ impl FromStr for Quality {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
-        let (mut round_trip, mut jitter, mut loss, mut bandwidth) = (None, None, None, None);
+        let mut round_trip = None;
+        let mut jitter = None;
+        let mut loss = None;
+        let mut bandwidth = None;
+
         for part in text.split(',').map(str::trim) {
             let repeated = if let Some(more) = part.strip_prefix('+') {
                 jitter.replace(delay(more)?).is_some()
@@ -157,11 +164,13 @@ impl FromStr for Quality {
             } else {
                 round_trip.replace(delay(part)?).is_some()
             };
+
             ensure!(
                 !repeated,
                 "{text:?} sets the same value twice, with {part:?}"
             );
         }
+
         Ok(Self {
             round_trip: round_trip.unwrap_or_default(),
             jitter: jitter.unwrap_or_default(),
@@ -177,9 +186,11 @@ impl fmt::Display for Quality {
         if !self.jitter.is_zero() {
             write!(f, ",+{}", format_delay(self.jitter))?;
         }
+
         if self.loss != Loss::default() {
             write!(f, ",{}", self.loss)?;
         }
+
         self.bandwidth
             .map_or(Ok(()), |bandwidth| write!(f, ",{bandwidth}"))
     }
@@ -199,6 +210,7 @@ mod tests {
             ("250us,1500kbit", "250us,1500kbit"),
             ("2000mbit", "0ms,2gbit"),
         ];
+
         for (text, written) in cases {
             let quality: Quality = text.parse().unwrap();
             assert_eq!(quality.to_string(), written);
@@ -224,6 +236,7 @@ mod tests {
             ("18446744073709551615gbit", "write 20mbit"),
             ("80ms,90ms", "twice"),
         ];
+
         for (text, expected) in cases {
             let error = text.parse::<Quality>().unwrap_err().to_string();
             assert!(error.contains(expected), "{text:?}: {error}");

@@ -1,4 +1,5 @@
-//! Runs the forwarder on a thread of its own, because the timers of an async runtime are too coarse for packets.
+//! Runs the forwarder on a thread of its own, because the timers of an async runtime are too coarse
+//! for packets.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -42,7 +43,8 @@ impl Shaper {
     }
 }
 
-/// Forwards packets until it is dropped. Each direction is perfect until [`Router::set`] changes it.
+/// Forwards packets until it is dropped. Each direction is perfect until [`Router::set`] changes
+/// it.
 pub struct Router {
     shaper: Shaper,
     shared: Arc<Shared>,
@@ -69,6 +71,7 @@ impl Router {
         let thread = std::thread::Builder::new()
             .name("router".to_owned())
             .spawn(move || running.run())?;
+
         Ok(Self {
             shaper,
             shared,
@@ -76,7 +79,8 @@ impl Router {
         })
     }
 
-    /// Changes one direction, which gets half of the round trip. Packets that are under way still arrive.
+    /// Changes one direction, which gets half of the round trip. Packets that are under way still
+    /// arrive.
     ///
     /// # Errors
     /// If netem cannot be configured.
@@ -102,8 +106,9 @@ impl Router {
             .collect()
     }
 
-    /// Drops all further packets of the link's connections that have `port` at one end, as a NAT does when it loses its
-    /// state. New connections work. Returns whether one of the connections was open.
+    /// Drops all further packets of the link's connections that have `port` at one end, as a NAT
+    /// does when it loses its state. New connections work. Returns whether one of the connections
+    /// was open.
     pub fn kill(&self, link: Direction, port: u16) -> bool {
         let mut was_open = false;
         for flow in self
@@ -116,11 +121,12 @@ impl Router {
             was_open |= flow.is_open();
             flow.killed = true;
         }
+
         was_open
     }
 
-    /// Puts a site behind NAT. Its connections then come from `public`, the site's address in the router's subnet, and
-    /// connections to this address get no answer.
+    /// Puts a site behind NAT. Its connections then come from `public`, the site's address in the
+    /// router's subnet, and connections to this address get no answer.
     ///
     /// # Errors
     /// As [`check_nat_support`](crate::check_nat_support), or without [`Attachment::Loopback`].
@@ -134,7 +140,8 @@ impl Router {
         Ok(())
     }
 
-    /// Replaces the NAT of a site with a new one, which has no state. Returns whether the site is behind NAT.
+    /// Replaces the NAT of a site with a new one, which has no state. Returns whether the site is
+    /// behind NAT.
     ///
     /// # Errors
     /// As [`Self::add_nat`].
@@ -159,6 +166,7 @@ impl Shared {
                 .iter()
                 .map(|file| PollFd::new(file.as_fd(), PollFlags::POLLIN))
                 .collect();
+
             // A signal only ends the wait early.
             let _ = ppoll(
                 &mut readable,

@@ -149,6 +149,8 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
     "unsupported allow": (operation("ALLOW", "notPaths: [/a/**]"), lambda _: False),
 }
 CLI_CELLS = 3
+# With all its handshakes at once, a sidecar on a busy node sends a ClientHello so late that the server takes it for plaintext.
+CONCURRENT_CALLS = 8
 
 
 def observe(caller: Caller, selected: list[Cell]) -> dict[Cell, Any]:
@@ -162,7 +164,7 @@ def observe(caller: Caller, selected: list[Cell]) -> dict[Cell, Any]:
         return "calls.is_answered", target, cell.port, data, expected, cell.port in (HTTPS, TERMINATED_TLS)
 
     cells = [cell for cell in selected if cell.caller == caller]
-    return dict(zip(cells, caller.call_all([call(cell) for cell in cells]), strict=True))
+    return dict(zip(cells, caller.call_at([(0, *call(cell)) for cell in cells], CONCURRENT_CALLS), strict=True))
 
 
 def question(cell: Cell) -> dict[str, str]:

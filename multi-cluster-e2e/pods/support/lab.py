@@ -83,9 +83,15 @@ def applied(*resources: Json, cluster: str = "west") -> Iterator[None]:
 
 
 def wait_for(observe: Callable[[], object], expected: object, seconds: int = 60) -> None:
+    """Only an observation that begins after the deadline fails, because a single one can take longer than that."""
     deadline = time.monotonic() + seconds
-    while (seen := observe()) != expected:
-        assert time.monotonic() < deadline, f"expected {expected}, but saw {seen}"
+    while True:
+        is_last = time.monotonic() >= deadline
+        seen = observe()
+        if seen == expected:
+            return
+
+        assert not is_last, f"expected {expected}, but saw {seen}"
         time.sleep(0.5)
 
 

@@ -1,5 +1,6 @@
 """The table at the end of a run, and the error and `isthmus gather` archive of each failure. They are saved beside the JUnit file."""
 
+import os
 import subprocess
 from collections import Counter, defaultdict
 from collections.abc import Generator
@@ -42,6 +43,16 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
             with suppress(subprocess.TimeoutExpired):
                 run("isthmus", "gather", f"--file={stem}.tar.gz", check=False, seconds=GATHER_SECONDS)
     return report
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    """Adds a skipped test to the list that `deploy/setup/stages.sh` prints."""
+    log = os.environ.get("ISTHMUS_SKIP_LOG")
+    # The details of an expected failure are not a tuple.
+    if log and report.skipped and isinstance(report.longrepr, tuple):
+        _file, _line, reason = report.longrepr
+        with Path(log).open("a") as file:
+            print(f"{report.nodeid}:", *reason.split(), file=file)
 
 
 def row(name: str, reports: list[tuple[str, pytest.TestReport]]) -> str:

@@ -26,8 +26,9 @@ pub const SAMPLE: usize = 400;
 /// Number of consecutive requests after which traffic counts as stable.
 const STABLE: usize = 100;
 
-/// For tests on a busy machine. It delays answers of gateways, so that an exporter would count as more distant. It also
-/// prolongs outages, after which an exporter gets no requests for 30 s by default, as long as tests wait.
+/// For tests on a busy machine. It delays answers of gateways, so that an exporter would count as
+/// more distant. It also prolongs outages, after which an exporter gets no requests for 30 s by
+/// default, as long as tests wait.
 const POLICY: &str = "\
 apiVersion: isthmus.dev/v1alpha1
 kind: FailoverPolicy
@@ -35,13 +36,15 @@ metadata: {name: echo, namespace: demo}
 spec: {services: [echo], weights: {west: 1, south: 1}, return: {afterSeconds: 5, overSeconds: 5}}
 ";
 
-/// Starts a lab in which `west` and `south` export the service. `wan` has the syntax of `isthmus-lab up --wan`.
+/// Starts a lab in which `west` and `south` export the service. `wan` has the syntax of
+/// `isthmus-lab up --wan`.
 pub async fn start_two_exporters(wan: &str, envoy: bool) -> anyhow::Result<Arc<Lab>> {
     let wan = if wan.is_empty() {
         Default::default()
     } else {
         wan.parse()?
     };
+
     let lab = start_lab(
         &["east", "west", "south"],
         LabSpec {
@@ -51,14 +54,18 @@ pub async fn start_two_exporters(wan: &str, envoy: bool) -> anyhow::Result<Arc<L
         },
     )
     .await?;
+
     add_exporter(&lab, "south", SERVICE)?;
+
     // `make soak` runs these tests again with the default policy, one at a time.
     if std::env::var_os("ISTHMUS_DEFAULT_FAILOVER").is_none() {
         lab.save_manifest_text("east", "policy.yaml", POLICY)?;
     }
+
     for cluster in ["west", "south"] {
         wait_answered_by(&lab, cluster).await?;
     }
+
     Ok(lab)
 }
 
@@ -70,18 +77,21 @@ pub async fn wait_answered_by(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
             .curl("east", &url)
             .await
             .and_then(|response| response.backend());
+
         Ok(match backend {
             Ok(backend) if backend.cluster == cluster => Condition::Met(()),
             Ok(backend) => Condition::NotMet(format!("{} responded", backend.cluster)),
             Err(error) => Condition::NotMet(format!("{error:#}")),
         })
     };
+
     let answered = wait_until(
         &format!("{cluster} to respond to a request from east"),
         TIMEOUT,
         check,
     )
     .await;
+
     if answered.is_err() {
         let service = format!("{NAMESPACE}/{SERVICE}");
         println!(
@@ -89,6 +99,7 @@ pub async fn wait_answered_by(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
             run_isthmus(lab, &["explain", &service, "--from", "east"]).await?
         );
     }
+
     answered.map(drop)
 }
 
@@ -131,8 +142,13 @@ pub async fn request_spec(lab: &Lab, proxy: Proxy) -> anyhow::Result<RequestJour
                 .outbound
         }
     };
+
     let timeout = Duration::from_secs(5);
-    let (clients, rate, attempts, requests_per_connection) = (CLIENTS, 100, 1, None);
+    let clients = CLIENTS;
+    let rate = 100;
+    let attempts = 1;
+    let requests_per_connection = None;
+
     Ok(RequestJournalSpec {
         dial,
         host,
@@ -169,7 +185,9 @@ pub async fn wait_west_count(
             Condition::NotMet(format!("{west} of {SAMPLE}"))
         })
     };
+
     let what = format!("west to respond to {expected:?} of {SAMPLE} requests");
+
     // One check sends many requests, which take long while other tests use all cores.
     Ok(wait_until(&what, 5 * TIMEOUT, check).await?.1)
 }
@@ -182,6 +200,7 @@ pub async fn wait_all_answered_by(journal: &RequestJournal, cluster: &str) -> an
         if now < start + STABLE {
             return Ok(Condition::NotMet(format!("{} requests", now - start)));
         }
+
         let expected = |record: &&RequestRecord| {
             record.failures == 0 && record.answered_by.as_deref() == Some(cluster)
         };
@@ -191,6 +210,7 @@ pub async fn wait_all_answered_by(journal: &RequestJournal, cluster: &str) -> an
             Condition::NotMet(format!("{record:?}"))
         }))
     };
+
     wait_until(
         &format!("{cluster} to respond to all requests"),
         TIMEOUT,

@@ -1,6 +1,8 @@
-//! End-to-end tests of user scenarios, with real processes, in `tests/it`; this library has what they share.
+//! End-to-end tests of user scenarios, with real processes, in `tests/it`; this library has what
+//! they share.
 //!
-//! Each test starts a lab of its own and removes it. The programs must exist: `make test` builds them first.
+//! Each test starts a lab of its own and removes it. The programs must exist: `make test-system`
+//! builds them first.
 
 pub mod failover;
 pub mod paths;
@@ -19,13 +21,9 @@ use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::ports::PortChoice;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use tokio::process::Command;
-use tokio::sync::Mutex;
 
 /// Maximum time to wait for a condition.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Held while a lab with the default ports starts. Two that start at the same time would choose the same ones.
-pub static DEFAULT_PORTS: Mutex<()> = Mutex::const_new(());
 
 /// Starts a lab with one server and these clusters on random ports; `spec` has the other settings.
 pub async fn start_lab(clusters: &[&str], spec: LabSpec) -> anyhow::Result<Arc<Lab>> {
@@ -33,6 +31,7 @@ pub async fn start_lab(clusters: &[&str], spec: LabSpec) -> anyhow::Result<Arc<L
         .iter()
         .map(|id| id.parse())
         .collect::<Result<Vec<_>, _>>()?;
+
     Lab::temporary(LabSpec {
         servers: 1,
         clusters,
@@ -66,16 +65,6 @@ pub async fn stop_lab(lab: &Lab) -> anyhow::Result<()> {
         lab.stop(name, true).await?;
     }
     lab.down().await
-}
-
-/// Prints why a test cannot run, or fails if `ISTHMUS_REQUIRE=all`.
-pub fn skip<T>(reason: &str) -> anyhow::Result<Option<T>> {
-    ensure!(
-        std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
-        "{reason}"
-    );
-    eprintln!("skipped: {reason}");
-    Ok(None)
 }
 
 /// Repeats `attempt` until it succeeds.
@@ -119,6 +108,7 @@ pub async fn run(program: &str, args: &[&str]) -> anyhow::Result<ProgramOutput> 
         .await
         .with_context(|| format!("{program} {args:?} did not exit"))??;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+
     Ok(ProgramOutput {
         code: output.status.code(),
         stdout: text(&output.stdout),
@@ -139,10 +129,10 @@ pub async fn run_isthmus(lab: &Lab, args: &[&str]) -> anyhow::Result<ProgramOutp
         .iter()
         .map(ToString::to_string)
         .collect();
-    let (servers, identity) = (
-        servers.join(","),
-        lab.layout().admin().display().to_string(),
-    );
+
+    let servers = servers.join(",");
+    let identity = lab.layout().admin().display().to_string();
+
     run(
         "isthmus",
         &[&["--servers", &servers, "--identity", &identity], args].concat(),
@@ -150,7 +140,8 @@ pub async fn run_isthmus(lab: &Lab, args: &[&str]) -> anyhow::Result<ProgramOutp
     .await
 }
 
-/// Runs `isthmus -o json` as the operator of a lab, and parses its output. An error unless it succeeds.
+/// Runs `isthmus -o json` as the operator of a lab, and parses its output. An error unless it
+/// succeeds.
 pub async fn isthmus_json(lab: &Lab, args: &[&str]) -> anyhow::Result<serde_json::Value> {
     let output = run_isthmus(lab, &[&["-o", "json"], args].concat()).await?;
     ensure!(output.code == Some(0), "isthmus {args:?}: {output}");
@@ -188,7 +179,8 @@ pub async fn wait_status_matches(
     .await
 }
 
-/// Waits until `service` responds to a client in cluster `from`, and returns the cluster that responded.
+/// Waits until `service` responds to a client in cluster `from`, and returns the cluster that
+/// responded.
 pub async fn answering_cluster(lab: &Lab, from: &str, service: &str) -> anyhow::Result<String> {
     let url = format!("http://{service}.demo.svc.clusterset.local:8080/");
     let check = || async {
@@ -198,6 +190,7 @@ pub async fn answering_cluster(lab: &Lab, from: &str, service: &str) -> anyhow::
                 .and_then(|response| response.backend()),
         ))
     };
+
     let (backend, _) =
         wait_until(&format!("{service} to respond to {from}"), TIMEOUT, check).await?;
     Ok(backend.cluster)

@@ -1,4 +1,5 @@
-//! Shared by tests of clusters behind NAT and of relays. `west` exports the sample services, and `south` can be a relay.
+//! Shared by tests of clusters behind NAT and of relays. `west` exports the sample services, and
+//! `south` can be a relay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +25,9 @@ const STABLE: usize = 5;
 /// How long a client waits until it sends its datagram again.
 const DATAGRAM_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Starts `east`, `west` and `south` with links between them, and with Envoys if Envoy is installed. The clusters in `nat` are
-/// behind real NAT if this process can create it, and otherwise only have no inbound address.
+/// Starts `east`, `west` and `south` with links between them, and with Envoys if Envoy is
+/// installed. The clusters in `nat` are behind real NAT if this process can create it, and
+/// otherwise only have no inbound address.
 pub async fn start_with_paths(nat: &[&str], relays: &[&str]) -> anyhow::Result<Arc<Lab>> {
     let ids = |names: &[&str]| {
         names
@@ -33,6 +35,7 @@ pub async fn start_with_paths(nat: &[&str], relays: &[&str]) -> anyhow::Result<A
             .map(|id| id.parse())
             .collect::<Result<Vec<_>, _>>()
     };
+
     let spec = LabSpec {
         envoy: Binaries::envoy().is_ok(),
         wan: "east-west=2ms".parse()?,
@@ -42,6 +45,7 @@ pub async fn start_with_paths(nat: &[&str], relays: &[&str]) -> anyhow::Result<A
         relays: ids(relays)?,
         ..LabSpec::default()
     };
+
     start_lab(&["east", "west", "south"], spec).await
 }
 
@@ -82,19 +86,24 @@ pub async fn wait_reachable(lab: &Lab, service: &str) -> anyhow::Result<()> {
             }
             Ok(())
         };
+
         retry(
             &format!("{service} to respond through the {proxy:?}"),
             call_repeatedly,
         )
         .await?;
     }
+
     Ok(())
 }
 
-/// Checks that mTLS from `east` ends in `west`, which applies its export scopes and policies. `entry` forwards the connections.
+/// Checks that mTLS from `east` ends in `west`, which applies its export scopes and policies.
+/// `entry` forwards the connections.
 pub async fn check_identities(lab: &Lab, entry: std::net::SocketAddr) -> anyhow::Result<()> {
-    let (east, west) = (lab.cluster("east")?, lab.cluster("west")?);
+    let east = lab.cluster("east")?;
+    let west = lab.cluster("west")?;
     let client = MtlsClient::as_gateway(&east.agent_socket).await?;
+
     for (service, is_exported) in [("echo", true), ("reports", false), ("private", false)] {
         let sni = forwarded_sni(&west.id, &format!("{NAMESPACE}/{service}:{SERVICE_PORT}"))?;
         let outcome = client.call(entry, &sni).await?;
@@ -103,12 +112,14 @@ pub async fn check_identities(lab: &Lab, entry: std::net::SocketAddr) -> anyhow:
             "{service}: {:?}",
             outcome.answer
         );
+
         let server = outcome.server.context("the client saw no certificate")?;
         ensure!(
             server.trust_domain().as_str() == "west.lab",
             "{server} terminated TLS for {service}"
         );
     }
+
     if east.envoy.is_some() {
         let allowed = retry("the Envoy of west to respond", async || {
             call(lab, Proxy::Envoy, GUARDED).await
@@ -118,9 +129,11 @@ pub async fn check_identities(lab: &Lab, entry: std::net::SocketAddr) -> anyhow:
         let is_client =
             identity.is_some_and(|text| text.contains("spiffe://east.lab/ns/demo/sa/client"));
         ensure!(is_client, "the pod saw {identity:?}");
+
         let denied = request(lab, Proxy::Envoy, GUARDED, "/admin").await?;
         ensure!(denied.status == 403, "{denied:?}");
     }
+
     Ok(())
 }
 
@@ -133,11 +146,13 @@ pub async fn check_datagrams(lab: &Lab) -> anyhow::Result<()> {
         address: pod.local_addr()?,
         ready: true,
     };
+
     let yaml = ServiceManifest::exported(west, "udp", entry).to_yaml();
     let yaml = yaml
         .replace("protocol: TCP", "protocol: UDP")
         .replace("      appProtocol: http\n", "");
     lab.save_manifest_text("west", "udp.yaml", &yaml)?;
+
     let exchange = async || {
         let answer = lab
             .dig(
@@ -146,16 +161,20 @@ pub async fn check_datagrams(lab: &Lab) -> anyhow::Result<()> {
                 "A",
             )
             .await?;
+
         let vip = *answer
             .addresses()
             .first()
             .context("the service has no address")?;
-        let (client, mut buffer) = (UdpSocket::bind((west.gateway.ip(), 0)).await?, [0; 4]);
+
+        let client = UdpSocket::bind((west.gateway.ip(), 0)).await?;
+        let mut buffer = [0; 4];
         client.send_to(b"ping", (vip, SERVICE_PORT)).await?;
         tokio::time::timeout(DATAGRAM_TIMEOUT, client.recv(&mut buffer)).await??;
         ensure!(buffer == *b"ping", "the response is {buffer:?}");
         Ok(())
     };
+
     tokio::select! {
         exchanged = retry("a datagram to return", exchange) => exchanged,
         failed = return_datagrams(&pod) => failed,

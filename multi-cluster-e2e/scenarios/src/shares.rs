@@ -15,7 +15,8 @@ pub const WINDOW: usize = 100;
 /// Number of requests that identify the pods in use.
 const PROBES: usize = 30;
 
-/// Waits for [`WINDOW`] consecutive new requests without a failure, of which `cluster` responds to a share within `percent`.
+/// Waits for [`WINDOW`] consecutive new requests without a failure, of which `cluster` responds to
+/// a share within `percent`.
 pub async fn wait_share(
     journal: &RequestJournal,
     cluster: &str,
@@ -28,10 +29,12 @@ pub async fn wait_share(
             "{} requests",
             journal.len() - start
         );
+
         let records = journal.last(WINDOW);
         if let Some(failed) = records.iter().find(|record| record.failures > 0) {
             bail!("{failed:?}");
         }
+
         let count = records
             .iter()
             .filter(|record| record.answered_by.as_deref() == Some(cluster))
@@ -42,6 +45,7 @@ pub async fn wait_share(
         );
         Ok(())
     };
+
     let what = format!("{cluster} to respond to {percent:?} % of the requests");
     wait_until(&what, 2 * TIMEOUT, || async {
         Ok(Condition::from_result(check()))
@@ -54,6 +58,7 @@ pub async fn wait_share(
 pub async fn wait_pods(clients: &[ServiceClient], expected: &[&str]) -> anyhow::Result<()> {
     for client in clients {
         let what = format!("only {expected:?} to respond through the {}", client.proxy);
+
         let check = async || {
             let mut pods = BTreeSet::new();
             for _ in 0..PROBES {
@@ -64,7 +69,9 @@ pub async fn wait_pods(clients: &[ServiceClient], expected: &[&str]) -> anyhow::
             ensure!(pods.len() == expected.len(), "only {pods:?} responded");
             Ok(())
         };
+
         retry(&what, check).await?;
     }
+
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! A simulated agent: the real client of the federation, with exports from the workload. The oracle checks
-//! its views.
+//! A simulated agent: the real client of the federation, with exports from the workload. The oracle
+//! checks its views.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -91,8 +91,8 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Starts agent `number` of the cluster with index `cluster_index`. It connects to the servers at
-    /// `addresses`.
+    /// Starts agent `number` of the cluster with index `cluster_index`. It connects to the servers
+    /// at `addresses`.
     #[must_use]
     pub fn start(
         (network, listeners, oracle): (&Network, &Listeners, &Oracle),
@@ -105,8 +105,10 @@ impl Agent {
         let name = format!("{cluster}/{number}");
         let (applied, applied_seen) = watch::channel(Revision(0));
         let (desired, desired_seen) = watch::channel(Arc::new(desired));
+
         #[allow(clippy::expect_used, reason = "the simulation always has servers")]
         let servers = Servers::new(addresses).expect("some addresses");
+
         let config = AgentConfig {
             servers,
             identity: identity.identity.clone(),
@@ -118,23 +120,27 @@ impl Agent {
             failover_inputs: watch::channel(Arc::default()).1,
             timing: Timing::default(),
         };
+
         let channels = channels(
             network,
             listeners,
             Host::Cluster(cluster_index),
             &identity.chain,
         );
+
         let (client, handle) = AgentClient::with_channels(
             channels,
             config,
             desired_seen,
             AppliedRevisions::without_proxies(applied_seen),
         );
+
         let (drain, watcher) = drain::channel();
         let run = tokio::spawn(async move {
             // Runs until the agent is dropped.
             let _ = client.run(watcher).await;
         });
+
         let views = tokio::spawn(follow_views(
             oracle.clone(),
             name.clone(),
@@ -142,6 +148,7 @@ impl Agent {
             handle.clone(),
             applied,
         ));
+
         let acks = tokio::spawn(follow_acks(oracle.clone(), cluster.clone(), handle.clone()));
         Self {
             name,
@@ -169,29 +176,32 @@ fn channels(
     host: Host,
     chain: &Arc<[CertificateDer<'static>]>,
 ) -> ChannelFactory {
-    let (network, listeners, chain) = (network.clone(), listeners.clone(), Arc::clone(chain));
+    let network = network.clone();
+    let listeners = listeners.clone();
+    let chain = Arc::clone(chain);
+
     ChannelFactory::new(move |timing, address| {
-        let (network, listeners, chain, address) = (
-            network.clone(),
-            listeners.clone(),
-            Arc::clone(&chain),
-            address.to_owned(),
-        );
+        let network = network.clone();
+        let listeners = listeners.clone();
+        let chain = Arc::clone(&chain);
+        let address = address.to_owned();
+
         let connector = service_fn(move |_: Uri| {
-            let (network, listeners, chain, address) = (
-                network.clone(),
-                listeners.clone(),
-                Arc::clone(&chain),
-                address.clone(),
-            );
+            let network = network.clone();
+            let listeners = listeners.clone();
+            let chain = Arc::clone(&chain);
+            let address = address.clone();
+
             async move {
                 let refused = || std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
                 let listener = listeners.at(&address).ok_or_else(refused)?;
                 network.pass(host, Host::Server(listener.server)).await;
                 network.pass(Host::Server(listener.server), host).await;
+
                 if !*listener.alive.borrow() {
                     return Err(refused());
                 }
+
                 let (ours, theirs) = connection::connect(
                     &network,
                     host,
@@ -199,10 +209,12 @@ fn channels(
                     chain,
                     &listener.alive,
                 );
+
                 listener.accept.send(theirs).map_err(|_| refused())?;
                 Ok::<_, std::io::Error>(TokioIo::new(ours))
             }
         });
+
         Endpoint::from_static("http://server")
             .connect_timeout(timing.channel.connect)
             .http2_keep_alive_interval(timing.channel.ping_interval)
@@ -238,6 +250,7 @@ async fn follow_acks(oracle: Oracle, cluster: ClusterId, mut handle: AgentHandle
             else {
                 continue;
             };
+
             let ack = (generation, revision);
             if known.insert(service.clone(), ack) != Some(ack) {
                 oracle.export_acknowledged(&cluster, &service, generation, revision);

@@ -38,18 +38,18 @@ pub(crate) fn run(
     jobs: usize,
     defect: Option<Defect>,
 ) -> anyhow::Result<bool> {
-    let (next, summary, started) = (
-        AtomicU64::new(first),
-        Mutex::new(Summary::default()),
-        Instant::now(),
-    );
+    let next = AtomicU64::new(first);
+    let summary = Mutex::new(Summary::default());
+    let started = Instant::now();
     let program = std::env::current_exe()?;
+
     let work = || -> anyhow::Result<()> {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= first.saturating_add(count) {
                 return Ok(());
             }
+
             let report = run_process(&program, seed, defect)?;
             let mut summary = summary.lock().unwrap_or_else(PoisonError::into_inner);
             summary.add(
@@ -60,6 +60,7 @@ pub(crate) fn run(
                     verbose: false,
                 },
             );
+
             if summary.seeds.is_multiple_of(PROGRESS_EVERY) {
                 println!(
                     "{} of {count} seeds, {:.0} s",
@@ -69,6 +70,7 @@ pub(crate) fn run(
             }
         }
     };
+
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..jobs.max(1)).map(|_| scope.spawn(work)).collect();
         workers
@@ -78,6 +80,7 @@ pub(crate) fn run(
                 Err(_) => Err(anyhow::anyhow!("a worker panicked")),
             })
     })?;
+
     let summary = summary.into_inner().unwrap_or_else(PoisonError::into_inner);
     summary.print(started.elapsed());
     Ok(summary.violations.is_empty())
@@ -89,9 +92,11 @@ fn run_process(program: &Path, seed: u64, defect: Option<Defect>) -> anyhow::Res
     command
         .args(["--json", "--seed", &seed.to_string()])
         .stdin(Stdio::null());
+
     if let Some(defect) = defect {
         command.args(["--defect", &defect.name()]);
     }
+
     let output = command.output()?;
     Ok(serde_json::from_slice(&output.stdout).unwrap_or_else(|_| {
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -100,6 +105,7 @@ fn run_process(program: &Path, seed: u64, defect: Option<Defect>) -> anyhow::Res
             output.status,
             stderr.trim()
         );
+
         Report {
             seed,
             violation: Some(Violation::of(Property::NoFailure, what)),
@@ -119,11 +125,14 @@ impl Summary {
         self.views += report.views;
         self.elections += report.elections;
         self.lost_writes += report.lost_writes;
-        let ((sent, lost, repeated), more) = (self.messages, report.messages);
+
+        let (sent, lost, repeated) = self.messages;
+        let more = report.messages;
         self.messages = (sent + more.0, lost + more.1, repeated + more.2);
         for (fault, count) in &report.faults {
             *self.faults.entry(fault.clone()).or_default() += count;
         }
+
         if let Some(violation) = &report.violation {
             *self.violations.entry(violation.property).or_default() += 1;
             println!("{}    # {violation}", ReplayCommand(options));
@@ -137,16 +146,19 @@ impl Summary {
             .iter()
             .map(|(fault, count)| format!("{fault} {count}"))
             .collect();
+
         println!(
             "{} seeds: {:.1} h of virtual time in {:.0} s",
             self.seeds,
             self.virtual_time.as_secs_f64() / 3_600.0,
             took.as_secs_f64()
         );
+
         println!(
             "{} log entries, {} acknowledged; {} views; {} elections; {} events",
             self.entries, self.acknowledged, self.views, self.elections, self.events
         );
+
         println!("messages between servers: {sent} sent, {lost} lost, {repeated} repeated");
         println!("writes lost in crashes: {}", self.lost_writes);
         println!("faults: {}", faults.join(", "));
@@ -154,9 +166,11 @@ impl Summary {
             "longest time until all agreed: {:.1} s",
             self.longest_heal.as_secs_f64()
         );
+
         if self.violations.is_empty() {
             println!("all properties held");
         }
+
         for (property, count) in &self.violations {
             println!("VIOLATION {}: {count} seeds", property.name());
         }

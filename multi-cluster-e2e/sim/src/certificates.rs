@@ -36,7 +36,9 @@ impl Certificates {
         let clusterset: TrustDomain = "lab".parse()?;
         let lifetime = Lifetime::starting_at(SystemTime::now(), LIFETIME);
         let ca = DomainCa::create(&clusterset, lifetime)?;
-        let (cert, key) = (ca.cert_pem(), ca.key_pem());
+        let cert = ca.cert_pem();
+        let key = ca.key_pem();
+
         let server = |id: usize| -> anyhow::Result<_> {
             let ca = DomainCa::load(&clusterset, &cert, &key)?;
             Ok(Arc::new(Trust::new(
@@ -45,9 +47,11 @@ impl Certificates {
                 Vec::new(),
             )?))
         };
+
         let servers: Result<Vec<_>, _> = (1..=servers).map(server).collect();
         let bundle = Bundle::new(clusterset.clone(), vec![ca.ca_certificate()], 1, 0);
         let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
+
         let agent = |name: &&str| -> anyhow::Result<_> {
             let cluster: ClusterId = name.parse()?;
             let key = PrivateKey::generate()?;
@@ -55,6 +59,7 @@ impl Certificates {
                 verify_csr(&key.csr()?.0).context("verifying the agent's certificate request")?;
             let chain = ca.issue(&csr, &infra::agent_id(&clusterset, &cluster), lifetime)?;
             let identity = SharedIdentity::new(Identity::new(chain.clone(), &key)?);
+
             Ok((
                 cluster,
                 AgentIdentity {
@@ -64,6 +69,7 @@ impl Certificates {
                 },
             ))
         };
+
         let clusters: Result<Vec<_>, _> = NAMES.iter().take(clusters).map(agent).collect();
         Ok(Self {
             servers: servers?,

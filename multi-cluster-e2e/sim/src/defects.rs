@@ -1,6 +1,6 @@
-//! Defects that a run can plant, to prove that the simulation finds them. Servers contain none of this code: each
-//! defect is a faulty disk, a reused disk id or a faulty state machine, passed in through
-//! `federation_raft::dependencies`.
+//! Defects that a run can plant, to prove that the simulation finds them. Servers contain none of
+//! this code: each defect is a faulty disk, a reused disk id or a faulty state machine, passed in
+//! through `federation_raft::dependencies`.
 
 mod state_machine;
 
@@ -45,8 +45,9 @@ impl Defect {
         }
     }
 
-    /// Whether the disk loses data that it has confirmed. The store would notice that at its next start, by the log's
-    /// watermark; to let the server continue, the disk also keeps the first watermark permanently.
+    /// Whether the disk loses data that it has confirmed. The store would notice that at its next
+    /// start, by the log's watermark; to let the server continue, the disk also keeps the first
+    /// watermark permanently.
     #[must_use]
     pub fn loses_data(self) -> bool {
         matches!(

@@ -1,9 +1,9 @@
 //! Makes a process deterministic: random numbers follow from the seed, and the date stands still.
 //!
-//! This module replaces `getrandom`, `syscall` and `clock_gettime` of the C library in every program that
-//! links this crate, because the linker prefers a program's own symbols to those of shared libraries. They
-//! behave as usual until [`enable`] is called. Hash maps, tokio's `select!`, retry jitter and election
-//! timeouts all get their randomness from `getrandom`.
+//! This module replaces `getrandom`, `syscall` and `clock_gettime` of the C library in every
+//! program that links this crate, because the linker prefers a program's own symbols to those of
+//! shared libraries. They behave as usual until [`enable`] is called. Hash maps, tokio's `select!`,
+//! retry jitter and election timeouts all get their randomness from `getrandom`.
 
 #![allow(
     unsafe_code,
@@ -20,8 +20,8 @@ pub const START_UNIX_SECONDS: i64 = 1_893_456_000;
 static ENABLED: AtomicBool = AtomicBool::new(false);
 static STATE: AtomicU64 = AtomicU64::new(0);
 
-/// From now on, random numbers follow from `seed` and the date is [`START_UNIX_SECONDS`]. Only tokio's clock
-/// moves. This lasts until the process ends; only one thread may use random numbers.
+/// From now on, random numbers follow from `seed` and the date is [`START_UNIX_SECONDS`]. Only
+/// tokio's clock moves. This lasts until the process ends; only one thread may use random numbers.
 pub fn enable(seed: u64) {
     STATE.store(seed, Ordering::SeqCst);
     ENABLED.store(true, Ordering::SeqCst);
@@ -52,6 +52,7 @@ fn fill(buffer: *mut c_void, length: size_t) -> ssize_t {
     if length == 0 {
         return 0;
     }
+
     // SAFETY: as for `getrandom`, `buffer` is valid for writes of `length` bytes.
     let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length) };
     for chunk in bytes.chunks_mut(8) {
@@ -60,6 +61,7 @@ fn fill(buffer: *mut c_void, length: size_t) -> ssize_t {
             *byte = random;
         }
     }
+
     ssize_t::try_from(length).unwrap_or(ssize_t::MAX)
 }
 
@@ -71,6 +73,7 @@ extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
         let failed = unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) };
         return c_int::try_from(failed).unwrap_or(-1);
     }
+
     // SAFETY: as for `clock_gettime`, `time` is valid for a write.
     unsafe {
         time.write(timespec {
@@ -86,8 +89,8 @@ type Syscall = extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_l
 /// The C library's `syscall`; null until its first use.
 static REAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
 
-/// Replaces `syscall(2)`. It is declared with variable arguments, which Linux passes like fixed ones; unused
-/// arguments are ignored.
+/// Replaces `syscall(2)`. It is declared with variable arguments, which Linux passes like fixed
+/// ones; unused arguments are ignored.
 #[unsafe(no_mangle)]
 extern "C" fn syscall(
     number: c_long,
@@ -103,12 +106,14 @@ extern "C" fn syscall(
         let buffer = std::ptr::with_exposed_provenance_mut(usize::try_from(a).unwrap_or_default());
         return c_long::try_from(fill(buffer, length)).unwrap_or(c_long::MAX);
     }
+
     let mut real = REAL.load(Ordering::Relaxed);
     if real.is_null() {
         // SAFETY: the name is a C string.
         real = unsafe { libc::dlsym(libc::RTLD_NEXT, c"syscall".as_ptr()) };
         REAL.store(real, Ordering::Relaxed);
     }
+
     // SAFETY: this is the C library's `syscall`, which exists and takes these arguments.
     let real = unsafe { std::mem::transmute::<*mut c_void, Syscall>(real) };
     real(number, a, b, c, d, e, f)

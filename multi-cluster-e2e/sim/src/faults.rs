@@ -30,8 +30,10 @@ pub async fn inject_all(
             inject(simulation, fault).await
         })
         .collect();
+
     let end = sleep_until(started + ends);
     tokio::pin!(end);
+
     loop {
         tokio::select! {
             biased;
@@ -78,10 +80,12 @@ async fn inject(simulation: &Simulation, fault: &Fault) -> Result<(), Violation>
                 .iter()
                 .flat_map(|near| far.iter().map(|far| (*near, *far)))
                 .collect();
+
             for (near, far) in &pairs {
                 simulation.network.cut(*near, *far);
                 simulation.network.cut(*far, *near);
             }
+
             sleep(lasts).await;
             for (near, far) in pairs {
                 simulation.network.restore(near, far);
@@ -89,10 +93,8 @@ async fn inject(simulation: &Simulation, fault: &Fault) -> Result<(), Violation>
             }
         }
         Fault::OneWay { from, to, lasts } => {
-            let (from, to) = (
-                server(simulation.members.nth(from)),
-                server(simulation.members.nth(to)),
-            );
+            let from = server(simulation.members.nth(from));
+            let to = server(simulation.members.nth(to));
             simulation.network.cut(from, to);
             sleep(lasts).await;
             simulation.network.restore(from, to);
@@ -132,10 +134,12 @@ async fn inject(simulation: &Simulation, fault: &Fault) -> Result<(), Violation>
         Fault::SecondAgent { cluster } => simulation.start_agent(cluster, None),
         Fault::AgentKilled { cluster } => simulation.restart_agent(cluster),
     }
+
     Ok(())
 }
 
-/// Crashes a leader whose last entries are not flushed, and restarts it together with a minority that lacks them.
+/// Crashes a leader whose last entries are not flushed, and restarts it together with a minority
+/// that lacks them.
 async fn crash_unflushed_leader(
     simulation: &Simulation,
     lasts: Duration,
@@ -144,30 +148,37 @@ async fn crash_unflushed_leader(
     let Some(leader) = simulation.leader() else {
         return Ok(());
     };
+
     let mut others = simulation.members.present();
     others.retain(|other| *other != leader);
+
     // Choose a different minority for each leader.
     let turn = leader % others.len().max(1);
     others.rotate_left(turn);
+
     let (minority, rest) = others.split_at(others.len() / 2);
     simulation.set_speed(leader, Speed::SLOW);
     for other in minority {
         simulation.network.cut(server(leader), server(*other));
     }
+
     sleep(lasts).await;
     simulation.crash(leader).await;
     for other in rest {
         simulation.crash(*other).await;
     }
+
     simulation.set_speed(leader, Speed::FAST);
     for other in minority {
         simulation.network.restore(server(leader), server(*other));
     }
+
     simulation.start(leader).await?;
     sleep(down).await;
     for other in rest {
         simulation.start(*other).await?;
     }
+
     Ok(())
 }
 

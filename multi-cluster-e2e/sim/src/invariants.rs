@@ -1,5 +1,5 @@
-//! The properties that must always hold, one file each. They are checked at every event that could violate
-//! them.
+//! The properties that must always hold, one file each. They are checked at every event that could
+//! violate them.
 
 pub mod acknowledged;
 pub mod catalog;
@@ -47,7 +47,6 @@ pub enum Property {
 /// A violated property.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// The property.
     pub property: Property,
     /// What happened.
     pub what: String,

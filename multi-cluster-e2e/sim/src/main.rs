@@ -53,6 +53,7 @@ fn main() -> anyhow::Result<ExitCode> {
             .with_writer(std::io::stderr)
             .init();
     }
+
     let defect = arguments.defect;
     let passed = match (arguments.seed, arguments.seeds) {
         (Some(seed), _) => {
@@ -61,12 +62,14 @@ fn main() -> anyhow::Result<ExitCode> {
                 defect,
                 verbose: arguments.verbose,
             };
+
             let report = run(options)?;
             if arguments.json {
                 println!("{}", serde_json::to_string(&report)?);
             } else {
                 print(options, &report);
             }
+
             report.violation.is_none()
         }
         (None, seeds) => batch::run(
@@ -76,6 +79,7 @@ fn main() -> anyhow::Result<ExitCode> {
             defect,
         )?,
     };
+
     Ok(if passed {
         ExitCode::SUCCESS
     } else {
@@ -87,6 +91,7 @@ fn print(options: RunOptions, report: &Report) {
     for event in &report.last {
         println!("{event}");
     }
+
     println!(
         "seed {}: {} events, {:.1} s, {} entries, {} acknowledged, {} views, trace {:016x}",
         report.seed,
@@ -97,6 +102,7 @@ fn print(options: RunOptions, report: &Report) {
         report.views,
         report.trace
     );
+
     match &report.violation {
         Some(violation) => println!("VIOLATION {violation}\n{}", ReplayCommand(options)),
         None => println!(

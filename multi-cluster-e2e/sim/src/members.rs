@@ -1,4 +1,5 @@
-//! The set of servers, and an operator who changes it: one change at a time, each retried until it succeeds.
+//! The set of servers, and an operator who changes it: one change at a time, each retried until it
+//! succeeds.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -62,6 +63,7 @@ impl Members {
                 ServerRole::Spare
             }
         };
+
         let roles = (0..servers + SPARES).map(role).collect();
         Self {
             roles: Mutex::new(roles),
@@ -140,6 +142,7 @@ pub async fn operator(simulation: &Simulation) -> Result<Infallible, Violation> 
             simulation.members.added.notified().await;
             continue;
         };
+
         simulation.oracle.note(format!("operator: {change:?}"));
         apply(simulation, &change).await?;
         simulation
@@ -151,6 +154,7 @@ pub async fn operator(simulation: &Simulation) -> Result<Infallible, Violation> 
 
 async fn apply(simulation: &Simulation, change: &Change) -> Result<(), Violation> {
     let present = simulation.members.present();
+
     match *change {
         Change::Add => {
             if let Some(number) = simulation.members.take_spare() {
@@ -182,6 +186,7 @@ async fn apply(simulation: &Simulation, change: &Change) -> Result<(), Violation
             }
         }
     }
+
     Ok(())
 }
 
@@ -200,12 +205,15 @@ async fn leave(simulation: &Simulation, number: usize) {
 }
 
 async fn join(simulation: &Simulation, number: usize) -> Result<(), Violation> {
-    let (id, member) = (simulation.server_id(number), simulation.member(number));
+    let id = simulation.server_id(number);
+    let member = simulation.member(number);
+
     loop {
         let mut empty = true;
         retry(simulation, number, "adding", async |node: Node| {
             match node.add_learner(id, member.clone()).await {
-                // A former leader added the server and sent it entries, but the addition was not committed.
+                // A former leader added the server and sent it entries, but the addition was not
+                // committed.
                 Err(MembershipError::HasData { .. }) => {
                     empty = false;
                     Ok(())
@@ -220,15 +228,18 @@ async fn join(simulation: &Simulation, number: usize) -> Result<(), Violation> {
             }
         })
         .await;
+
         if empty {
             return Ok(());
         }
+
         simulation.lose_disk(number).await;
         simulation.start(number).await?;
     }
 }
 
-/// Repeats `request` at random servers other than `number` that know a leader, until one of them succeeds.
+/// Repeats `request` at random servers other than `number` that know a leader, until one of them
+/// succeeds.
 async fn retry(
     simulation: &Simulation,
     number: usize,
@@ -244,6 +255,7 @@ async fn retry(
             })
             .map(|(_, node)| node.clone())
             .collect();
+
         if let Some(node) = simulation.random.pick(&others) {
             match tokio::time::timeout(ANSWER_TIMEOUT, request(node)).await {
                 Ok(Ok(())) => return,
@@ -258,6 +270,7 @@ async fn retry(
                 )),
             }
         }
+
         tokio::time::sleep(simulation.random.millis(100, 600)).await;
     }
 }

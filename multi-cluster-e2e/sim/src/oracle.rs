@@ -1,5 +1,5 @@
-//! Records what servers apply, what they acknowledge and what agents see. Each event is checked at once
-//! against the properties in `invariants/`.
+//! Records what servers apply, what they acknowledge and what agents see. Each event is checked at
+//! once against the properties in `invariants/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,8 +40,8 @@ pub struct History {
     pub applied: BTreeMap<(u64, u64), u64>,
     /// Every VIP ever assigned.
     pub vips: BTreeMap<ServiceId, Vip>,
-    /// Each term with its leaders. openraft can elect a second leader in a term; the first one then steps
-    /// down.
+    /// Each term with its leaders. openraft can elect a second leader in a term; the first one then
+    /// steps down.
     pub leaders: BTreeSet<(u64, u64)>,
     /// The revision of the last view, by agent.
     pub seen: BTreeMap<String, u64>,
@@ -77,6 +77,7 @@ impl Oracle {
             views: 0,
             trace,
         };
+
         Self {
             history: Arc::new(Mutex::new(history)),
             violation: watch::Sender::new(None),
@@ -183,6 +184,7 @@ impl Oracle {
                 .and_then(|()| scope::view(&history, agent, cluster, view))
                 .and_then(|()| views::view(&history, agent, cluster, view))
         };
+
         self.check(result);
     }
 }
@@ -221,21 +223,26 @@ impl ApplyHooks for ServerHooks {
             history
                 .trace
                 .note(format!("server {} applies {revision}", self.server));
+
             revisions::applied(history, self.server, self.start, revision).and_then(|()| {
                 if one_log::is_known(history, self.server, revision, batch, outcomes, state)? {
                     return Ok(());
                 }
+
                 let before = history
                     .log
                     .last_key_value()
                     .map(|(_, entry)| Arc::clone(&entry.state));
-                let (state, batch) = (Arc::new(state.clone()), batch.cloned());
+                let state = Arc::new(state.clone());
+                let batch = batch.cloned();
+
                 let entry = Entry {
                     server: self.server,
                     batch,
                     outcomes: outcomes.to_vec(),
                     state: Arc::clone(&state),
                 };
+
                 let allowed = fencing::entry(before.as_deref(), revision, &entry);
                 history.log.insert(revision.0, entry);
                 allowed
@@ -243,6 +250,7 @@ impl ApplyHooks for ServerHooks {
                     .and_then(|()| catalog::state(&state))
             })
         };
+
         self.oracle.check(result);
     }
 
@@ -257,6 +265,7 @@ impl ApplyHooks for ServerHooks {
             revisions::applied(history, self.server, self.start, state.revision())
                 .and_then(|()| one_log::snapshot(history, self.server, state))
         };
+
         self.oracle.check(result);
     }
 }

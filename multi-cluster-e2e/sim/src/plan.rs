@@ -6,12 +6,12 @@ use crate::environment::network::Distance;
 use crate::members::{Change, SPARES};
 use crate::random::Random;
 
-/// A fault. Servers and clusters are indexes from zero; a server index counts the members at that time.
+/// A fault. Servers and clusters are indexes from zero; a server index counts the members at that
+/// time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
     /// A server crashes and restarts.
     Crash {
-        /// The server.
         server: usize,
         /// Time until the restart.
         down: Duration,
@@ -26,8 +26,9 @@ pub enum Fault {
         /// Time until the restart.
         down: Duration,
     },
-    /// A leader with unflushed entries crashes and restarts at once, together with a minority that lacks
-    /// these entries. Its disk is slow before the crash, and all other servers stay down for a while.
+    /// A leader with unflushed entries crashes and restarts at once, together with a minority that
+    /// lacks these entries. Its disk is slow before the crash, and all other servers stay down for
+    /// a while.
     UnflushedLeader {
         /// Time for which the leader's disk is slow.
         lasts: Duration,
@@ -65,37 +66,28 @@ pub enum Fault {
     },
     /// A server's disk flushes slowly.
     SlowDisk {
-        /// The server.
         server: usize,
         /// Duration.
         lasts: Duration,
     },
     /// A server's disk is full.
     FullDisk {
-        /// The server.
         server: usize,
         /// Duration.
         lasts: Duration,
     },
     /// A server's clock jumps.
     ClockJump {
-        /// The server.
         server: usize,
         /// Milliseconds by which it jumps.
         millis: i64,
     },
     /// A second agent of a cluster starts while the first one runs.
-    SecondAgent {
-        /// The cluster.
-        cluster: usize,
-    },
+    SecondAgent { cluster: usize },
     /// The operator changes the members or the leader.
     Members(Change),
     /// The agents of a cluster are killed, and a new one starts.
-    AgentKilled {
-        /// The cluster.
-        cluster: usize,
-    },
+    AgentKilled { cluster: usize },
 }
 
 impl Fault {
@@ -146,9 +138,9 @@ pub struct Plan {
     pub delay_jumps: bool,
 }
 
-/// Longest time from the end of all faults until all servers and agents agree, if all clocks agree. The lease
-/// of a killed agent must expire first (10 s, or 20 s with a new leader), and a client waits up to 5 s
-/// between attempts.
+/// Longest time from the end of all faults until all servers and agents agree, if all clocks agree.
+/// The lease of a killed agent must expire first (10 s, or 20 s with a new leader), and a client
+/// waits up to 5 s between attempts.
 const BOUND: Duration = Duration::from_secs(90);
 
 impl Plan {
@@ -161,11 +153,13 @@ impl Plan {
         let clusters = size(random.number(2, 4));
         let ends = random.millis(15_000, 30_000);
         let mut faults = Vec::new();
+
         let mut at = random.millis(1_500, 4_000);
         while at < ends {
             faults.push((at, fault(&random, servers, clusters)));
             at += random.millis(100, 5_000);
         }
+
         let slowest = random.pick(&[100, 400, 1_500]).unwrap_or(400);
         Self {
             servers,
@@ -180,8 +174,8 @@ impl Plan {
         }
     }
 
-    /// Longest time from the end of all faults until all servers and agents agree, in virtual time. A lease
-    /// granted by a fast clock lasts longer by as much.
+    /// Longest time from the end of all faults until all servers and agents agree, in virtual time.
+    /// A lease granted by a fast clock lasts longer by as much.
     #[must_use]
     pub fn bound(&self) -> Duration {
         let jumps = self.faults.iter().filter_map(|(_, fault)| match fault {
@@ -211,6 +205,7 @@ fn fault(random: &Random, servers: usize, clusters: usize) -> Fault {
     let cluster = || size(random.number(0, clusters as u64 - 1));
     let down = || random.millis(1, 6_000);
     let lasts = || random.millis(200, 9_000);
+
     match random.number(0, 99) {
         0..=14 => Fault::Crash {
             server: server(),
@@ -278,12 +273,14 @@ mod tests {
     fn plans_depend_only_on_the_seed() {
         assert_eq!(Plan::of(7), Plan::of(7));
         assert_ne!(Plan::of(7), Plan::of(8));
+
         for seed in 0..200 {
             let plan = Plan::of(seed);
             assert!(
                 plan.faults.iter().all(|(at, _)| *at < plan.ends),
                 "{plan:?}"
             );
+
             for (_, fault) in &plan.faults {
                 if let Fault::OneWay { from, to, .. } = fault {
                     assert!(

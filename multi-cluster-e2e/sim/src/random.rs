@@ -1,4 +1,5 @@
-//! The random numbers of a run. One generator serves all parts, so that a seed determines every value.
+//! The random numbers of a run. One generator serves all parts, so that a seed determines every
+//! value.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};

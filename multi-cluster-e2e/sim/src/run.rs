@@ -1,4 +1,5 @@
-//! Runs one seed: starts all servers and agents, injects the faults, ends them, and waits until all agree.
+//! Runs one seed: starts all servers and agents, injects the faults, ends them, and waits until all
+//! agree.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,7 +45,6 @@ pub struct RunOptions {
 /// The result of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
     /// Hash of all events. Equal runs have equal hashes.
     pub trace: u64,
@@ -74,7 +74,8 @@ pub struct Report {
     pub last: Vec<String>,
 }
 
-/// Runs one seed. Works only once per process, because it replaces the random numbers and the date of the process.
+/// Runs one seed. Works only once per process, because it replaces the random numbers and the date
+/// of the process.
 ///
 /// # Errors
 /// When the certificates or the runtime cannot be created.
@@ -85,11 +86,14 @@ pub fn run(options: RunOptions) -> anyhow::Result<Report> {
     determinism::enable(options.seed);
     let plan = Plan::of(options.seed);
     let clusters = plan.clusters;
-    // Key generation uses an unknown number of random values, so it has a thread of its own, and the seed is set again.
+
+    // Key generation uses an unknown number of random values, so it has a thread of its own, and
+    // the seed is set again.
     let issued =
         std::thread::spawn(move || Certificates::issue(plan.servers + SPARES, clusters)).join();
     let certificates = issued.map_err(|_| anyhow::anyhow!("issuing certificates panicked"))??;
     determinism::enable(options.seed);
+
     let simulated = std::thread::Builder::new()
         .stack_size(16 << 20)
         .spawn(move || {
@@ -102,6 +106,7 @@ pub fn run(options: RunOptions) -> anyhow::Result<Report> {
             runtime.shutdown_background();
             anyhow::Ok(report)
         })?;
+
     simulated
         .join()
         .map_err(|_| anyhow::anyhow!("the simulation panicked"))?
@@ -113,12 +118,15 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
     let random = Random::from_seed(options.seed);
     let simulation = Simulation::new(&plan, certificates, random, oracle.clone(), options.defect);
     let mut healed = Duration::ZERO;
+
     let scenario = async {
         simulation.start_all().await?;
+
         if let Some(distance) = plan.distance {
             if plan.delay_jumps {
                 first_commit(&simulation, plan.bound()).await?;
             }
+
             simulation
                 .oracle
                 .note(format!("links become long: {distance:?}"));
@@ -126,6 +134,7 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
             first_commit(&simulation, plan.bound()).await?;
             stable::check(&simulation).await?;
         }
+
         let load = async {
             tokio::select! {
                 never = workload::change_exports(&simulation, plan.pace) => never,
@@ -133,18 +142,22 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
                 never = workload::steer_traffic(&simulation) => never,
             }
         };
+
         tokio::select! {
             biased;
             _ = load => {}
             injected = faults::inject_all(&simulation, &plan.faults, plan.ends) => injected?,
         }
+
         let faults_ended = Instant::now();
         simulation.heal().await?;
         converge(&simulation, plan.bound()).await?;
         healed = faults_ended.elapsed();
         simulation.check_acknowledged()
     };
+
     let mut panicked = first_panic();
+
     let violation = tokio::select! {
         biased;
         Ok(message) = panicked.wait_for(|message| !message.is_empty()) => {
@@ -154,8 +167,10 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
         finished = scenario => finished.err(),
         changed = members::operator(&simulation) => changed.err(),
     };
+
     let history = oracle.history();
     let messages = simulation.network.counts();
+
     Report {
         seed: options.seed,
         trace: history.trace.hash(),
@@ -194,6 +209,7 @@ async fn first_commit(simulation: &Simulation, bound: Duration) -> Result<(), Vi
             ));
         }
     }
+
     Ok(())
 }
 
@@ -209,6 +225,7 @@ async fn converge(simulation: &Simulation, bound: Duration) -> Result<(), Violat
     if converged.await.is_ok() {
         return Ok(());
     }
+
     Err(Violation::of(
         Property::Converges,
         format!("still different after {bound:?}: {difference}"),
@@ -227,6 +244,7 @@ fn first_panic() -> watch::Receiver<String> {
             unset
         });
     }));
+
     receiver
 }
 

@@ -21,8 +21,8 @@ use crate::oracle::Oracle;
 use crate::plan::Plan;
 use crate::random::Random;
 
-/// The servers, agents and network of a run. Everything runs on one thread, and no lock is held across an
-/// await.
+/// The servers, agents and network of a run. Everything runs on one thread, and no lock is held
+/// across an await.
 #[derive(Debug)]
 pub struct Simulation {
     /// The network between servers and agents.
@@ -65,21 +65,25 @@ impl Simulation {
             api: format!("server-{id}:7400"),
             raft: format!("server-{id}:7401"),
         };
+
         let addresses: Vec<Member> = (1..=plan.servers + SPARES).map(address).collect();
         let all: BTreeMap<ServerId, Member> =
             (1..).map(ServerId).zip(addresses.iter().cloned()).collect();
         let initial: BTreeMap<ServerId, Member> =
             all.clone().into_iter().take(plan.servers).collect();
+
         let settings = Settings {
             snapshot_every: plan.snapshot_every,
             changes: plan.changes,
             defect,
             join: false,
         };
+
         let disks: Vec<SimulatedDisk> = addresses
             .iter()
             .map(|_| SimulatedDisk::new(random.clone(), defect))
             .collect();
+
         let servers =
             certificates
                 .servers
@@ -87,9 +91,11 @@ impl Simulation {
                 .zip(&disks)
                 .zip(1..)
                 .map(|((trust, disk), id)| {
-                    // A spare server knows all addresses, so that it finds members even after changes.
+                    // A spare server knows all addresses, so that it finds members even after
+                    // changes.
                     let join = id > plan.servers as u64;
                     let members = if join { all.clone() } else { initial.clone() };
+
                     let settings = Settings {
                         join,
                         ..settings.clone()
@@ -97,7 +103,9 @@ impl Simulation {
                     let server = Server::new(id, disk.clone(), trust, members, settings);
                     tokio::sync::Mutex::new(server)
                 });
+
         let by_cluster = certificates.clusters.iter().map(|_| Vec::new()).collect();
+
         Self {
             network,
             random,
@@ -166,15 +174,20 @@ impl Simulation {
         let Some(server) = self.servers.get(number) else {
             return Ok(());
         };
+
         let mut server = server.lock().await;
         if server.running().is_some() || !self.members.present().contains(&number) {
             return Ok(());
         }
-        let (id, start) = (server.id, server.next_start());
+
+        let id = server.id;
+        let start = server.next_start();
         self.oracle.note(format!("server {id} starts"));
+
         let started = server
             .start(&self.network, self.oracle.hooks(id, start, self.defect))
             .await;
+
         started.map_err(|error| {
             let error = federation_kit::exit::chain(&error).to_string();
             Violation::of(
@@ -182,17 +195,22 @@ impl Simulation {
                 format!("server {id} does not start: {error}"),
             )
         })?;
+
         let (Some(running), Some(disk)) = (server.running(), self.disks.get(number)) else {
             return Ok(());
         };
+
         let listener = Listener {
             server: id,
             accept: running.accept.clone(),
             alive: running.alive.clone(),
         };
+
         self.listeners.open(self.member(number).api, listener);
         self.nodes().insert(number, running.node.clone());
-        let (node, alive) = (running.node.clone(), running.alive.clone());
+
+        let node = running.node.clone();
+        let alive = running.alive.clone();
         tokio::spawn(follow_leadership(
             self.oracle.clone(),
             disk.clone(),
@@ -263,40 +281,48 @@ impl Simulation {
         self.agents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts another agent of a cluster, with the exports of the newest running one. `owner` is the instance id of a
-    /// restarted agent.
+    /// Starts another agent of a cluster, with the exports of the newest running one. `owner` is
+    /// the instance id of a restarted agent.
     pub fn start_agent(&self, number: usize, owner: Option<InstanceId>) {
         let Some((cluster, identity)) = self.clusters.get(number) else {
             return;
         };
+
         let agents = &mut *self.agents();
         agents.started += 1;
+
         let instance = owner.or_else(|| format!("{:032x}", agents.started).parse().ok());
         let Some(registration) =
             instance.and_then(|instance| agent::registration(cluster, instance))
         else {
             return;
         };
+
         let Some(running) = agents.by_cluster.get_mut(number) else {
             return;
         };
+
         let exports = running
             .last()
             .map(|last| last.desired.borrow().exports.clone())
             .unwrap_or_default();
+
         let desired = Publication {
             registration,
             bundle: None,
             exports,
         };
+
         self.oracle
             .note(format!("agent {cluster}/{} starts", agents.started));
+
         let environment = (&self.network, &self.listeners, &self.oracle);
         let addresses = self
             .addresses
             .iter()
             .map(|member| member.api.clone())
             .collect();
+
         running.push(Agent::start(
             environment,
             (number, agents.started),
@@ -311,6 +337,7 @@ impl Simulation {
         let Some((cluster, _)) = self.clusters.get(number) else {
             return;
         };
+
         let newest = self
             .oracle
             .history()
@@ -318,8 +345,10 @@ impl Simulation {
             .values()
             .next_back()
             .map(|entry| Arc::clone(&entry.state));
+
         let owner = newest.and_then(|state| Some(state.session(cluster)?.instance.clone()));
         self.start_agent(number, owner);
+
         if let Some(running) = self.agents().by_cluster.get_mut(number)
             && let Some(newest) = running.pop()
         {
@@ -336,9 +365,11 @@ impl Simulation {
         let Some(running) = agents.by_cluster.get(number) else {
             return;
         };
+
         let Some(at) = self.random.pick(&(0..running.len()).collect::<Vec<_>>()) else {
             return;
         };
+
         if let Some(agent) = running.get(at) {
             let mut desired = Publication::clone(&agent.desired.borrow());
             change(&agent.cluster, &mut desired);
@@ -353,14 +384,17 @@ impl Simulation {
     pub async fn heal(&self) -> Result<(), Violation> {
         self.oracle.note("all faults end");
         self.network.heal();
+
         for number in 0..self.servers.len() {
             self.set_speed(number, Speed::FAST);
             self.set_full(number, false);
             self.start(number).await?;
         }
+
         for number in 0..self.clusters.len() {
             self.restart_agent(number);
         }
+
         Ok(())
     }
 
@@ -370,12 +404,14 @@ impl Simulation {
         if let Some(change) = self.members.in_progress() {
             return Some(format!("the operator has not finished {change:?}"));
         }
+
         let present: Vec<_> = self
             .members
             .present()
             .iter()
             .map(|at| self.server_id(*at))
             .collect();
+
         for node in self.nodes().values() {
             let members = node.status().members;
             let voters: Vec<_> = members
@@ -390,12 +426,14 @@ impl Simulation {
                 ));
             }
         }
+
         let states: Vec<_> = self
             .nodes()
             .iter()
             .map(|(at, node)| (*at, node.read(|state, _| state.clone())))
             .collect();
         let (_, first) = states.first()?;
+
         for (at, state) in &states {
             if state.revision() != first.revision() {
                 return Some(format!(
@@ -406,12 +444,14 @@ impl Simulation {
                 ));
             }
         }
+
         for agent in self.agents().by_cluster.iter().flatten() {
             let view = Arc::clone(&agent.handle.view.borrow());
             let expected = views::expected(first, &agent.cluster);
             if let Some(difference) = views::difference(&expected, &view) {
                 return Some(format!("{} sees {difference}", agent.name));
             }
+
             let desired: Vec<_> = agent
                 .desired
                 .borrow()
@@ -419,9 +459,11 @@ impl Simulation {
                 .values()
                 .map(|export| (export.service.clone(), version(export)))
                 .collect();
+
             let stored = first
                 .exports()
                 .filter(|export| export.cluster == agent.cluster);
+
             let stored: Vec<_> = stored
                 .map(|export| (export.service.clone(), version(export)))
                 .collect();
@@ -432,6 +474,7 @@ impl Simulation {
                 ));
             }
         }
+
         None
     }
 
@@ -484,6 +527,7 @@ async fn follow_leadership(
             }
         }
     };
+
     tokio::select! {
         biased;
         _ = alive.wait_for(|alive| !alive) => {}

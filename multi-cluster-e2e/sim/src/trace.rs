@@ -1,4 +1,5 @@
-//! Records the events of a run: a hash of all, to compare runs of a seed, and the text of the last ones.
+//! Records the events of a run: a hash of all, to compare runs of a seed, and the text of the last
+//! ones.
 
 use std::collections::VecDeque;
 
@@ -40,6 +41,7 @@ impl Trace {
             at.subsec_millis(),
             event.as_ref()
         );
+
         // FNV-1a over the time in microseconds and the text.
         for byte in at
             .as_micros()
@@ -49,10 +51,12 @@ impl Trace {
         {
             self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
+
         self.events += 1;
         if self.verbose {
             eprintln!("{line}");
         }
+
         self.last.push_back(line);
         if self.last.len() > KEPT {
             self.last.pop_front();

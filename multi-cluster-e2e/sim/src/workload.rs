@@ -1,4 +1,5 @@
-//! The load of a run: clusters change their exports, and an operator creates join tokens, drains clusters and grants hosts.
+//! The load of a run: clusters change their exports, and an operator creates join tokens, drains
+//! clusters and grants hosts.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -18,16 +19,19 @@ use crate::simulation::Simulation;
 /// The services that clusters export. All clusters use the same names, so that they share VIPs.
 const SERVICES: [&str; 4] = ["demo/a", "demo/b", "demo/c", "demo/d"];
 
-/// Changes exports of random clusters until the run ends. `pace` is the shortest and longest pause in
-/// milliseconds.
+/// Changes exports of random clusters until the run ends. `pace` is the shortest and longest pause
+/// in milliseconds.
 pub async fn change_exports(simulation: &Simulation, pace: (u64, u64)) -> Infallible {
     let clusters = simulation.clusters();
+
     let mut version = 0;
     loop {
         let (low, high) = pace;
         tokio::time::sleep(simulation.random.millis(low, high)).await;
+
         let cluster = usize::try_from(simulation.random.number(0, clusters.len() as u64 - 1))
             .unwrap_or_default();
+
         let Some(service) = simulation
             .random
             .pick(&SERVICES)
@@ -35,8 +39,11 @@ pub async fn change_exports(simulation: &Simulation, pace: (u64, u64)) -> Infall
         else {
             continue;
         };
+
         version += 1;
+
         let removed = simulation.random.permille(200);
+
         let scope = random_scope(simulation, &clusters);
         simulation.change_desired(cluster, |cluster, desired| {
             if removed {
@@ -59,12 +66,14 @@ fn random_scope(simulation: &Simulation, clusters: &[ClusterId]) -> ExportScope 
     if simulation.random.permille(500) {
         return ExportScope::All;
     }
+
     let mut named = BTreeSet::new();
     for cluster in clusters {
         if simulation.random.permille(400) {
             named.insert(cluster.clone());
         }
     }
+
     ExportScope::Clusters(named)
 }
 
@@ -80,11 +89,13 @@ pub async fn create_tokens(simulation: &Simulation) -> Infallible {
         ) else {
             continue;
         };
+
         number += 1;
         let mut hash = TokenHash([0; 32]);
         for (byte, digit) in hash.0.iter_mut().zip(number.to_be_bytes()) {
             *byte = digit;
         }
+
         let expires = UnixMillis(u64::MAX);
         let proposed = node.propose(vec![Command::CreateToken {
             hash,
@@ -92,6 +103,7 @@ pub async fn create_tokens(simulation: &Simulation) -> Infallible {
             expires,
             by: None,
         }]);
+
         if let Ok(Ok(committed)) = tokio::time::timeout(Duration::from_secs(5), proposed).await {
             simulation
                 .oracle
@@ -117,6 +129,7 @@ pub async fn steer_traffic(simulation: &Simulation) -> Infallible {
 /// Drains neither expire nor take time, because a run ends when the catalog stops changing.
 fn random_steering(random: &Random, state: &State) -> Option<Command> {
     let cluster = random.pick(&Vec::from_iter(state.clusters()))?.id.clone();
+
     let by = Operator::from_certificate("sim");
     Some(match random.number(0, 3) {
         0 => {
@@ -129,11 +142,10 @@ fn random_steering(random: &Random, state: &State) -> Option<Command> {
         }
         1 => {
             let (cluster, scope, drain) = random.pick(&Vec::from_iter(state.all_drains()))?;
-            let (cluster, scope, service) = (
-                cluster.clone(),
-                scope.clone(),
-                random.pick(&SERVICES)?.parse().ok()?,
-            );
+            let cluster = cluster.clone();
+            let scope = scope.clone();
+            let service = random.pick(&SERVICES)?.parse().ok()?;
+
             Command::AbortDrain {
                 cluster,
                 scope,

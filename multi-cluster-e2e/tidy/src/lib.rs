@@ -1,8 +1,9 @@
 //! Checks the repository against its rules: `cargo test -p multi-cluster-e2e-tidy`.
 //!
-//! Clippy and rustfmt check what they can (`.clippy.toml`, `[workspace.lints]`); the rest is here. Each rule is a
-//! function from files or crates to [`Problem`]s, with a unit test that shows it a violation. `tests/rules.rs` applies
-//! the rules to this repository. This crate builds and writes nothing, and depends on no other crate of the workspace.
+//! Clippy and rustfmt check what they can (`.clippy.toml`, `[workspace.lints]`); the rest is here.
+//! Each rule is a function from files or crates to [`Problem`]s, with a unit test that shows it a
+//! violation. `tests/rules.rs` applies the rules to this repository. This crate builds and writes
+//! nothing, and depends on no other crate of the workspace.
 
 use std::fmt;
 

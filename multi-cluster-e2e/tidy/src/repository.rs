@@ -64,7 +64,8 @@ impl TextFile {
 
 /// Root of the repository: two directories above this crate.
 ///
-/// The directory is read at run time, because checkouts that share a target directory also share this binary.
+/// The directory is read at run time, because checkouts that share a target directory also share
+/// this binary.
 #[must_use]
 pub fn root() -> PathBuf {
     let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
@@ -87,9 +88,11 @@ fn read_directory(root: &Path, directory: &Path, files: &mut Vec<TextFile>) -> a
         fs::read_dir(directory).with_context(|| format!("reading {}", directory.display()))?
     {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let name = name.to_string_lossy();
         let kind = entry.file_type()?;
+
         if kind.is_dir() && !SKIPPED.contains(&&*name) {
             read_directory(root, &path, files)?;
         } else if kind.is_file() && is_text(&path, &name) {
@@ -101,6 +104,7 @@ fn read_directory(root: &Path, directory: &Path, files: &mut Vec<TextFile>) -> a
             });
         }
     }
+
     Ok(())
 }
 

@@ -22,7 +22,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates a crate without dependencies, in the directory that belongs to its name, for tests of rules.
+    /// Creates a crate without dependencies, in the directory that belongs to its name, for tests
+    /// of rules.
     pub fn sample(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -34,7 +35,8 @@ impl Member {
     }
 }
 
-/// Reads the crates of the workspace at `root` from `cargo metadata`, without changing the lock file.
+/// Reads the crates of the workspace at `root` from `cargo metadata`, without changing the lock
+/// file.
 ///
 /// Dependencies for other platforms than Linux are left out, because they may not be downloaded.
 ///
@@ -83,8 +85,10 @@ pub fn members(root: &Path) -> anyhow::Result<Vec<Member>> {
                 .map(|d| d.name.clone())
                 .collect()
         };
+
         let directory = package.manifest_path.parent()?.strip_prefix(root).ok()?;
         let linked = reachable(&package.id, &graph);
+
         Some(Member {
             name: package.name.to_string(),
             directory: directory.as_str().to_owned(),

@@ -46,6 +46,7 @@ fn pure_crates_link_no_runtime() {
         .iter()
         .find(|member| member.name == "federation-kit")
         .unwrap();
+
     assert!(
         kit.linked.contains("mio"),
         "indirect dependencies were not read"

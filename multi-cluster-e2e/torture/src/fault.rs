@@ -14,7 +14,8 @@ use serde::Serialize;
 pub enum Traffic {
     /// Traffic passes.
     Open,
-    /// Bytes are held as if all packets were lost: connections stay open, and the bytes arrive when the fault ends.
+    /// Bytes are held as if all packets were lost: connections stay open, and the bytes arrive when
+    /// the fault ends.
     Held,
     /// Open connections are reset, and new ones refused.
     Refused,
@@ -53,7 +54,6 @@ pub enum Fault {
     },
     /// A server is cut off from its clients, but not from the other servers.
     CutClients {
-        /// The server.
         server: u64,
         /// What happens to the traffic between the server and its clients.
         traffic: Traffic,
@@ -143,12 +143,11 @@ pub struct ScheduledFault {
     pub start: Duration,
     /// How long it lasts.
     pub duration: Duration,
-    /// The fault.
     pub fault: Fault,
 }
 
-/// Returns the faults of one round, sorted by start. The result depends only on the arguments, also in later
-/// versions.
+/// Returns the faults of one round, sorted by start. The result depends only on the arguments, also
+/// in later versions.
 pub fn schedule(seed: u64, round: u64, servers: u64, agents: usize) -> Vec<ScheduledFault> {
     let mut random =
         StdRng::seed_from_u64(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(round));
@@ -160,12 +159,14 @@ pub fn schedule(seed: u64, round: u64, servers: u64, agents: usize) -> Vec<Sched
             fault: fault(&mut random, servers, agents),
         })
         .collect();
+
     scheduled.sort_by_key(|scheduled| scheduled.start);
     scheduled
 }
 
 fn fault(random: &mut StdRng, servers: u64, agents: usize) -> Fault {
     let one = random.random_range(1..=servers);
+
     match random.random_range(0..20) {
         0..=4 => Fault::Kill([one].into()),
         5 => Fault::Kill(minority(random, servers)),
@@ -182,6 +183,7 @@ fn fault(random: &mut StdRng, servers: u64, agents: usize) -> Fault {
                 .choose(random)
                 .copied()
                 .unwrap_or(CutDirection::Outgoing);
+
             Fault::Split {
                 minority: minority(random, servers),
                 traffic: Traffic::Held,

@@ -87,6 +87,7 @@ impl Federation {
             servers.down().await?;
             return Err(error);
         }
+
         let known_servers = KnownServers::new(servers.addresses())?;
         let mut federation = Self {
             writers: JoinSet::new(),
@@ -99,10 +100,12 @@ impl Federation {
             mode: watch::Sender::new(WriterMode::Write),
             open_writes: watch::Sender::new(0),
         };
+
         if let Err(error) = federation.populate(spec).await {
             federation.down().await?;
             return Err(error);
         }
+
         Ok(federation)
     }
 
@@ -111,6 +114,7 @@ impl Federation {
         let ids = Arc::new(ids.collect::<Result<Vec<ClusterId>, _>>()?);
         let services = (1..=spec.services).map(|number| format!("demo/s{number}").parse());
         let services = services.collect::<Result<Vec<ServiceId>, _>>()?;
+
         for (number, id) in ids.iter().enumerate() {
             let member = Arc::new(
                 Member::join(&self.servers, self.known_servers.clone(), id.clone()).await?,
@@ -118,11 +122,13 @@ impl Federation {
             let objects = Arc::new(Objects::new(id.clone(), self.servers.clusterset(), number)?);
             let agent = Agent::start(&member, 1, objects.subscribe(), &self.recorder)?;
             let agent = Arc::new(RwLock::new(agent));
+
             self.raw_watches.push(RawWatch::start(
                 Arc::clone(&member),
                 spec.switch_servers,
                 self.recorder.clone(),
             ));
+
             for service in &services {
                 let writer = Writer {
                     service: service.clone(),
@@ -133,8 +139,10 @@ impl Federation {
                     mode: self.mode.subscribe(),
                     open_writes: self.open_writes.clone(),
                 };
+
                 self.writers.spawn(writer.run());
             }
+
             self.clusters.push(Cluster {
                 member,
                 objects,
@@ -142,6 +150,7 @@ impl Federation {
                 agent_number: 1,
             });
         }
+
         Ok(())
     }
 
@@ -150,19 +159,21 @@ impl Federation {
         self.clusters.len()
     }
 
-    /// Ends all faults, and reads the catalog of every server while no client can connect. Otherwise, agents would
-    /// publish their exports again and hide what the servers had lost.
+    /// Ends all faults, and reads the catalog of every server while no client can connect.
+    /// Otherwise, agents would publish their exports again and hide what the servers had lost.
     ///
     /// # Errors
     /// If a server lacks an acknowledged write.
     pub async fn verify_servers(&self) -> anyhow::Result<()> {
         self.network.heal();
         self.set_all_client_traffic(Traffic::Refused);
+
         let read = async {
             self.start_all().await?;
             self.recorder.settled(self.read_all().await?);
             anyhow::Ok(())
         };
+
         let read = read.await;
         self.set_all_client_traffic(Traffic::Open);
         read
@@ -179,10 +190,11 @@ impl Federation {
         Ok(())
     }
 
-    /// Waits until every server has reached the last acknowledged revision, and records its catalog. Returns the
-    /// names under which the catalogs are recorded.
+    /// Waits until every server has reached the last acknowledged revision, and records its
+    /// catalog. Returns the names under which the catalogs are recorded.
     async fn read_all(&self) -> anyhow::Result<Vec<WatcherName>> {
         let acknowledged = self.recorder.acknowledged_revision();
+
         let mut readers = Vec::new();
         for id in self.servers.ids() {
             let poll = || async {
@@ -194,6 +206,7 @@ impl Federation {
                     },
                 )
             };
+
             wait_until(
                 &format!("server {id} to reach the acknowledged revision {acknowledged}"),
                 SETTLE_TIMEOUT,
@@ -202,11 +215,12 @@ impl Federation {
             .await?;
             readers.push(operator::watcher_name(id));
         }
+
         Ok(readers)
     }
 
-    /// Adds a server, and announces it to the clients. Agents would learn of it only when they renew their
-    /// certificate, which takes longer than a round.
+    /// Adds a server, and announces it to the clients. Agents would learn of it only when they
+    /// renew their certificate, which takes longer than a round.
     ///
     /// # Errors
     /// If the server cannot be added.
@@ -224,8 +238,8 @@ impl Federation {
         self.known_servers.set(self.servers.addresses())
     }
 
-    /// Replaces all servers with new ones that are restored from a backup. It records their catalogs before clients
-    /// can connect.
+    /// Replaces all servers with new ones that are restored from a backup. It records their
+    /// catalogs before clients can connect.
     ///
     /// # Errors
     /// If a new server lacks an acknowledged write.
@@ -244,9 +258,12 @@ impl Federation {
             .clusters
             .get_mut(number)
             .with_context(|| format!("there is no agent {number}"))?;
-        // Writers hold the read lock while they change objects, so the new agent sees every such change.
+
+        // Writers hold the read lock while they change objects, so the new agent sees every such
+        // change.
         let mut agent = cluster.agent.write().await;
         cluster.agent_number += 1;
+
         *agent = Agent::start(
             &cluster.member,
             cluster.agent_number,
@@ -256,8 +273,8 @@ impl Federation {
         Ok(())
     }
 
-    /// Ends all faults, waits until all open writes are acknowledged and every watcher has reached the last one, and
-    /// records that. Writers are paused afterwards.
+    /// Ends all faults, waits until all open writes are acknowledged and every watcher has reached
+    /// the last one, and records that. Writers are paused afterwards.
     ///
     /// # Errors
     /// If that takes too long, which means that a write or a watcher was lost.
@@ -265,6 +282,7 @@ impl Federation {
         self.network.heal();
         self.start_all().await?;
         self.mode.send_replace(WriterMode::Pause);
+
         let mut open_writes = self.open_writes.subscribe();
         let Ok(finished) =
             tokio::time::timeout(SETTLE_TIMEOUT, open_writes.wait_for(|open| *open == 0)).await
@@ -274,17 +292,21 @@ impl Federation {
                 "{open} writes were not acknowledged within {SETTLE_TIMEOUT:?} after the last fault"
             );
         };
+
         finished?;
         self.recorder.writers_paused();
+
         let acknowledged = self.recorder.acknowledged_revision();
         let mut watchers: Vec<WatcherName> = self
             .raw_watches
             .iter()
             .map(|watch| watch.watcher.clone())
             .collect();
+
         for cluster in &self.clusters {
             watchers.push(cluster.agent.read().await.watcher.clone());
         }
+
         for watcher in &watchers {
             let poll = || async {
                 let revision = self.recorder.position(watcher);
@@ -294,6 +316,7 @@ impl Federation {
                     Condition::NotMet(format!("revision {revision}"))
                 })
             };
+
             wait_until(
                 &format!("{watcher} to reach the acknowledged revision {acknowledged}"),
                 SETTLE_TIMEOUT,
@@ -301,6 +324,7 @@ impl Federation {
             )
             .await?;
         }
+
         watchers.extend(self.read_all().await?);
         self.recorder.settled(watchers);
         Ok(())
@@ -319,6 +343,7 @@ impl Federation {
                 Condition::NotMet(format!("revision {acknowledged}"))
             })
         };
+
         wait_until(
             &format!("a write after revision {revision}"),
             SETTLE_TIMEOUT,

@@ -9,8 +9,8 @@ use multi_cluster_e2e_history::{Counts, History, check};
 use multi_cluster_e2e_torture::federation::FederationSpec;
 use multi_cluster_e2e_torture::outcome::{self, Options, Outcome};
 
-/// Tests real federation servers: kills, freezes and partitions them at random while clients publish and watch, and
-/// checks everything that the clients received.
+/// Tests real federation servers: kills, freezes and partitions them at random while clients
+/// publish and watch, and checks everything that the clients received.
 #[derive(Debug, Parser)]
 #[command(name = "isthmus-torture", version, after_help = EXAMPLES)]
 struct Arguments {
@@ -71,21 +71,25 @@ async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     if let Some(path) = &arguments.check {
         return check_file(path, arguments.output);
     }
+
     let seed = arguments
         .seed
         .unwrap_or_else(|| u64::from(rand::random::<u32>()));
+
     let federation = FederationSpec {
         servers: arguments.servers,
         clusters: usize::from(arguments.clusters),
         services: usize::from(arguments.services),
         ..FederationSpec::default()
     };
+
     let options = Options {
         rounds: arguments.rounds,
         seed,
         federation,
     };
     eprintln!("isthmus-torture: seed {seed}");
+
     let rounds = outcome::run(&options, |line| eprintln!("isthmus-torture: {line}"));
     let (outcome, history) = tokio::select! {
         done = rounds => done?,
@@ -95,16 +99,19 @@ async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             anyhow::bail!("interrupted");
         }
     };
+
     if outcome.violations.is_empty() {
         print_outcome(&outcome, arguments.output)?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let path = arguments
         .history
         .unwrap_or_else(|| PathBuf::from(format!("torture-{seed}.jsonl")));
     std::fs::write(&path, history.to_lines()?)
         .with_context(|| format!("cannot write {}", path.display()))?;
     print_outcome(&outcome, arguments.output)?;
+
     eprintln!(
         "isthmus-torture: a check failed; to repeat the faults: --seed {seed} --servers {} --rounds {}; to check the history again: --check {}",
         outcome.servers,
@@ -119,6 +126,7 @@ fn check_file(path: &Path, output: Output) -> anyhow::Result<ExitCode> {
         std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let report = check(&History::from_lines(&text)?);
     let violations: Vec<String> = report.violations.iter().map(ToString::to_string).collect();
+
     match output {
         Output::Json => {
             println!(
@@ -128,6 +136,7 @@ fn check_file(path: &Path, output: Output) -> anyhow::Result<ExitCode> {
         }
         Output::Table => print_table(&[], &report.counts, &violations),
     }
+
     Ok(if violations.is_empty() {
         ExitCode::SUCCESS
     } else {
@@ -147,6 +156,7 @@ fn print_outcome(outcome: &Outcome, output: Output) -> anyhow::Result<()> {
                     *count,
                 ));
             }
+
             rows.push((
                 "longest time between writes, ms".to_owned(),
                 outcome.longest_write_gap_millis,
@@ -154,6 +164,7 @@ fn print_outcome(outcome: &Outcome, output: Output) -> anyhow::Result<()> {
             print_table(&rows, &outcome.counts, &outcome.violations);
         }
     }
+
     Ok(())
 }
 
@@ -161,6 +172,7 @@ fn print_table(rows: &[(String, u64)], counts: &Counts, violations: &[String]) {
     for (name, value) in rows {
         println!("{name:<36}{value:>12}");
     }
+
     let counts = [
         ("writes proposed", counts.proposed),
         ("writes acknowledged", counts.acknowledged),
@@ -169,9 +181,11 @@ fn print_table(rows: &[(String, u64)], counts: &Counts, violations: &[String]) {
         ("snapshots sent", counts.snapshots),
         ("violations", violations.len()),
     ];
+
     for (name, value) in counts {
         println!("{name:<36}{value:>12}");
     }
+
     for violation in violations {
         println!("{violation}");
     }

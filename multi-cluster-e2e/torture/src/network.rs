@@ -11,7 +11,6 @@ use crate::fault::Traffic;
 /// One end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Peer {
-    /// A server.
     Server(u64),
     /// All agents and operators.
     Clients,
@@ -61,6 +60,7 @@ impl ServerPids {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone();
+
             match socket_owner(from, to, pids) {
                 SocketOwner::Process(server) => SocketOwner::Process(Peer::Server(server)),
                 SocketOwner::OtherProcess | SocketOwner::Closed => SocketOwner::Closed,

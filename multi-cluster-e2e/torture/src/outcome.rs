@@ -15,7 +15,8 @@ use crate::round;
 pub struct Options {
     /// The number of rounds.
     pub rounds: u64,
-    /// The seed of the faults. The same seed gives the same faults, but the servers may react differently.
+    /// The seed of the faults. The same seed gives the same faults, but the servers may react
+    /// differently.
     pub seed: u64,
     /// The federation to test.
     pub federation: FederationSpec,
@@ -67,6 +68,7 @@ async fn rounds(
         longest_write_gap_millis: 0,
         violations: Vec::new(),
     };
+
     for number in 1..=options.rounds {
         let faults = fault::schedule(
             options.seed,
@@ -74,15 +76,18 @@ async fn rounds(
             options.federation.servers,
             federation.agents(),
         );
+
         for scheduled in &faults {
             *outcome
                 .faults
                 .entry(scheduled.fault.kind(options.federation.servers))
                 .or_default() += 1;
         }
+
         let ran = round::run(federation, number, &faults).await;
         outcome.rounds = number;
         outcome.longest_write_gap_millis = millis(federation.recorder.longest_write_gap());
+
         match ran {
             Ok(report) => {
                 outcome.counts = report.counts;
@@ -98,10 +103,12 @@ async fn rounds(
                 outcome.violations = std::iter::once(format!("{error:#}")).chain(logs).collect();
             }
         }
+
         let faults: Vec<String> = faults
             .iter()
             .map(|scheduled| scheduled.fault.to_string())
             .collect();
+
         progress(&format!(
             "round {number}: {}; {} writes acknowledged, {} watch events, {} violations",
             faults.join(", "),
@@ -109,10 +116,12 @@ async fn rounds(
             outcome.counts.watch_events,
             outcome.violations.len()
         ));
+
         if !outcome.violations.is_empty() {
             break;
         }
     }
+
     outcome
 }
 

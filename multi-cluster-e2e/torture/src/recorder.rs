@@ -1,7 +1,7 @@
 //! Records what clients send and receive, in one order.
 //!
-//! A write is recorded before the client sends it, and everything else after the client received it. Related events
-//! are recorded in one step.
+//! A write is recorded before the client sends it, and everything else after the client received
+//! it. Related events are recorded in one step.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -45,6 +45,7 @@ impl Recorder {
             write,
             revision: Some(revision),
         });
+
         let now = Instant::now();
         if let Some(before) = records.last_write.replace(now) {
             records.longest_write_gap = records.longest_write_gap.max(now.duration_since(before));

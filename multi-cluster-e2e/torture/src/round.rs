@@ -1,4 +1,5 @@
-//! Runs one round: injects the faults, waits until the federation has settled, and checks the whole history.
+//! Runs one round: injects the faults, waits until the federation has settled, and checks the whole
+//! history.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ enum Step {
     End(Fault),
 }
 
-/// Injects the faults while clients write and watch, waits until everything has settled, and checks the history.
+/// Injects the faults while clients write and watch, waits until everything has settled, and checks
+/// the history.
 ///
 /// # Errors
 /// If a server exits unexpectedly, or the federation does not settle.
@@ -27,19 +29,23 @@ pub async fn run(
 ) -> anyhow::Result<Report> {
     federation.resume_writes();
     let started = Instant::now();
+
     for (offset, step) in steps(faults) {
         sleep_until(started + offset).await;
         federation.recorder.note(match &step {
             Step::Start(fault) => format!("round {number}: {fault}"),
             Step::End(fault) => format!("round {number}: end of: {fault}"),
         });
+
         match step {
             Step::Start(fault) => start(federation, fault).await?,
             Step::End(fault) => end(federation, fault).await?,
         }
     }
+
     federation.settle().await?;
     let history = federation.recorder.history();
+
     // The check takes longer with each round, and must not block the clients' tasks.
     Ok(tokio::task::spawn_blocking(move || check(&history)).await?)
 }
@@ -51,11 +57,13 @@ fn steps(faults: &[ScheduledFault]) -> Vec<(Duration, Step)> {
             duration,
             fault,
         } = scheduled.clone();
+
         [
             (start, Step::Start(fault.clone())),
             (start + duration, Step::End(fault)),
         ]
     };
+
     let mut steps: Vec<_> = faults.iter().flat_map(start_and_end).collect();
     steps.sort_by_key(|(at, _)| *at);
     steps
@@ -87,6 +95,7 @@ async fn start(federation: &mut Federation, fault: Fault) -> anyhow::Result<()> 
         Fault::CutClients { server, traffic } => federation.set_client_traffic(server, traffic),
         Fault::KillAgent(agent) => federation.replace_agent(agent).await?,
     }
+
     Ok(())
 }
 
@@ -110,6 +119,7 @@ async fn end(federation: &mut Federation, fault: Fault) -> anyhow::Result<()> {
         Fault::CutClients { server, .. } => federation.set_client_traffic(server, Traffic::Open),
         Fault::Restart(_) | Fault::KillAgent(_) => {}
     }
+
     Ok(())
 }
 
@@ -126,7 +136,8 @@ fn split(
         .filter(|server| !minority.contains(server))
     {
         for cut in minority {
-            let (cut, other) = (Peer::Server(*cut), Peer::Server(server));
+            let cut = Peer::Server(*cut);
+            let other = Peer::Server(server);
             if direction != CutDirection::Incoming {
                 federation.network.set(&cut, &other, traffic.into());
             }

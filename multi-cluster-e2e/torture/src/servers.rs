@@ -4,7 +4,7 @@ mod config;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -16,6 +16,7 @@ use multi_cluster_e2e_lab::admin;
 use multi_cluster_e2e_lab::binaries::Binaries;
 use multi_cluster_e2e_lab::ca::{self, write_secret};
 use multi_cluster_e2e_lab::layout::{Layout, create_private_dir, remove_all};
+use multi_cluster_e2e_lab::loopback::LoopbackBlock;
 use multi_cluster_e2e_lab::observe::Observer;
 use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::process::reaper::Reaper;
@@ -32,7 +33,6 @@ const LOG_LINES: usize = 20;
 /// The name of the clusterset.
 const CLUSTERSET: &str = "torture";
 
-/// The addresses of a server.
 #[derive(Debug, Clone, Copy)]
 pub struct ServerAddresses {
     /// The address for clients.
@@ -64,6 +64,7 @@ pub struct Servers {
     observer: Observer,
     network: Network,
     pids: ServerPids,
+    block: LoopbackBlock,
     ports: Ports,
     clusterset: TrustDomain,
     addresses: BTreeMap<u64, ServerAddresses>,
@@ -76,18 +77,19 @@ impl Servers {
     /// If a program is missing or a file cannot be written.
     pub fn prepare(network: Network) -> anyhow::Result<Self> {
         let binaries = Binaries::locate()?;
-        let (program, cli) = (
-            binaries.program("isthmus-server")?,
-            binaries.program("isthmus")?,
-        );
+        let program = binaries.program("isthmus-server")?;
+        let cli = binaries.program("isthmus")?;
         let supervisor = Supervisor::new(Reaper::start(&binaries.program("isthmus-lab")?)?);
+
         let layout = Layout::temporary()?;
         for path in layout.removed_at_end() {
             supervisor.remove_on_death(path);
         }
+
         let clusterset: TrustDomain = CLUSTERSET.parse()?;
         create_private_dir(&layout.root().join("logs"))?;
         ca::create(&layout, &clusterset)?;
+
         Ok(Self {
             supervisor,
             layout,
@@ -96,6 +98,7 @@ impl Servers {
             observer: Observer::new()?,
             network,
             pids: ServerPids::default(),
+            block: LoopbackBlock::reserve_one()?,
             ports: Ports::new(PortChoice::Random),
             clusterset,
             addresses: BTreeMap::new(),
@@ -110,13 +113,16 @@ impl Servers {
         for id in 1..=count {
             self.assign_addresses(id)?;
         }
+
         let members = self.members();
         for id in 1..=count {
             self.launch(id, &members, false)?;
         }
+
         for id in 1..=count {
             self.wait_ready(id).await?;
         }
+
         Ok(())
     }
 
@@ -128,20 +134,22 @@ impl Servers {
         self.assign_addresses(id)?;
         self.launch(id, &self.members(), true)?;
         let ServerAddresses { api, raft, http } = self.addresses_of(id)?;
+
         // A server is not ready before it is a member, but it is live.
         let poll = || async {
             Ok(Condition::from_result(
                 self.observer.get(http, "/livez").await,
             ))
         };
+
         wait_until(&format!("server {id} to be live"), READY_TIMEOUT, poll).await?;
-        let (number, api, raft) = (
-            id.to_string(),
-            api.proxy.to_string(),
-            raft.proxy.to_string(),
-        );
+        let number = id.to_string();
+        let api = api.proxy.to_string();
+        let raft = raft.proxy.to_string();
+
         // The CLI must give up first, because it reports the cause.
         let timeout = format!("{}s", READY_TIMEOUT.as_secs() - 10);
+
         self.run_isthmus(&[
             "members",
             "add",
@@ -155,6 +163,7 @@ impl Servers {
             &timeout,
         ])
         .await?;
+
         self.wait_ready(id).await
     }
 
@@ -170,7 +179,8 @@ impl Servers {
         Ok(())
     }
 
-    /// Kills all servers, and starts a new federation from a backup, with new servers at new addresses.
+    /// Kills all servers, and starts a new federation from a backup, with new servers at new
+    /// addresses.
     ///
     /// # Errors
     /// If the backup is refused or a server does not become ready.
@@ -178,11 +188,14 @@ impl Servers {
         for id in self.ids() {
             self.kill(id).await?;
         }
+
         self.addresses.clear();
         for id in ids {
             self.assign_addresses(*id)?;
         }
+
         let members = self.members();
+
         for id in ids {
             let data = self.data(*id);
             let args = [
@@ -192,12 +205,15 @@ impl Servers {
                 "--data-dir",
                 &data.display().to_string(),
             ];
+
             self.run_isthmus(&args).await?;
             self.launch(*id, &members, false)?;
         }
+
         for id in ids {
             self.wait_ready(*id).await?;
         }
+
         Ok(())
     }
 
@@ -218,12 +234,14 @@ impl Servers {
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .output();
+
         let args = args.join(" ");
         let output = tokio::time::timeout(READY_TIMEOUT, run)
             .await
             .with_context(|| format!("`isthmus {args}` timed out"))?;
         let output = output.with_context(|| format!("cannot run {}", self.cli.display()))?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+
         if !output.status.success() {
             bail!(
                 "`isthmus {args}` failed with {}: {}{}",
@@ -232,24 +250,30 @@ impl Servers {
                 text(&output.stderr)
             );
         }
+
         Ok(text(&output.stdout))
     }
 
     fn assign_addresses(&mut self, id: u64) -> anyhow::Result<()> {
-        let mut pick = || self.ports.pick(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
-        let (api, raft, http) = (pick()?, pick()?, pick()?);
+        let mut pick = || self.ports.pick(self.block.daemon_address(), 0);
+        let api = pick()?;
+        let raft = pick()?;
+        let http = pick()?;
         let any = (Ipv4Addr::LOCALHOST, 0).into();
+
         let proxied = |real, lookup| {
             let proxy = self
                 .network
                 .start_proxy(any, Peer::Server(id), real, lookup)?;
             anyhow::Ok(ProxiedAddress { real, proxy })
         };
+
         let addresses = ServerAddresses {
             api: proxied(api, all_clients())?,
             raft: proxied(raft, self.pids.server_lookup())?,
             http,
         };
+
         self.addresses.insert(id, addresses);
         Ok(())
     }
@@ -270,6 +294,7 @@ impl Servers {
         let addresses = self.addresses_of(id)?;
         let dir = self.layout.server(id);
         create_private_dir(&dir)?;
+
         let config = config::render(&config::Options {
             id,
             clusterset: &self.clusterset,
@@ -279,8 +304,10 @@ impl Servers {
             members,
             join,
         })?;
+
         let path = dir.join("server.toml");
         write_secret(&path, &config)?;
+
         let name = name(id);
         let pid = self.supervisor.launch(ProcessSpec {
             log: self.layout.log(&name),
@@ -288,6 +315,7 @@ impl Servers {
             program: self.program.clone(),
             args: vec![OsString::from("--config"), path.into()],
         })?;
+
         self.pids.set(id, pid);
         Ok(())
     }
@@ -391,6 +419,7 @@ impl Servers {
             }
             Ok(Condition::from_result(self.observer.ready(http).await))
         };
+
         let waited = wait_until(&format!("server {id} to be ready"), READY_TIMEOUT, poll).await;
         waited.map(drop).map_err(|error| {
             error.context(format!(
@@ -418,10 +447,12 @@ impl Servers {
         for id in self.ids() {
             self.resume(id).await?;
         }
+
         self.supervisor.stop_all().await;
         for path in self.layout.removed_at_end() {
             remove_all(&path)?;
         }
+
         self.supervisor.dismiss_reaper().await;
         Ok(())
     }

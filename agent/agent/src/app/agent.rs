@@ -1,4 +1,5 @@
-//! The agent process: [`Agent::bind`] opens the data directory and the listeners, [`Agent::run`] starts the tasks.
+//! The agent process: [`Agent::bind`] opens the data directory and the listeners, [`Agent::run`]
+//! starts the tasks.
 
 mod bind;
 mod identity;
@@ -138,14 +139,16 @@ impl Agent {
             cluster, source, ..
         } = &*self.config;
         tracing::info!(%cluster, %source, %local, ?control, %dns, %http, "listening");
-        let (tasks, drain) = (&process.tasks, &process.drain);
+        let tasks = &process.tasks;
+        let drain = &process.drain;
         tasks.spawn("admin", self.admin.run(drain.clone()));
         tasks.spawn("source", self.source.run(drain.clone()));
         if let Some(checks) = self.analysis {
             tasks.spawn("routing checks", checks.run(drain.clone()));
         }
         tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
-        let (probes, traffic) = (self.local_api.probes(), self.local_api.traffic());
+        let probes = self.local_api.probes();
+        let traffic = self.local_api.traffic();
         let loads = self.status.loads.clone();
         tasks.spawn(
             "demand",
@@ -223,7 +226,8 @@ impl Agent {
         let trust_rollout = TrustRolloutTracker::new();
         let (confirmed_trust, trusted) = watch::channel(Revision(0));
         let (delaying, delaying_rotation) = watch::channel(Default::default());
-        let (gateways, proxies) = (self.status.gateways.clone(), self.status.xds.clone());
+        let gateways = self.status.gateways.clone();
+        let proxies = self.status.xds.clone();
         let watcher = trust_rollout::RolloutWatcher {
             gateways,
             proxies,
@@ -258,10 +262,8 @@ impl Agent {
                 workload.maintain_files(issuer, trust.clone(), drain.clone()),
             );
         }
-        let (role, may_publish) = (
-            self.leadership.role.subscribe(),
-            self.leadership.may_publish.clone(),
-        );
+        let role = self.leadership.role.subscribe();
+        let may_publish = self.leadership.may_publish.clone();
         let replication = CaReplication {
             role,
             mirror: self.shared_identity,

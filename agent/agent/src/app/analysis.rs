@@ -1,4 +1,5 @@
-//! Checks the mesh resources of the cluster, and reports validation errors in logs, metrics and `/status`.
+//! Checks the mesh resources of the cluster, and reports validation errors in logs, metrics and
+//! `/status`.
 
 use std::cell::LazyCell;
 use std::sync::Arc;
@@ -36,14 +37,18 @@ impl AnalysisTask {
     /// Checks after each change until the drain.
     pub(super) async fn run(mut self, drain: DrainWatcher) {
         let mut checks = Analyzer::new(self.settings.clone());
-        let (mut in_resources, mut reported) = (Vec::new(), None);
+        let mut in_resources = Vec::new();
+        let mut reported = None;
+
         loop {
             let source = Arc::clone(&self.source.borrow_and_update());
             let translation = self.translations.borrow_and_update().clone();
             let rejected = self.rejected.all();
+
             if let Some(translation) = translation {
                 let of_envoys = rejection_problems(&rejected, &source.objects);
                 let in_gateways = translation.ingresses.problems.clone();
+
                 // On a thread of its own, so that no update of endpoints waits.
                 let checking = tokio::task::spawn_blocking(move || {
                     let inventory = Inventory::new(&translation);
@@ -55,28 +60,34 @@ impl AnalysisTask {
                     let findings = checks.update(&source.objects, inventory);
                     (checks, findings)
                 });
+
                 let Ok((again, findings)) = checking.await else {
                     return;
                 };
+
                 checks = again;
                 in_resources = findings.unwrap_or(in_resources);
+
                 let findings = in_resources
                     .iter()
                     .cloned()
                     .chain(in_gateways)
                     .map(Problem::from);
+
                 let all: Vec<Problem> = findings.chain(of_envoys).collect();
                 if reported.as_ref() != Some(&all) {
                     self.report(all.clone());
                     reported = Some(all);
                 }
             }
+
             tokio::select! {
                 Ok(()) = self.source.changed() => {}
                 Ok(()) = self.translations.changed() => {}
                 () = self.rejected.changed_from(&rejected) => {}
                 () = drain.wait() => return,
             }
+
             // First, the Envoys get the change.
             tokio::select! {
                 () = tokio::time::sleep(PAUSE) => {}
@@ -88,6 +99,7 @@ impl AnalysisTask {
     fn report(&self, mut problems: Vec<Problem>) {
         self.metrics.routes_checked(&problems);
         problems.sort_by_key(|problem| problem.severity == Severity::Warning);
+
         let last = self.problems.send_replace(Arc::new(problems.clone()));
         for problem in Problem::added(&problems, &last) {
             match problem.severity {
@@ -105,12 +117,12 @@ impl AnalysisTask {
 /// A problem for each rejected resource that still exists.
 fn rejection_problems(rejected: &ByResource, objects: &LocalObjects) -> Vec<Problem> {
     let mut problems = Vec::new();
+
     // Istio and the Gateway API both have the kind `Gateway`.
     for table in TABLE_KINDS {
-        let (kind, keys) = (
-            &table.kind.resource,
-            LazyCell::new(|| (table.keys)(objects)),
-        );
+        let kind = &table.kind.resource;
+        let keys = LazyCell::new(|| (table.keys)(objects));
+
         for (resource, message) in rejected {
             let Some((_, key)) = resource
                 .split_once(' ')
@@ -118,6 +130,7 @@ fn rejection_problems(rejected: &ByResource, objects: &LocalObjects) -> Vec<Prob
             else {
                 continue;
             };
+
             let key = ObjectKey::from(key.to_owned());
             if keys.contains(&key) {
                 let subject = Subject::Object(kind, key);
@@ -130,6 +143,7 @@ fn rejection_problems(rejected: &ByResource, objects: &LocalObjects) -> Vec<Prob
             }
         }
     }
+
     problems
 }
 
@@ -151,6 +165,7 @@ mod tests {
             "metadata": { "name": "web", "namespace": "shop" },
             "spec": { "hosts": ["web"], "http": [{ "route": [{ "destination": { "host": "web" } }] }] },
         });
+
         let document = Document::from_value(&object).unwrap();
         let service = Arc::new(VirtualService::decode(&document).unwrap());
         let virtual_services = [(document.key().clone(), service)].into();
@@ -160,17 +175,20 @@ mod tests {
         };
         let translation = translate(&objects, Default::default(), clusterset());
         let (_translations, translations) = watch::channel(Some(translation.into()));
+
         let (source, source_seen) = watch::channel(Arc::new(SourceState {
             objects,
             loaded: true,
             ..SourceState::default()
         }));
+
         let (problems, mut problems_seen) = watch::channel(Arc::default());
         let metrics = Metrics::register(&mut Registry::default());
         let settings = MeshSettings::default();
         let (trigger, watcher) = drain::channel();
         let rejected = RejectedResources::default();
         let envoy = rejected.reporter();
+
         let task = tokio::spawn(
             AnalysisTask {
                 settings,
@@ -183,34 +201,41 @@ mod tests {
             }
             .run(watcher),
         );
+
         let found = problems_seen
             .wait_for(|found| !found.is_empty())
             .await
             .unwrap()
             .clone();
+
         let found: Vec<String> = found.iter().map(ToString::to_string).collect();
         let expected = "VirtualService shop/web: spec.http[0].route[0].destination.host: there is no known Service";
         assert!(
             found.len() == 1 && found.iter().all(|problem| problem.starts_with(expected)),
             "{found:?}"
         );
+
         envoy.set(
             ["shop/web", "shop/deleted"]
                 .map(|key| (format!("VirtualService {key}"), "is left out".to_owned())),
         );
+
         let found = problems_seen
             .wait_for(|found| found.len() > 1)
             .await
             .unwrap()
             .clone();
+
         assert_eq!(
             Vec::from_iter(found.iter().skip(1).map(ToString::to_string)),
             ["VirtualService shop/web: is left out"]
         );
+
         source.send_replace(Arc::new(SourceState {
             loaded: true,
             ..SourceState::default()
         }));
+
         problems_seen
             .wait_for(|found| found.is_empty())
             .await

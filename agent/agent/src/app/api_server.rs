@@ -45,6 +45,7 @@ impl ApiServer {
         let namespace = config.namespace.to_string();
         let store = SecretStore::new(client.clone(), namespace.clone(), IDENTITY_SECRET);
         let identity_store = Arc::new(SecretIdentityStore(store));
+
         Ok(Self {
             client,
             namespace,
@@ -72,8 +73,9 @@ impl ApiServer {
 
     /// Loads the identity files of the previous pod.
     ///
-    /// If they cannot be loaded, the agent continues with the files in its data directory. With an empty directory it
-    /// retries, because clusters would not trust a new CA. Without permission it does not retry.
+    /// If they cannot be loaded, the agent continues with the files in its data directory. With an
+    /// empty directory it retries, because clusters would not trust a new CA. Without permission it
+    /// does not retry.
     pub(super) async fn load_identity(&self, data_dir: &Path) -> StoredIdentity {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
         loop {
@@ -87,6 +89,7 @@ impl ApiServer {
                 Ok(Err(error)) => chain(&error).to_string(),
                 Err(_) => format!("no response within {} s", LOAD_TIMEOUT.as_secs()),
             };
+
             if DataDir::is_used(data_dir) {
                 tracing::warn!(
                     problem,
@@ -94,6 +97,7 @@ impl ApiServer {
                 );
                 return StoredIdentity::Unknown;
             }
+
             tracing::error!(
                 problem,
                 "cannot load the identity files of the previous pod and the data directory is empty, retrying"

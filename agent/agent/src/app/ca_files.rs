@@ -1,4 +1,5 @@
-//! Publishes the CA certificates of the cluster in ConfigMaps. Gateways and proxies verify the agent with them.
+//! Publishes the CA certificates of the cluster in ConfigMaps. Gateways and proxies verify the
+//! agent with them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,34 +47,48 @@ impl CaFiles {
             || (watch::channel(BTreeSet::new()).1, None),
             |(all, settings)| (all, Some(settings)),
         );
+
         // Without sidecars, the agent has no permission for other namespaces.
-        let mut changes = settings
-            .is_some()
-            .then(|| Changes::of_name(self.api.client(), "/api/v1/configmaps", &self.config_map));
+        let mut changes = if settings.is_some() {
+            Some(Changes::of_name(
+                self.api.client(),
+                "/api/v1/configmaps",
+                &self.config_map,
+            ))
+        } else {
+            None
+        };
+
         let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
         let errors = self
             .api
             .write_errors
             .reporter("ConfigMaps with the CA certificates");
+
         // The CAs in all ConfigMaps, and since when.
         let mut written: Option<(Vec<CaCertificate>, Instant)> = None;
+
         loop {
             let bundle = self.trust.borrow_and_update().bundle.clone();
             let of_proxies = namespaces.borrow_and_update().clone();
             let mut wake_at = Instant::now() + CHECK_INTERVAL;
+
             let result = self
                 .publish(
                     &of_proxies,
                     &files(bundle_to_pem(&bundle), settings.as_ref()),
                 )
                 .await;
+
             errors.set(result.as_ref().err().map(|error| chain(error)));
+
             match result {
                 Ok(()) => {
                     backoff.reset();
                     written.take_if(|(cas, _)| *cas != bundle.authorities);
                     let (cas, since) =
                         written.get_or_insert_with(|| (bundle.authorities, Instant::now()));
+
                     // Gateways also get the CAs with their configuration.
                     if of_proxies.is_empty() || since.elapsed() >= KUBELET_SYNC {
                         send_if_changed(&self.distributed, cas.clone());
@@ -86,12 +101,14 @@ impl CaFiles {
                     wake_at = Instant::now() + backoff.next_delay();
                 }
             }
+
             let edited = async {
                 changes.as_mut()?.next().await;
                 // Most changes are the writes above, or those of a controller that reverts them.
                 sleep(Duration::from_secs(1)).await;
                 Some(())
             };
+
             tokio::select! {
                 () = sleep_until(wake_at) => {}
                 Ok(()) = self.trust.changed() => {}
@@ -112,11 +129,13 @@ impl CaFiles {
             .map(Namespace::as_str)
             .chain([self.api.namespace()])
             .collect();
+
         let client = self.api.client();
         let writes: Vec<_> = namespaces
             .iter()
             .map(|namespace| config_map::publish(&client, namespace, &self.config_map, files))
             .collect();
+
         let results: Vec<_> = stream::iter(writes)
             .buffer_unordered(MAX_IN_FLIGHT)
             .collect()
@@ -125,6 +144,7 @@ impl CaFiles {
             .iter()
             .filter(|result| matches!(result, Ok(true)))
             .count();
+
         if written > 0 {
             tracing::info!(
                 config_map = self.config_map,
@@ -132,6 +152,7 @@ impl CaFiles {
                 "published the CA certificates"
             );
         }
+
         results.into_iter().try_for_each(|result| result.map(drop))
     }
 }

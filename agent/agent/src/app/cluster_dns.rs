@@ -1,7 +1,9 @@
-//! Keeps the stub zone for `clusterset.local` in the configuration of the cluster's DNS, and checks that pods can use it.
-//! Some providers revert changes of that configuration, for example k3s at each start of a server.
+//! Keeps the stub zone for `clusterset.local` in the configuration of the cluster's DNS, and checks
+//! that pods can use it. Some providers revert changes of that configuration, for example k3s at
+//! each start of a server.
 //!
-//! A query through the pod's resolver decides whether there is a problem, so a zone that an operator added counts, too.
+//! A query through the pod's resolver decides whether there is a problem, so a zone that an
+//! operator added counts, too.
 
 use std::time::Duration;
 
@@ -17,8 +19,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
-/// The kubelet updates a volume within 90 s, and CoreDNS checks its Corefile every 45 s at most. Before that, the leader
-/// must notice that the zone is missing.
+/// The kubelet updates a volume within 90 s, and CoreDNS checks its Corefile every 45 s at most.
+/// Before that, the leader must notice that the zone is missing.
 const LOAD_GRACE: Duration = Duration::from_secs(180);
 /// If the agent cannot write the zone, there is no reload to wait for.
 const ERROR_GRACE: Duration = Duration::from_secs(30);
@@ -34,7 +36,8 @@ pub(super) struct ClusterDns {
     pub(super) manage: Option<RestartPolicy>,
     /// Whether this replica may change the configuration.
     pub(super) writes: watch::Receiver<bool>,
-    /// Whether the agent asks the cluster's DNS, which it can do only in a pod. Otherwise, it reports no problem.
+    /// Whether the agent asks the cluster's DNS, which it can do only in a pod. Otherwise, it
+    /// reports no problem.
     pub(super) probes: bool,
     /// Why pods cannot resolve names under `clusterset.local`, and the next step.
     pub(super) problem: watch::Sender<Option<String>>,
@@ -60,8 +63,8 @@ struct Outage {
 }
 
 impl Outage {
-    /// Records a failed query, and returns the problem once the grace period is over. `error` is why the zone could not
-    /// be written.
+    /// Records a failed query, and returns the problem once the grace period is over. `error` is
+    /// why the zone could not be written.
     fn extend(&mut self, now: Instant, error: Option<&str>, service: &ServiceId) -> Option<String> {
         let since = *self.since.get_or_insert(now);
         self.error_since = error.map(|_| self.error_since.unwrap_or(now));
@@ -69,39 +72,50 @@ impl Outage {
             || self
                 .error_since
                 .is_some_and(|since| now - since >= ERROR_GRACE);
-        self.is_reported.then(|| match error {
-            Some(error) => error.to_owned(),
-            None => format!(
-                "the cluster's DNS does not forward the zone to Service {service}; add the output of `isthmus-agent \
+
+        if self.is_reported {
+            Some(match error {
+                Some(error) => error.to_owned(),
+                None => format!(
+                    "the cluster's DNS does not forward the zone to Service {service}; add the output of `isthmus-agent \
                  coredns print` to its configuration (docs/tasks/dns.md), or set dns.coredns=none and call imports at \
                  NAME-clusterset.NAMESPACE.svc.cluster.local"
-            ),
-        })
+                ),
+            })
+        } else {
+            None
+        }
     }
 }
 
 impl ClusterDns {
     /// Checks and repairs until the drain.
     pub(super) async fn run(mut self, readiness: Readiness, drain: DrainWatcher) {
-        let (mut outage, mut last_error) = (Outage::default(), None);
+        let mut outage = Outage::default();
+
+        let mut last_error = None;
         loop {
             let error = self
                 .configure()
                 .await
                 .err()
                 .map(|error| chain(&error).to_string());
+
             if error != last_error
                 && let Some(error) = &error
             {
                 tracing::warn!(error, "cannot configure the cluster's DNS");
             }
-            // The Service has no endpoint until an agent is ready, for example while it waits for a join token.
+
+            // The Service has no endpoint until an agent is ready, for example while it waits for a
+            // join token.
             if self.probes && readiness.is_ready() && !self.is_forwarded().await {
                 self.report(outage.extend(Instant::now(), error.as_deref(), &self.service));
             } else {
                 outage = Outage::default();
                 self.report(None);
             }
+
             last_error = error;
             tokio::select! {
                 () = tokio::time::sleep(CHECK_INTERVAL) => {}
@@ -118,6 +132,7 @@ impl ClusterDns {
         if !*self.writes.borrow() {
             return Ok(());
         }
+
         let address = coredns::service_address(&self.client.0, &self.service).await?;
         coredns::apply(&self.client.0, address, restart).await?;
         Ok(())
@@ -146,9 +161,11 @@ impl ClusterDns {
 mod tests {
     use super::*;
 
-    /// The problems after failed queries, each with its second and the error of the write before it.
+    /// The problems after failed queries, each with its second and the error of the write before
+    /// it.
     fn problems<const N: usize>(queries: [(u64, Option<&str>); N]) -> [Option<String>; N] {
-        let (start, mut outage) = (Instant::now(), Outage::default());
+        let start = Instant::now();
+        let mut outage = Outage::default();
         let service = "isthmus-system/isthmus-dns".parse().unwrap();
         queries.map(|(second, error)| {
             outage.extend(start + Duration::from_secs(second), error, &service)
@@ -164,6 +181,7 @@ mod tests {
             (179, None),
             (180, None),
         ]);
+
         assert!(early.iter().all(Option::is_none), "{early:?}");
         assert!(last.unwrap().contains("isthmus-agent coredns print"));
     }

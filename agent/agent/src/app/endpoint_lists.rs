@@ -1,5 +1,6 @@
-//! Decides whether exports list their endpoints, what the lists promise, and whether the cluster uses reverse sessions and relays.
-//! That depends on all east-west gateways of the cluster, which can have an earlier release during an upgrade.
+//! Decides whether exports list their endpoints, what the lists promise, and whether the cluster
+//! uses reverse sessions and relays. That depends on all east-west gateways of the cluster, which
+//! can have an earlier release during an upgrade.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,12 +22,14 @@ pub(super) enum Capability {
     SelectsEndpoints,
     /// The idle HTTP/1.1 connections of Envoys stay open.
     KeepsConnections,
-    /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like an earlier release.
+    /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like an
+    /// earlier release.
     KnowsPaths,
 }
 
 impl Capability {
-    /// Whether it can be published before the gateways have connected: unless an agent of this cluster has published without it.
+    /// Whether it can be published before the gateways have connected: unless an agent of this
+    /// cluster has published without it.
     pub(super) fn is_assumed_at_start(self, view: &FederationView, cluster: &ClusterId) -> bool {
         let own = view
             .exports
@@ -37,6 +40,7 @@ impl Capability {
             .peekable();
         let has_no_exports = own.peek().is_none();
         let mut lists = own.filter_map(|export| export.endpoint_list.as_ref());
+
         match self {
             Self::SelectsEndpoints => has_no_exports || lists.next().is_some(),
             Self::KeepsConnections => {
@@ -73,6 +77,7 @@ impl Capability {
             all.values()
                 .any(|it| it.open_watches > 0 && !self.is_supported_by(it))
         };
+
         let follow = async {
             loop {
                 if timeout(RECONNECT_TIME, gateways.wait_for(is_missing))
@@ -82,12 +87,15 @@ impl Capability {
                     allowed.send_if_modified(|allowed| !std::mem::replace(allowed, true));
                     gateways.wait_for(is_missing).await;
                 }
+
                 if allowed.send_if_modified(|allowed| std::mem::replace(allowed, false)) {
                     tracing::info!(capability = ?self, "not publishing a capability while a gateway lacks it");
                 }
+
                 gateways.wait_for(|all| !is_missing(all)).await;
             }
         };
+
         tokio::select! {
             () = follow => {}
             () = drain.wait() => {}

@@ -73,11 +73,14 @@ impl FederationTask {
             membership = self.ensure_member() => membership?,
             failed = process.tasks.failed() => return Err(Failure::new(Exit::Internal, failed)),
         };
+
         // The addresses from the servers are newer than the configured ones.
         if let Err(error) = self.config.servers.set(membership.servers.clone()) {
             tracing::warn!(%error, "cannot use the server addresses from the federation; using the configured ones");
         }
+
         self.identity.set(membership.identity.clone());
+
         let bundles = SharedBundles::new(BundleSet::from_bundles([&membership.bundle]).0);
         let config = AgentConfig {
             servers: joining::servers(&self.config),
@@ -90,26 +93,30 @@ impl FederationTask {
             failover_inputs: self.failover_inputs,
             timing: Timing::default(),
         };
+
         let (client, handle) =
             AgentClient::new(config, publication, applied).or_exit(Exit::Internal)?;
         let client = client
             .with_measurements(self.measurements)
             .with_counts(self.request_counts);
+
         let client = client.with_leadership(self.leadership.publishes.subscribe());
-        let (tasks, drain) = (&process.tasks, &process.drain);
+        let tasks = &process.tasks;
+        let drain = &process.drain;
         let (states, confirmed) = self
             .updates
             .map(|updates| (updates.publish_states, updates.view_confirmed))
             .unzip();
+
         tasks.spawn(
             "views",
             forward_views(handle.clone(), self.view, confirmed, drain.clone()),
         );
-        let (data, config, identity) = (
-            Arc::clone(&self.data),
-            Arc::clone(&self.config),
-            self.identity,
-        );
+
+        let data = Arc::clone(&self.data);
+        let config = Arc::clone(&self.config);
+        let identity = self.identity;
+
         let restored = follow_restores(
             Arc::clone(&data),
             Arc::clone(&config),
@@ -117,6 +124,7 @@ impl FederationTask {
             bundles,
             drain.clone(),
         );
+
         tasks.spawn("membership of the leader", restored);
         tasks.spawn(
             "displaced leader",
@@ -124,6 +132,7 @@ impl FederationTask {
                 .clone()
                 .resign_when_displaced(handle.publish.clone(), drain.clone()),
         );
+
         self.leadership
             .spawn_writer(process, "join tokens", move |drain| {
                 joining::follow_new_tokens(
@@ -133,8 +142,10 @@ impl FederationTask {
                     drain,
                 )
             });
+
         let save = save_renewals(handle.renewed.clone(), self.data, drain.clone());
         tasks.spawn("renewed certificates", save);
+
         if let Some(states) = states {
             let forward = publish_states::forward(
                 handle.publish.clone(),
@@ -144,6 +155,7 @@ impl FederationTask {
             );
             tasks.spawn("publish states", forward);
         }
+
         tasks.spawn(
             "rooms",
             self.loads.follow_rooms(handle.rooms.clone(), drain.clone()),
@@ -153,6 +165,7 @@ impl FederationTask {
             update_metrics(handle.clone(), self.metrics, drain.clone()),
         );
         tasks.spawn_fallible("federation client", client.run(drain.clone()));
+
         // Cannot fail: there is only one client.
         let _ = self.client.set(handle);
         Ok(())
@@ -160,10 +173,9 @@ impl FederationTask {
 
     /// The leader joins. Other replicas wait for its membership.
     async fn ensure_member(&self) -> Result<Membership, Failure> {
-        let (mut role, mut restores) = (
-            self.leadership.role.subscribe(),
-            self.data.identity_restores(),
-        );
+        let mut role = self.leadership.role.subscribe();
+
+        let mut restores = self.data.identity_restores();
         loop {
             if role.borrow_and_update().writes() {
                 if let Some(joined) = run_while(&mut role, Role::writes, self.join()).await {
@@ -180,8 +192,8 @@ impl FederationTask {
         }
     }
 
-    /// Retries if the agent has a view to serve. On Kubernetes it also waits for a valid token, because the Secret
-    /// with the token may be created later.
+    /// Retries if the agent has a view to serve. On Kubernetes it also waits for a valid token,
+    /// because the Secret with the token may be created later.
     async fn join(&self) -> Result<Membership, Failure> {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
         loop {
@@ -193,19 +205,22 @@ impl FederationTask {
             if !self.had_view && !waits_for_token {
                 return Err(error.into());
             }
+
             let problem = chain(&error).to_string();
             tracing::error!(
                 problem,
                 serving_last_view = self.had_view,
                 "cannot join the federation, retrying"
             );
+
             self.join_problem.send_replace(Some(problem));
             backoff.wait().await;
         }
     }
 }
 
-/// Forwards every view. Sets `confirmed` after the first view that a server confirmed was forwarded.
+/// Forwards every view. Sets `confirmed` after the first view that a server confirmed was
+/// forwarded.
 async fn forward_views(
     mut client: AgentHandle,
     views: watch::Sender<Arc<FederationView>>,
@@ -219,14 +234,17 @@ async fn forward_views(
             changed = client.watch.changed(), if !is_confirmed => if changed.is_err() { return },
             () = drain.wait() => return,
         }
+
         // The client publishes the view before it sets `last_message_at`.
         is_confirmed |= client.watch.borrow_and_update().last_message_at.is_some();
+
         let view = Arc::clone(&client.view.borrow_and_update());
         views.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, &view);
             *last = view;
             changed
         });
+
         if let Some(confirmed) = &confirmed {
             confirmed
                 .send_if_modified(|last| !std::mem::replace(last, is_confirmed) && is_confirmed);
@@ -256,6 +274,7 @@ async fn follow_restores(
                 tracing::error!(error = %chain(&error), "cannot use the membership of the leader")
             }
         }
+
         tokio::select! {
             Ok(()) = restores.changed() => {}
             () = drain.wait() => return,
@@ -263,8 +282,8 @@ async fn follow_restores(
     }
 }
 
-/// Saves every renewed certificate. After a failure the agent uses the new certificate anyway; the one on disk
-/// remains valid for half of its lifetime.
+/// Saves every renewed certificate. After a failure the agent uses the new certificate anyway; the
+/// one on disk remains valid for half of its lifetime.
 async fn save_renewals(
     mut renewed: watch::Receiver<Option<Arc<RenewedIdentity>>>,
     data: Arc<DataDir>,
@@ -275,9 +294,11 @@ async fn save_renewals(
             changed = renewed.changed() => if changed.is_err() { return },
             () = drain.wait() => return,
         }
+
         let Some(identity) = renewed.borrow_and_update().clone() else {
             continue;
         };
+
         let data = Arc::clone(&data);
         let saved =
             tokio::task::spawn_blocking(move || Membership::from(&*identity).save(&data)).await;

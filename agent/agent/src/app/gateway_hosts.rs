@@ -1,6 +1,8 @@
-//! Resolves the host names of the east-west gateways of all clusters, with the DNS of the local cluster.
+//! Resolves the host names of the east-west gateways of all clusters, with the DNS of the local
+//! cluster.
 //!
-//! It needs no federation server. The last answers are saved, so that they survive a restart during a DNS outage.
+//! It needs no federation server. The last answers are saved, so that they survive a restart during
+//! a DNS outage.
 
 mod lookup;
 
@@ -21,7 +23,8 @@ use tokio_stream::{StreamExt, StreamMap};
 use self::lookup::{Answers, Lookup};
 use crate::storage::data_dir::{read_json, save_json};
 
-/// Maximum number of running lookups for the names of one cluster. The lookup of a withdrawn name cannot be canceled.
+/// Maximum number of running lookups for the names of one cluster. The lookup of a withdrawn name
+/// cannot be canceled.
 const MAX_LOOKUPS: usize = 2 * MAX_NAMED_GATEWAYS;
 
 /// The cluster whose limit a lookup counts against; `None` for the local cluster.
@@ -52,12 +55,14 @@ impl GatewayHosts {
         });
         let (wanted, wanted_seen) = watch::channel(BTreeMap::new());
         let (answers, answers_seen) = watch::channel(Arc::new(saved.unwrap_or_default()));
+
         let resolver = HostResolver {
             wanted: wanted_seen,
             answers,
             permits: BTreeMap::new(),
             file,
         };
+
         (
             Self {
                 wanted,
@@ -112,18 +117,21 @@ pub(super) fn resolve_view(
             .links
             .get(&cluster.id)
             .is_some_and(|link| !link.is_reachable());
+
         let dialed = cluster.resolve_gateways(answers, |address| {
             is_down
                 || failover
                     .unreachable
                     .contains(&(cluster.id.clone(), address))
         });
+
         if dialed != *cluster {
             Arc::make_mut(&mut resolved)
                 .clusters
                 .insert(cluster.id.clone(), dialed);
         }
     }
+
     resolved
 }
 
@@ -150,6 +158,7 @@ impl HostResolver {
                 }
                 () = drain.wait() => return,
             }
+
             let answers = Arc::new(answers);
             if send_if_changed(&self.answers, Arc::clone(&answers)) {
                 save_json(self.file.clone(), answers, "addresses of gateways").await;
@@ -164,9 +173,11 @@ impl HostResolver {
         for withdrawn in running.iter().filter(|host| !wanted.contains_key(host)) {
             streams.remove(withdrawn);
         }
+
         // Streams and running lookups hold the other references.
         self.permits
             .retain(|_, permits| Arc::strong_count(permits) > 1);
+
         for (host, owner) in wanted
             .into_iter()
             .filter(|(host, _)| !running.contains(host))

@@ -1,6 +1,8 @@
-//! Follows the health of the cluster's global hosts, publishes them, and answers DNS queries for those of all clusters.
+//! Follows the health of the cluster's global hosts, publishes them, and answers DNS queries for
+//! those of all clusters.
 //!
-//! Each replica does all of this itself, so the result does not depend on the leader or on the replica that an Envoy uses.
+//! Each replica does all of this itself, so the result does not depend on the leader or on the
+//! replica that an Envoy uses.
 //!
 //! Reading order: [`prober`] → this file → [`throttle`] (to the servers) → [`answers`].
 
@@ -56,18 +58,21 @@ impl GlobalHosts {
                 dns: None,
             });
         };
+
         let table = HostTable::default();
         let server = AuthoritativeServer::bind(options, table.clone(), registry)
             .await
             .or_exit(Exit::Unavailable)?;
         tracing::info!(zone = %options.zone, addresses = ?server.local_addrs(), "listening for global DNS");
+
         Ok(Self {
             translations,
             dns: Some((server, table)),
         })
     }
 
-    /// Returns the hosts for the registration. Until the first translation, they are those of the last run.
+    /// Returns the hosts for the registration. Until the first translation, they are those of the
+    /// last run.
     pub(super) fn start(
         self,
         status: &StatusPage,
@@ -78,13 +83,16 @@ impl GlobalHosts {
             view: status.view.clone(),
             inputs: status.failover_inputs.clone(),
         };
+
         let first = if self.translations.is_some() {
             federation.registered_hosts()
         } else {
             IngressHosts::new()
         };
+
         let (local, local_seen) = watch::channel(Arc::new(first));
         let (published, published_seen) = watch::channel(Arc::clone(&local_seen.borrow()));
+
         if let Some(translations) = self.translations {
             tasks.spawn(
                 "global hosts",
@@ -95,6 +103,7 @@ impl GlobalHosts {
                 throttle::run(local_seen.clone(), published, drain.clone()),
             );
         }
+
         if let Some((server, table)) = self.dns {
             let answers = AnswerTask {
                 federation,
@@ -105,6 +114,7 @@ impl GlobalHosts {
             tasks.spawn("global DNS answers", answers.run(drain.clone()));
             tasks.spawn_fallible("global DNS", server.run(drain.signaled()));
         }
+
         published_seen
     }
 }
@@ -143,12 +153,15 @@ async fn follow(
     let mut prober = Prober::default();
     loop {
         let translation = translations.borrow_and_update().clone();
-        let ((view, inputs), previous) = (federation.current(), Arc::clone(&local.borrow()));
+        let (view, inputs) = federation.current();
+        let previous = Arc::clone(&local.borrow());
+
         let hosts = match translation {
             Some(translation) => {
                 prober.follow(&health::probe_addresses(&translation));
-                let (probes, registered) =
-                    (prober.results(), view.clusters.get(&federation.cluster));
+
+                let probes = prober.results();
+                let registered = view.clusters.get(&federation.cluster);
                 health::ingress_hosts(
                     &translation,
                     Observations {
@@ -161,6 +174,7 @@ async fn follow(
             }
             None => federation.registered_hosts(),
         };
+
         for (host, next) in &hosts {
             if previous
                 .get(host)
@@ -169,6 +183,7 @@ async fn follow(
                 tracing::info!(%host, is_ready = next.is_ready, "the readiness of a global host has changed");
             }
         }
+
         send_if_changed(&local, Arc::new(hosts));
         tokio::select! {
             Ok(()) = translations.changed() => {}

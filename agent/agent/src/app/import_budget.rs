@@ -1,4 +1,5 @@
-//! Removes the exports that exceed the [budget](agent_imports::budget) of their cluster from the view.
+//! Removes the exports that exceed the [budget](agent_imports::budget) of their cluster from the
+//! view.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,17 +30,20 @@ impl ImportBudget {
                     "ignoring exports: the ports × gateways × identities of their cluster exceed its budget; remove some"
                 );
             }
+
             let mut admitted = Arc::clone(view);
             for (cluster, service) in &left_out {
                 Arc::make_mut(&mut admitted)
                     .remove(&ItemKey::Export(service.clone(), cluster.clone()));
             }
+
             *self = Self {
                 received: Arc::clone(view),
                 admitted,
                 left_out,
             };
         }
+
         Arc::clone(&self.admitted)
     }
 }

@@ -1,4 +1,5 @@
-//! Deploys the Envoys of ingress gateways and waypoints, and reads the Secrets that Gateways and DestinationRules name.
+//! Deploys the Envoys of ingress gateways and waypoints, and reads the Secrets that Gateways and
+//! DestinationRules name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,9 +44,13 @@ pub(super) struct IngressTask {
 
 impl IngressTask {
     pub(super) fn start(self, api: &ApiServer, leadership: &Leadership, process: &Process) {
-        let (tasks, drain, client) = (&process.tasks, &process.drain, api.client());
-        let (references, pods) = (watch::Sender::default(), watch::Sender::default());
+        let tasks = &process.tasks;
+        let drain = &process.drain;
+        let client = api.client();
+        let references = watch::Sender::default();
+        let pods = watch::Sender::default();
         let IngressInputs { contents, envoys } = self.inputs.clone();
+
         tasks.spawn(
             "ingress certificates",
             references::run(
@@ -55,12 +60,12 @@ impl IngressTask {
                 drain.clone(),
             ),
         );
+
         if let Some(exposure) = self.exposure.clone() {
-            let (desired, source, errors) = (
-                pods.subscribe(),
-                self.source.clone(),
-                api.write_errors.clone(),
-            );
+            let desired = pods.subscribe();
+            let source = self.source.clone();
+            let errors = api.write_errors.clone();
+
             leadership.spawn_writer(process, "ingress pods", move |drain| {
                 gateway_pods::run(
                     client.clone(),
@@ -73,6 +78,7 @@ impl IngressTask {
                 )
             });
         }
+
         tasks.spawn(
             "ingress gateways",
             self.follow(references, pods, drain.clone()),
@@ -86,12 +92,15 @@ impl IngressTask {
         drain: DrainWatcher,
     ) {
         let mut deployed: Option<Arc<Ingresses>> = None;
+
         let mut users = BTreeMap::new();
         while let Some(translation) = next(&mut self.translations, &drain).await {
             send_if_changed(&references, translation.references.clone());
             if users != translation.mesh.proxy_users {
-                (users, deployed) = (translation.mesh.proxy_users.clone(), None);
+                users = translation.mesh.proxy_users.clone();
+                deployed = None;
             }
+
             let planned = &translation.ingresses;
             if deployed
                 .replace(Arc::clone(planned))
@@ -106,9 +115,11 @@ impl IngressTask {
                             .and_then(|name: Namespace| users.get(&name));
                         pods.objects(&self.settings.with_user(user.copied()))
                     });
+
                     let objects = objects.collect();
                     (key.clone(), (gateway.deployment.clone(), objects))
                 });
+
                 pods.send_if_modified(|last| last.replace(Arc::new(objects.collect())) != *last);
             }
         }

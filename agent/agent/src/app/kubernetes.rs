@@ -1,5 +1,5 @@
-//! The tasks that run only on Kubernetes: the MCS controller, gateway control over TLS, and copies of local files in
-//! the API server.
+//! The tasks that run only on Kubernetes: the MCS controller, gateway control over TLS, and copies
+//! of local files in the API server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -107,7 +107,9 @@ impl KubernetesTasks {
             view,
             ..
         } = parts;
+
         mirror.register(registry);
+
         let loaded = egress_ports::load(data, kubernetes.egress_ports);
         let ports_known = loaded.is_some();
         let ports = loaded.unwrap_or_else(|| EgressPorts::new(kubernetes.egress_ports));
@@ -118,17 +120,22 @@ impl KubernetesTasks {
         let (view_confirmed, view_confirmed_seen) = watch::channel(false);
         let (publish_states, publish_states_seen) =
             watch::channel(last_published(view, &config.cluster));
-        let controller = kubernetes.write.then(|| {
-            Controller::new(
+
+        let controller = if kubernetes.write {
+            Some(Controller::new(
                 api.client(),
                 feeds.observed.clone(),
                 controller_input_seen,
                 registry,
-            )
-        });
+            ))
+        } else {
+            None
+        };
+
         let controller =
             controller.map(|controller| controller.with_leadership(leadership.writes.subscribe()));
         let (dns_problem, dns_problem_seen) = watch::channel(None);
+
         let cluster_dns = ClusterDns {
             client: ApiClient(api.client()),
             service: kubernetes.dns_service.clone(),
@@ -137,8 +144,10 @@ impl KubernetesTasks {
             probes: kubernetes.check_dns && kubernetes.kubeconfig.is_none(),
             problem: dns_problem,
         };
+
         let (pods_without_sidecar, pods_without_sidecar_seen) = watch::channel(BTreeSet::new());
         let capture_failures = watch::Sender::default();
+
         let status = KubernetesStatus {
             capture_failures: capture_failures.subscribe(),
             pods_without_sidecar: pods_without_sidecar_seen,
@@ -150,6 +159,7 @@ impl KubernetesTasks {
             ports_problem: ports_problem_seen,
             identity_problem: mirror.problem(),
         };
+
         let planner = KubernetesPlanner {
             clusterset: config.clusterset.clone(),
             writes_imports: kubernetes.write,
@@ -177,6 +187,7 @@ impl KubernetesTasks {
             },
             metrics: KubernetesMetrics::register(registry),
         };
+
         Self {
             api,
             data: Arc::clone(data),
@@ -232,6 +243,7 @@ impl KubernetesTasks {
                 .map(|_| PodConditions(self.api.client())),
             mesh,
         };
+
         let ca_files = CaFiles {
             api: self.api.clone(),
             config_map: control.ca_config_map.clone(),
@@ -241,6 +253,7 @@ impl KubernetesTasks {
                 .map(|sidecars| (sidecars.namespaces(), sidecars.settings())),
             distributed: watch::Sender::default(),
         };
+
         self.sidecars = sidecars;
         self.tls = Some(TlsTasks {
             certificate,
@@ -262,8 +275,8 @@ impl KubernetesTasks {
 
     /// Starts all tasks.
     ///
-    /// Before the agent joins, its key is copied to the API server if possible: a join token is bound to the first
-    /// key that used it, and useless after the loss of that key.
+    /// Before the agent joins, its key is copied to the API server if possible: a join token is
+    /// bound to the first key that used it, and useless after the loss of that key.
     ///
     /// # Errors
     /// If the data directory cannot be used.
@@ -280,11 +293,15 @@ impl KubernetesTasks {
             sidecars,
             ..
         } = self;
-        let (tasks, drain) = (&process.tasks, &process.drain);
+
+        let tasks = &process.tasks;
+        let drain = &process.drain;
+
         if let Some((feeds, ProblemFeeds { routes, .. })) =
             self.gateway_api_status.zip(self.problems.clone())
         {
-            let (client, errors) = (api.client(), api.write_errors.clone());
+            let client = api.client();
+            let errors = api.write_errors.clone();
             let task = move |drain| {
                 let errors = errors.reporter("status of Gateways and routes");
                 gateway_api_status::run(
@@ -295,16 +312,20 @@ impl KubernetesTasks {
                     drain,
                 )
             };
+
             leadership.spawn_writer(process, "status of Gateways", task);
         }
+
         if let Some(feeds) = self.problems {
-            let (client, errors) = (api.client(), api.write_errors.clone());
+            let client = api.client();
+            let errors = api.write_errors.clone();
             let task = move |drain| {
                 let errors = errors.reporter("status of invalid resources");
                 validation_errors::run(client.clone(), feeds.clone(), errors, drain)
             };
             leadership.spawn_writer(process, "validation errors", task);
         }
+
         if let Some(TlsTasks {
             certificate,
             ca_files,
@@ -315,6 +336,7 @@ impl KubernetesTasks {
                 certificate.run(ca_files.trust.clone(), drain.clone()),
             );
             leadership.spawn_writer(process, "CA for gateways", move |_| ca_files.clone().run());
+
             if let Some(sidecars) = sidecars {
                 sidecars.start(
                     &api,
@@ -325,16 +347,19 @@ impl KubernetesTasks {
                 );
             }
         }
+
         if joining::prepare(&data, config)?
             && let Err(error) = mirror.sync().await
         {
             tracing::warn!(error = %chain(&error), "joining the federation without a copy of the key");
         }
+
         tasks.spawn(
             "cluster DNS",
             self.cluster_dns
                 .run(process.readiness.clone(), drain.clone()),
         );
+
         tasks.spawn_fallible(
             "identity mirror",
             mirror.run(
@@ -344,9 +369,11 @@ impl KubernetesTasks {
                 drain.clone(),
             ),
         );
+
         if let Some(controller) = self.controller {
             tasks.spawn("MCS controller", controller.run(drain.clone()));
         }
+
         tasks.spawn(
             "egress ports",
             egress_ports::save_changes(data, self.saved_ports, drain.clone()),
@@ -355,7 +382,8 @@ impl KubernetesTasks {
     }
 }
 
-/// The input of the controller before the first plan. With it, the controller neither writes nor deletes objects.
+/// The input of the controller before the first plan. With it, the controller neither writes nor
+/// deletes objects.
 fn empty_input(config: &Config, plan: &PlanConfig) -> Input {
     Input {
         plan: Arc::new(plan.clone()),

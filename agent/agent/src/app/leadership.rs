@@ -1,7 +1,8 @@
 //! Decides when this replica publishes and writes. An agent without replicas always does.
 //!
-//! A new leader starts in steps, so that it publishes nothing that is older than the work of the previous one: the election sets
-//! `role`, the CA manager reads the shared CAs and sets `may_publish`, and the planner plans with them and sets `publishes` and `writes`.
+//! A new leader starts in steps, so that it publishes nothing that is older than the work of the
+//! previous one: the election sets `role`, the CA manager reads the shared CAs and sets
+//! `may_publish`, and the planner plans with them and sets `publishes` and `writes`.
 
 use agent_kubernetes::lease::Role;
 use federation_client::PublishStatus;
@@ -29,6 +30,7 @@ impl Leadership {
         } else {
             Role::Leader
         });
+
         Self {
             role,
             may_publish: step(),
@@ -44,7 +46,9 @@ impl Leadership {
         name: &'static str,
         mut task: impl FnMut(DrainWatcher) -> F + Send + 'static,
     ) {
-        let (mut writes, drain) = (self.writes.subscribe(), drain.clone());
+        let mut writes = self.writes.subscribe();
+
+        let drain = drain.clone();
         tasks.spawn(name, async move {
             let terms = async {
                 while run_while(&mut writes, |writes| *writes, async {
@@ -54,6 +58,7 @@ impl Leadership {
                 .is_none()
                 {}
             };
+
             tokio::select! {
                 () = terms => {}
                 () = drain.wait() => {}
@@ -69,6 +74,7 @@ impl Leadership {
     ) {
         let mut role = self.role.subscribe();
         let is_unconfirmed = |role: &Role| *role == Role::UnconfirmedLeader;
+
         loop {
             tokio::select! {
                 displaced = run_while(&mut role, is_unconfirmed, wait_until(&mut status, |status| status.is_displaced)) => {

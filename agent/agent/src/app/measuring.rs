@@ -1,4 +1,5 @@
-//! Reports the cluster's measurements to the federation servers: links, gateways, Envoys, requests, demand and failures.
+//! Reports the cluster's measurements to the federation servers: links, gateways, Envoys, requests,
+//! demand and failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use agent_xds::{NodeStatus, TrafficCollector};
 use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
+use federation_model::health::FailureKind;
 use federation_model::measurements::{GatewayState, Measurements, ProxyState};
 use federation_model::traffic::TrafficReport;
 use federation_model::{DrainScope, Link};
@@ -29,7 +31,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 /// How long changes are collected before they are reported.
 const DELAY: Duration = Duration::from_millis(100);
-/// A replaced gateway has a new name. The old one is reported for this time, or until another one is connected.
+/// A replaced gateway has a new name. The old one is reported for this time, or until another one
+/// is connected.
 const REPORTED_AFTER_DISCONNECT: Duration = Duration::from_secs(60);
 
 /// The sources of the measurements.
@@ -49,12 +52,12 @@ impl Measuring {
     pub(super) async fn run(mut self, drain: DrainWatcher) {
         let mut last = Instant::now();
         let mut inputs = Arc::clone(&self.status.failover_inputs.borrow());
-        let (mut connected, mut failures) = (BTreeMap::new(), LastingFailures::default());
-        let (mut load, mut demand, mut emptied) = (
-            self.status.loads.subscribe(),
-            Arc::default(),
-            BTreeMap::new(),
-        );
+        let mut connected = BTreeMap::new();
+        let mut failures = LastingFailures::default();
+        let mut load = self.status.loads.subscribe();
+        let mut demand = Arc::default();
+        let mut emptied = BTreeMap::new();
+
         loop {
             let demand_changed = async {
                 sleep_until(last + DEMAND_INTERVAL).await;
@@ -63,6 +66,7 @@ impl Measuring {
             let have_gateways_changed = |statuses: &BTreeMap<_, _>| {
                 connections(statuses) != connected || emptied_drains(statuses) != emptied
             };
+
             tokio::select! {
                 () = sleep_until(last + INTERVAL) => {}
                 Ok(()) = self.status.failover_inputs.changed() => {}
@@ -71,12 +75,16 @@ impl Measuring {
                 () = self.traffic.failures_changed() => {}
                 () = drain.wait() => return,
             }
+
             sleep(DELAY).await;
             let statuses = self.status.gateways.all();
-            (connected, emptied) = (connections(&statuses), emptied_drains(&statuses));
+            connected = connections(&statuses);
+            emptied = emptied_drains(&statuses);
             demand = Arc::clone(&load.borrow().total);
+
             let interval_ms = u32::try_from(last.elapsed().as_millis()).unwrap_or(u32::MAX);
             last = Instant::now();
+
             let earlier = std::mem::replace(
                 &mut inputs,
                 Arc::clone(&self.status.failover_inputs.borrow_and_update()),
@@ -84,22 +92,34 @@ impl Measuring {
             inputs
                 .recovered(&earlier)
                 .for_each(|cluster| self.traffic.recovered(cluster));
+
             let nodes = self.status.xds.nodes();
             let missing = self
                 .status
                 .kubernetes
                 .as_ref()
                 .map(|status| report_limits::pods(&status.pods_without_sidecar.borrow()));
+
             let ir = self
                 .status
                 .ir
                 .as_ref()
                 .and_then(|mesh| Some(mesh.borrow().clone()?.ir));
+
             let mut links = link_samples(&self.probes, Instant::now());
             for (cluster, sample) in &mut links {
                 // The dashboard shows an outage only when failover has confirmed it.
                 sample.reachable |= inputs.links.get(cluster).is_some_and(Link::is_reachable);
             }
+
+            let mut present = self.status.failures();
+            if let Some(replicas) = &self.replicas {
+                present
+                    .entry(FailureKind::WatchesFailing)
+                    .or_default()
+                    .extend(replicas.missing_followers());
+            }
+
             let measurements = Measurements {
                 version: build_info::version().to_owned(),
                 agents: BTreeMap::new(),
@@ -114,7 +134,7 @@ impl Measuring {
                 },
                 proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
                 policy_problems: policy_problems(&self.status),
-                failures: failures.update(self.status.failures(), last),
+                failures: failures.update(present, last),
                 pods_without_sidecar: missing.unwrap_or_default(),
                 rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
                 access: ir
@@ -124,10 +144,12 @@ impl Measuring {
                 demand: BTreeMap::clone(&demand),
                 drained_connections: drained_connections(&statuses),
             };
+
             let of_cluster = match &self.replicas {
                 Some(replicas) => replicas.merge(measurements),
                 None => Some(measurements),
             };
+
             // The client takes no reports after the end of a term, or without a server.
             if let Some(measurements) = of_cluster
                 && let Err(SendTimeoutError::Closed(_)) =
@@ -141,7 +163,8 @@ impl Measuring {
 
 /// The security policies that are not enforced as written.
 fn policy_problems(status: &StatusPage) -> Vec<String> {
-    let (source, routes) = (status.source.borrow(), status.route_problems.borrow());
+    let source = status.source.borrow();
+    let routes = status.route_problems.borrow();
     let problems = source
         .problems
         .iter()
@@ -158,7 +181,8 @@ fn connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String, b
         .collect()
 }
 
-/// The remaining connections of each drain that all connected gateways have counted. A partial sum could report zero too early.
+/// The remaining connections of each drain that all connected gateways have counted. A partial sum
+/// could report zero too early.
 fn drained_connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<DrainScope, u32> {
     let counts = || {
         statuses
@@ -166,12 +190,14 @@ fn drained_connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<D
             .filter(|it| it.open_watches > 0)
             .map(|it| &it.drained_connections)
     };
+
     let sum = |scope: &DrainScope| {
         let open = counts().try_fold(0_u32, |sum, counts| {
             Some(sum.saturating_add(*counts.get(scope)?))
         })?;
         Some((scope.clone(), open))
     };
+
     counts()
         .take(1)
         .flat_map(BTreeMap::keys)
@@ -202,11 +228,13 @@ fn proxy_states(
             },
         )
     };
+
     let mut by_name: BTreeMap<_, _> = nodes.into_iter().map(state).collect();
     for name in delaying_rotation {
         let problem = "delays a CA rotation: it has not confirmed the new certificates; restart it";
         by_name.entry(name.clone()).or_default().problem = Some(problem.to_owned());
     }
+
     report_limits::proxies(&by_name)
 }
 
@@ -216,11 +244,13 @@ fn gateway_states(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String
         let age = status.disconnected_at.map(|at| at.elapsed());
         age.is_none_or(|age| !any_connected || age < REPORTED_AFTER_DISCONNECT)
     };
+
     let state = |status: &GatewayStatus| GatewayState {
         version: status.program_version.clone(),
         connected: status.open_watches > 0,
         problems: status.problems.clone(),
     };
+
     let current = statuses.iter().filter(|(_, status)| is_current(status));
     current
         .map(|(name, status)| (name.clone(), state(status)))
@@ -244,6 +274,7 @@ mod tests {
                     .iter()
                     .map(|open| (DrainScope::Cluster, *open))
                     .collect();
+
                 let open_watches = *open_watches;
                 (
                     index.to_string(),
@@ -254,6 +285,7 @@ mod tests {
                     },
                 )
             };
+
             let sums = drained_connections(&gateways.iter().enumerate().map(status).collect());
             assert_eq!(
                 sums.get(&DrainScope::Cluster).copied(),
@@ -270,16 +302,20 @@ mod tests {
             disconnected_at,
             ..GatewayStatus::default()
         };
+
         let stopped = status(0, Some(Instant::now()));
         let mut statuses = BTreeMap::from([("a".to_owned(), stopped)]);
+
         let reported = |statuses: &BTreeMap<_, _>| -> Vec<(String, bool)> {
             gateway_states(statuses)
                 .into_iter()
                 .map(|(name, gateway)| (name, gateway.connected))
                 .collect()
         };
+
         tokio::time::advance(REPORTED_AFTER_DISCONNECT * 2).await;
         assert_eq!(reported(&statuses), [("a".to_owned(), false)]);
+
         statuses.insert("b".to_owned(), status(1, None));
         assert_eq!(reported(&statuses), [("b".to_owned(), true)]);
     }

@@ -40,7 +40,8 @@ pub(super) struct MeshChannels {
     pub(super) ingress: IngressInputs,
 }
 
-/// Starts to fetch JWKS. `None` if neither sidecars nor standalone Envoys are in the mesh. `objects` is set on Kubernetes.
+/// Starts to fetch JWKS. `None` if neither sidecars nor standalone Envoys are in the mesh.
+/// `objects` is set on Kubernetes.
 pub(super) fn start(
     config: &Config,
     data: &Arc<DataDir>,
@@ -51,6 +52,7 @@ pub(super) fn start(
     let Some(settings) = config.mesh_settings() else {
         return Ok(None);
     };
+
     let (keys, keys_seen) = watch::channel(jwks::saved::load(data));
     tasks.spawn(
         "saved JWKS",
@@ -61,6 +63,7 @@ pub(super) fn start(
             drain.clone(),
         ),
     );
+
     tasks.spawn(
         "JWKS",
         jwks::follow(
@@ -70,5 +73,6 @@ pub(super) fn start(
             drain.clone(),
         ),
     );
+
     Ok(Some(MeshPlanner::new(settings, objects, keys_seen)))
 }

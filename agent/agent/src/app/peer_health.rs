@@ -1,7 +1,8 @@
-//! Tracks the links to other clusters, this cluster's failover policies and the load of its clients.
+//! Tracks the links to other clusters, this cluster's failover policies and the load of its
+//! clients.
 //!
-//! The plan uses them at once, with or without a connection to the servers. The servers receive them to explain the
-//! routing of this cluster.
+//! The plan uses them at once, with or without a connection to the servers. The servers receive
+//! them to explain the routing of this cluster.
 
 mod links;
 
@@ -23,13 +24,14 @@ use crate::control::probes::{
 };
 use crate::load::{LoadState, Loads};
 
-/// Time without a message from a server after which the view counts as outdated. Servers send one each second, and an election is shorter.
+/// Time without a message from a server after which the view counts as outdated. Servers send one
+/// each second, and an election is shorter.
 const DISCONNECTED_AFTER: Duration = Duration::from_secs(5);
 /// How often a disconnected agent checks whether it is connected again.
 const RECONNECT_CHECK: Duration = Duration::from_secs(1);
 
-/// The time of the clusterset: the last time received from the leader plus the time since then. The local time before
-/// the first message from a server.
+/// The time of the clusterset: the last time received from the leader plus the time since then. The
+/// local time before the first message from a server.
 #[derive(Debug, Clone)]
 pub(super) struct ClustersetClock(pub(super) Arc<OnceLock<AgentHandle>>);
 
@@ -44,6 +46,7 @@ impl ClustersetClock {
                     .plus(millis(watch.last_message_at?.elapsed())),
             )
         });
+
         let local_time = || {
             UnixMillis(
                 SystemTime::now()
@@ -96,8 +99,8 @@ impl PeerHealthTracker {
         self.clock.now()
     }
 
-    /// The context for the next plan. Returns the previous inputs by pointer if they did not change; jitter of a link
-    /// is not a change.
+    /// The context for the next plan. Returns the previous inputs by pointer if they did not
+    /// change; jitter of a link is not a change.
     pub(super) fn update(&mut self, policies: &Policies) -> FailoverContext {
         let now = self.clock.now();
         let measurements = best_measurements(&self.reports.borrow_and_update(), Instant::now());
@@ -106,6 +109,7 @@ impl PeerHealthTracker {
             .links
             .update(&last.links, &measurements, Instant::now(), now);
         let same_policies = *policies == self.policies;
+
         if links != last.links || !same_policies {
             let effective = if same_policies {
                 last.policies.clone()
@@ -113,6 +117,7 @@ impl PeerHealthTracker {
                 policy::effective_policies(policies)
             };
             self.policies.clone_from(policies);
+
             let reported = FailoverInputs {
                 links: links.clone(),
                 policies: policy::reported(&effective),
@@ -123,9 +128,11 @@ impl PeerHealthTracker {
                 policies: effective,
             });
         }
+
         let unreachable = unreachable_gateways(&self.reports.borrow(), Instant::now());
         self.is_disconnected = self.disconnected_at() <= Instant::now();
         self.loads = Arc::clone(&self.load_state.borrow().loads);
+
         FailoverContext {
             inputs: Arc::clone(&self.inputs),
             loads: Arc::clone(&self.loads),
@@ -145,17 +152,19 @@ impl PeerHealthTracker {
         last_message_at.unwrap_or(self.started) + DISCONNECTED_AFTER
     }
 
-    /// Waits for a new report or load, for the expiry of a report or link, until the clusterset's time is `deadline`, or until the connection to the
-    /// servers may have changed.
+    /// Waits for a new report or load, for the expiry of a report or link, until the clusterset's
+    /// time is `deadline`, or until the connection to the servers may have changed.
     pub(super) async fn changed(&mut self, deadline: Option<UnixMillis>) {
         let expiry = next_expiry(&self.reports.borrow(), Instant::now());
         let expiry = expiry.into_iter().chain(self.links.next_change()).min();
         let wait = deadline.map(|at| Duration::from_millis(at.since(self.clock.now())));
+
         let check_at = if self.is_disconnected {
             Instant::now() + RECONNECT_CHECK
         } else {
             self.disconnected_at()
         };
+
         tokio::select! {
             () = sleep_until(check_at) => {}
             Ok(()) = self.reports.changed() => {}

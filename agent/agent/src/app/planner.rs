@@ -1,7 +1,8 @@
-//! Computes and applies a new plan whenever the cluster's objects, the view of the federation or the links change.
+//! Computes and applies a new plan whenever the cluster's objects, the view of the federation or
+//! the links change.
 //!
-//! Changes that arrive during planning are part of the next plan. Changed exports are published before the local plan
-//! is computed, because they take longer to reach other clusters.
+//! Changes that arrive during planning are part of the next plan. Changed exports are published
+//! before the local plan is computed, because they take longer to reach other clusters.
 
 mod kubernetes;
 mod local_paths;
@@ -123,53 +124,62 @@ impl PlanInputs {
 impl Planner {
     /// Runs until the drain. Releases `ready` after the first plan.
     ///
-    /// The first plan waits for a view of the federation: without one, DNS would deny existing names, and proxies
-    /// would remove their configuration.
+    /// The first plan waits for a view of the federation: without one, DNS would deny existing
+    /// names, and proxies would remove their configuration.
     pub(super) async fn run(mut self, ready: ReadinessGate, drain: DrainWatcher) {
         let mut ready = Some(ready);
         let mut planned: Option<PlanInputs> = None;
         let mut budget = super::import_budget::ImportBudget::default();
+
         // When to re-plan without new input.
         let mut replan_at: Option<UnixMillis> = None;
-        let (mut role, mut may_publish) = (
-            self.leadership.role.subscribe(),
-            self.leadership.may_publish.subscribe(),
-        );
+        let mut role = self.leadership.role.subscribe();
+        let mut may_publish = self.leadership.may_publish.subscribe();
+
         loop {
             let started = Instant::now();
+
             // Read before the trust configuration, which a new leader updates first.
             let publishes = *may_publish.borrow_and_update();
             let source = Arc::clone(&self.source.borrow_and_update());
+
             // Read before the view, so that a view is never taken for confirmed too early.
             let view_confirmed = self
                 .kubernetes
                 .as_mut()
                 .is_some_and(KubernetesPlanner::is_view_confirmed);
             let view = Arc::clone(&self.view.borrow_and_update());
+
             self.local_views
                 .set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
             let local =
                 self.local_views
                     .get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
+
             // After the shared policies are read: they also apply if their export is left out.
             let view = budget.admit(&view, &self.plan_config.cluster);
             let trust = self.apply_trust();
             let failover = self.peer_health.update(&source.objects.policies);
-            if self.publish(&view, &local) | send_if_changed(&self.leadership.publishes, publishes)
-            {
+
+            let has_new_publication = self.publish(&view, &local);
+            let has_new_role = send_if_changed(&self.leadership.publishes, publishes);
+            if has_new_publication || has_new_role {
                 // Lets the publisher, which was woken on this thread, run before planning.
                 yield_now().await;
             }
+
             self.metrics.source_changed(&source);
+
             let has_new_ports = self
                 .kubernetes
                 .as_mut()
                 .is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
-            if self.update_plan_config(&source, &local) | self.update_local_paths().await
-                || has_new_ports
-            {
+            let has_new_config = self.update_plan_config(&source, &local);
+            let has_new_paths = self.update_local_paths().await;
+            if has_new_ports || has_new_config || has_new_paths {
                 planned = None;
             }
+
             let inputs = PlanInputs {
                 view,
                 local,
@@ -184,29 +194,39 @@ impl Planner {
             let changed = !planned
                 .as_ref()
                 .is_some_and(|planned| planned.is_same(&inputs));
-            let (view, local) = (Arc::clone(&inputs.view), Arc::clone(&inputs.local));
+            let view = Arc::clone(&inputs.view);
+            let local = Arc::clone(&inputs.local);
+
             if view.revision != Revision(0) && (due || changed) {
                 if let Some(kubernetes) = &mut self.kubernetes {
                     kubernetes.restore_ports(&drain).await;
                     // That may have waited for the first list of the gateways.
                     self.update_local_paths().await;
                 }
+
                 replan_at = self.plan(&inputs, &failover, started);
                 planned = Some(inputs);
                 ready.take();
+
                 // Lets the xDS and gateway streams run first.
                 yield_now().await;
             }
-            if let Some((mesh, config)) = self.mesh.as_mut().zip(self.data_plane.current()) {
+
+            if let Some(mesh) = &mut self.mesh
+                && let Some(config) = self.data_plane.current()
+            {
                 mesh.publish(&source, &config, started);
                 yield_now().await;
             }
+
             if let Some(kubernetes) = &mut self.kubernetes {
                 kubernetes.update_controller(&self.plan_config, &view, &local, view_confirmed);
             }
+
             let writes = role.borrow_and_update().writes() && publishes;
             send_if_changed(&self.leadership.writes, writes);
             self.metrics.set_leader(writes);
+
             tokio::select! {
                 Ok(()) = role.changed() => {}
                 Ok(()) = may_publish.changed() => {}
@@ -227,7 +247,8 @@ impl Planner {
         }
     }
 
-    /// On Kubernetes, only services in existing namespaces are imported, and they have derived Services. Returns whether that changed.
+    /// Copies the namespaces and the derived Services into the settings of the plan, and returns
+    /// whether they changed. On Kubernetes, only services in existing namespaces are imported.
     fn update_plan_config(&mut self, source: &SourceState, local: &LocalView) -> bool {
         let Some(kubernetes) = self
             .kubernetes
@@ -236,26 +257,32 @@ impl Planner {
         else {
             return false;
         };
-        let (objects, config) = (&source.objects, &mut self.plan_config);
+
+        let objects = &source.objects;
+        let config = &mut self.plan_config;
         let mut pod_access =
             kubernetes
                 .pod_access
                 .update(source, local, &config.vip_view, Instant::now().into());
+
         if *self.has_earlier_replica.borrow_and_update() {
             pod_access = pod_access.for_earlier_release();
         }
+
         if config.namespaces.as_ref() == Some(&objects.namespaces)
             && config.pod_access == pod_access
         {
             return false;
         }
+
         let config = Arc::make_mut(config);
-        (config.namespaces, config.pod_access) = (Some(objects.namespaces.clone()), pod_access);
+        config.namespaces = Some(objects.namespaces.clone());
+        config.pod_access = pod_access;
         true
     }
 
-    /// Switches the signing CA before gateways and proxies receive the new bundle: the certificates that they request
-    /// then are issued by the new CA.
+    /// Switches the signing CA before gateways and proxies receive the new bundle: the certificates
+    /// that they request then are issued by the new CA.
     fn apply_trust(&mut self) -> Arc<ClusterTrust> {
         let trust = Arc::clone(&self.trust.borrow_and_update());
         if self.plan_config.bundle.as_ref() != Some(&trust.bundle) {
@@ -273,12 +300,14 @@ impl Planner {
             &self.gateway_hosts,
             view,
         );
+
         let bundle = self.plan_config.bundle.clone();
         let support = GatewaySupport {
             lists_endpoints: *self.lists_endpoints.borrow_and_update(),
             knows_paths: *self.knows_paths.borrow_and_update(),
         };
         let hosts = Arc::clone(&self.ingress_hosts.borrow_and_update());
+
         let publication = publication::build(
             &self.config,
             &self.instance,
@@ -288,6 +317,7 @@ impl Planner {
             local,
             support,
         );
+
         self.local.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, local);
             *last = Arc::clone(local);
@@ -310,8 +340,10 @@ impl Planner {
             hosts,
             ..
         } = inputs;
+
         let view = &resolve_view(view, hosts, failover);
         let mut desired = self.planner.plan(view, local, &self.plan_config, failover);
+
         if let Some(kubernetes) = &mut self.kubernetes {
             let imported: BTreeSet<_> = desired
                 .clusterset
@@ -320,7 +352,9 @@ impl Planner {
                 .chain(desired.clusterset.udp_imports.keys())
                 .collect();
             let ports = kubernetes.assign_ports(imported.iter().copied(), view);
-            // The plan contains the assigned ports. They change only when a port is imported or no longer imported.
+
+            // The plan contains the assigned ports. They change only when a port is imported or no
+            // longer imported.
             if !self
                 .plan_config
                 .listen_ports
@@ -331,6 +365,7 @@ impl Planner {
                 desired = self.planner.plan(view, local, &self.plan_config, failover);
             }
         }
+
         let DesiredState {
             dns,
             clusterset,
@@ -338,12 +373,19 @@ impl Planner {
             capacities,
             next_change_at,
         } = desired;
+
         self.loads.set_capacities(capacities);
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.direct = agent_ir::memo::reuse(Some(&kubernetes.direct), direct);
         }
+
         let names = dns.services.len();
-        let bundles = is_rotation_in_progress(view).then(|| clusterset.trust.bundles.clone());
+        let bundles = if is_rotation_in_progress(view) {
+            Some(clusterset.trust.bundles.clone())
+        } else {
+            None
+        };
+
         let sequence = self.data_plane.set(clusterset);
         self.trust_rollout
             .plan_applied(view, trust, bundles, sequence);
@@ -355,10 +397,11 @@ impl Planner {
     }
 }
 
-/// The gateway addresses that other clusters use: the configured ones, or those from the API server.
+/// The gateway addresses that other clusters use: the configured ones, or those from the API
+/// server.
 ///
-/// Until the API server lists a gateway, the addresses of the last run remain published. Otherwise every restart of
-/// the agent would disconnect this cluster.
+/// Until the API server lists a gateway, the addresses of the last run remain published. Otherwise
+/// every restart of the agent would disconnect this cluster.
 pub(super) fn own_gateways(
     config: &Config,
     kubernetes: Option<&mut KubernetesPlanner>,
@@ -369,14 +412,21 @@ pub(super) fn own_gateways(
         addresses: config.gateways.clone(),
         named: config.named_gateways.clone(),
     };
-    let found = match kubernetes {
+
+    let found = if config.connectivity.published.no_inbound {
         // Other clusters would dial these addresses in their own networks.
-        _ if config.connectivity.published.no_inbound => Some(OwnGateways::default()),
-        Some(kubernetes) if configured == OwnGateways::default() => kubernetes.external_gateways(),
-        _ => Some(configured),
+        Some(OwnGateways::default())
+    } else if let Some(kubernetes) = kubernetes
+        && configured == OwnGateways::default()
+    {
+        kubernetes.external_gateways()
+    } else {
+        Some(configured)
     };
+
     hosts.follow(found.as_ref().map_or(&[], |own| &own.named), view);
     let answers = hosts.answers();
+
     match (found, view.clusters.get(&config.cluster)) {
         (Some(found), last) => found.resolve(&answers, last),
         (None, Some(last)) => OwnGateways {

@@ -1,5 +1,5 @@
-//! Forwards the publish state of each export to the MCS controller, which reports it in the status of the
-//! ServiceExport.
+//! Forwards the publish state of each export to the MCS controller, which reports it in the status
+//! of the ServiceExport.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,13 +37,19 @@ pub(super) async fn forward(
         let own = {
             let status = published.borrow_and_update();
             let started = status.synced.is_some() || !status.exports.is_empty();
-            started.then(|| Arc::new(next_states(&states.borrow(), &status.exports)))
+            if started {
+                Some(Arc::new(next_states(&states.borrow(), &status.exports)))
+            } else {
+                None
+            }
         };
+
         let is_publishing = own.is_some();
         send_if_changed(
             &states,
             own.unwrap_or_else(|| last_published(&view.borrow_and_update(), &cluster)),
         );
+
         tokio::select! {
             Ok(()) = view.changed(), if !is_publishing => {}
             changed = published.changed() => if changed.is_err() { return },
@@ -52,7 +58,8 @@ pub(super) async fn forward(
     }
 }
 
-/// A committed export stays committed while an update of it is pending: every endpoint change is an update.
+/// A committed export stays committed while an update of it is pending: every endpoint change is an
+/// update.
 fn next_states(
     last: &BTreeMap<ServiceId, PublishState>,
     items: &BTreeMap<ServiceId, ItemState>,
@@ -67,6 +74,7 @@ fn next_states(
             reason, message, ..
         } => PublishState::Rejected(format!("{reason}: {message}")),
     };
+
     items
         .iter()
         .map(|(id, item)| (id.clone(), next(id, item)))
@@ -99,6 +107,7 @@ mod tests {
         };
         let echo: ServiceId = "demo/echo".parse().unwrap();
         let mut states = BTreeMap::new();
+
         for (item, expected) in [
             (ItemState::Pending, PublishState::Pending),
             (committed.clone(), PublishState::Committed),
@@ -113,6 +122,7 @@ mod tests {
             states = next_states(&states, &items(item));
             assert_eq!(states.get(&echo), Some(&expected));
         }
+
         assert!(next_states(&states, &BTreeMap::new()).is_empty());
     }
 
@@ -121,12 +131,14 @@ mod tests {
         let (status, published) = watch::channel(PublishStatus::default());
         let (states, mut receiver) = watch::channel(PublishStates::default());
         let (trigger, drain) = federation_kit::drain::channel();
+
         let task = tokio::spawn(forward(
             published,
             (watch::channel(Arc::default()).1, "east".parse().unwrap()),
             states,
             drain,
         ));
+
         status.send_modify(|status| status.exports = items(refused()));
         let received = receiver
             .wait_for(|states| !states.is_empty())
@@ -134,6 +146,7 @@ mod tests {
             .unwrap()
             .clone();
         assert_eq!(received.len(), 1);
+
         status.send_modify(|status| status.problem = Some("no server".to_owned()));
         trigger.drain(std::time::Duration::from_secs(5)).await;
         task.await.unwrap();

@@ -1,4 +1,5 @@
-//! Starts what an agent with replicas needs: the election, the link between the replicas, and the copy of the state.
+//! Starts what an agent with replicas needs: the election, the link between the replicas, and the
+//! copy of the state.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -75,12 +76,14 @@ pub(super) struct Replicas {
     pods: watch::Receiver<Option<Vec<SystemPod>>>,
     followers: Followers,
     to_leader: watch::Sender<Measurements>,
-    /// Whether another replica is of a release whose proxies do not know the cluster IPs of imports.
+    /// Whether another replica is of a release whose proxies do not know the cluster IPs of
+    /// imports.
     pub(super) has_earlier_release: watch::Receiver<bool>,
 }
 
 impl Replicas {
-    /// Returns the measurements of the cluster if this replica leads. Otherwise it sends its own to the leader.
+    /// Returns the measurements of the cluster if this replica leads. Otherwise it sends its own to
+    /// the leader.
     pub(super) fn merge(&self, mut own: Measurements) -> Option<Measurements> {
         if !self.role.borrow().publishes() {
             self.to_leader.send_replace(own);
@@ -92,15 +95,49 @@ impl Replicas {
 
     /// See [`Followers::trusted`].
     pub(super) fn trusted(&self) -> Option<Revision> {
-        let pods = self.pods.borrow();
+        self.followers
+            .trusted(self.ready_others()?.iter().map(String::as_str))
+    }
+
+    /// A cause of failure for each replica that serves proxies, but does not report to this leader.
+    /// A replica that cannot read the Lease does not find a new leader, and so cannot report its
+    /// own failures.
+    pub(super) fn missing_followers(&self) -> Vec<String> {
+        if !self.role.borrow().writes() {
+            return Vec::new();
+        }
+
+        let missing = self
+            .ready_others()
+            .into_iter()
+            .flatten()
+            .filter(|name| !self.followers.is_connected(name));
+
+        let advice =
+            "check that it reaches the API server and the other replicas, or delete its pod";
+        missing
+            .map(|name| {
+                format!(
+                    "the view of {name} may be stale: it does not report to the leader; {advice}"
+                )
+            })
+            .collect()
+    }
+
+    /// The names of the other ready replicas. `None` until the pods are listed.
+    fn ready_others(&self) -> Option<Vec<String>> {
         let is_other = |pod: &&SystemPod| {
             pod.is_ready && pod.component == Component::Replica && pod.name != self.name
         };
-        self.followers.trusted(
-            pods.as_ref()?
+
+        Some(
+            self.pods
+                .borrow()
+                .as_ref()?
                 .iter()
                 .filter(is_other)
-                .map(|pod| pod.name.as_str()),
+                .map(|pod| pod.name.clone())
+                .collect(),
         )
     }
 }
@@ -114,17 +151,20 @@ impl ReplicaTasks {
     ) -> Result<Self, Failure> {
         let authorize = Arc::new(AllowOnly(cluster_agent_id(&issuer.trust_domain())));
         let certificate = AgentCertificate::issue(issuer).or_exit(Exit::Io)?;
-        let (identity, alpn) = (certificate.identity(), vec![b"h2".to_vec()]);
+        let identity = certificate.identity();
+        let alpn = vec![b"h2".to_vec()];
         let bundles = SharedBundles::new(BundleSet::from_bundles([&parts.trust.borrow().bundle]).0);
         let server = ServerAuth::Bundles {
             bundles: bundles.clone(),
             authorize: Arc::clone(&authorize) as _,
         };
+
         let tls = client_config(ClientTls {
             identity: Some(identity.clone()),
             server,
             alpn: alpn.clone(),
         });
+
         let server = ServerTls {
             identity,
             bundles: bundles.clone(),
@@ -132,14 +172,17 @@ impl ReplicaTasks {
             authorize,
             alpn,
         };
+
         let metrics =
             HandshakeMetrics::register(registry.sub_registry_with_prefix("isthmus_agent_replicas"));
+
         let incoming = TlsIncoming::bind(
             parts.config.listen,
             server_config(server).or_exit(Exit::Internal)?,
             metrics,
         )
         .await?;
+
         Ok(Self {
             parts,
             certificate,
@@ -149,8 +192,9 @@ impl ReplicaTasks {
         })
     }
 
-    /// Starts all tasks. Call it once the objects are loaded, because a leader publishes them. `trusted` is the revision whose trust
-    /// bundles the gateways and proxies of this replica have applied.
+    /// Starts all tasks. Call it once the objects are loaded, because a leader publishes them.
+    /// `trusted` is the revision whose trust bundles the gateways and proxies of this replica have
+    /// applied.
     pub(super) fn start(
         self,
         trusted: watch::Receiver<Revision>,
@@ -168,8 +212,11 @@ impl ReplicaTasks {
             limits,
             link,
         } = self.parts;
-        let (tasks, drain, role) = (&process.tasks, &process.drain, leadership.role.subscribe());
-        let (client, namespace) = (api.client(), api.namespace().to_owned());
+        let tasks = &process.tasks;
+        let drain = &process.drain;
+        let role = leadership.role.subscribe();
+        let client = api.client();
+        let namespace = api.namespace().to_owned();
         let gate = process
             .readiness
             .register("connection to a federation server");
@@ -221,10 +268,8 @@ impl ReplicaTasks {
         );
         leadership.spawn_writer(process, "state backup", move |_| backup.clone().run());
 
-        let (followers, (to_leader, measurements)) = (
-            Followers::default(),
-            watch::channel(Measurements::default()),
-        );
+        let followers = Followers::default();
+        let (to_leader, measurements) = watch::channel(Measurements::default());
         let service = LeaderService {
             role: role.clone(),
             plane: plane.clone(),
@@ -289,13 +334,15 @@ impl ReplicaState {
         }
     }
 
-    /// If its own pod looks like one of an earlier release, the chart is older than the image, and the pods show nothing.
+    /// If its own pod looks like one of an earlier release, the chart is older than the image, and
+    /// the pods show nothing.
     fn compare_releases(&self, pods: &[SystemPod]) {
         let earlier: Vec<_> = pods
             .iter()
             .filter(|pod| pod.knows_only_vips)
             .map(|pod| &pod.name)
             .collect();
+
         let has_earlier = !earlier.is_empty() && !earlier.contains(&&self.name);
         if send_if_changed(&self.earlier_release, has_earlier) && has_earlier {
             tracing::info!(pods = ?earlier, "imports use only VIPs and gateways while an agent of an earlier release runs");
@@ -308,12 +355,14 @@ impl ReplicaState {
         } else {
             None
         };
+
         tracing::info!(
             role = role.name(),
             leader,
             "the role of this replica has changed"
         );
         let file = self.data.file(LEADER_FILE);
+
         // The file only lets a restarted leader continue while the API server is down.
         let _ = if role.publishes() {
             std::fs::write(file, "")

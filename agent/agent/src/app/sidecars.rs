@@ -76,6 +76,7 @@ impl SidecarTasks {
             .control
             .as_ref()
             .map(|control| control.ca_config_map.clone());
+
         let settings = Settings {
             cluster: config.cluster.clone(),
             trust_domain: config.trust_domain.clone(),
@@ -91,11 +92,13 @@ impl SidecarTasks {
             version: Some(build_info::VERSION.to_owned()),
             user: Default::default(),
         };
+
         let wait_image = sidecars
             .ambient
             .as_ref()
             .map(|ambient| ambient.image.clone());
         let (report, without_sidecar) = mpsc::channel(MAX_EVENTS);
+
         let webhook = InjectionServer::bind(
             sidecars.webhook,
             certificate.clone(),
@@ -105,14 +108,21 @@ impl SidecarTasks {
             report,
             registry,
         );
+
         let webhook = webhook.await?;
-        let ingress = (sidecars.ingress.is_some() || sidecars.read_secrets).then(|| IngressTask {
-            source: source.clone(),
-            translations: mesh.translations.clone(),
-            inputs: mesh.ingress.clone(),
-            settings: settings.clone(),
-            exposure: sidecars.ingress.clone(),
-        });
+
+        let ingress = if sidecars.ingress.is_some() || sidecars.read_secrets {
+            Some(IngressTask {
+                source: source.clone(),
+                translations: mesh.translations.clone(),
+                inputs: mesh.ingress.clone(),
+                settings: settings.clone(),
+                exposure: sidecars.ingress.clone(),
+            })
+        } else {
+            None
+        };
+
         Ok(Self {
             system: kubernetes.namespace.clone(),
             translations: mesh.translations.clone(),
@@ -153,8 +163,13 @@ impl SidecarTasks {
         failures: watch::Sender<BTreeMap<String, String>>,
         process: &Process,
     ) {
-        let (tasks, drain, client) = (&process.tasks, &process.drain, api.client());
-        let (settings, system, for_search) = (self.settings, self.system, client.clone());
+        let tasks = &process.tasks;
+        let drain = &process.drain;
+        let client = api.client();
+        let settings = self.settings;
+        let system = self.system;
+        let for_search = client.clone();
+
         leadership.spawn_writer(process, "pods without sidecar", move |drain| {
             missing_sidecars::run(
                 for_search.clone(),
@@ -164,8 +179,10 @@ impl SidecarTasks {
                 drain,
             )
         });
+
         if self.has_capture_daemon_set {
-            let (client, namespace) = (client.clone(), self.node_namespace.clone());
+            let client = client.clone();
+            let namespace = self.node_namespace.clone();
             leadership.spawn_writer(
                 process,
                 "self-tests of the capture DaemonSet",
@@ -179,10 +196,13 @@ impl SidecarTasks {
                 },
             );
         }
+
         if self.machines.is_some() {
-            let (client, source, translations) =
-                (client.clone(), self.source, self.translations.clone());
+            let client = client.clone();
+            let source = self.source;
+            let translations = self.translations.clone();
             let errors = api.write_errors.clone();
+
             leadership.spawn_writer(process, "endpoints of machines", move |drain| {
                 let errors = errors.reporter("EndpointSlices of machines");
                 machines::slices::run(
@@ -194,9 +214,11 @@ impl SidecarTasks {
                 )
             });
         }
+
         if let Some(ingress) = self.ingress {
             ingress.start(api, leadership, process);
         }
+
         tasks.spawn(
             "namespaces with proxies",
             follow_namespaces(
@@ -206,11 +228,13 @@ impl SidecarTasks {
                 drain.clone(),
             ),
         );
+
         tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
         tasks.spawn(
             "sidecar events",
             pod_events::run(client.clone(), self.without_sidecar),
         );
+
         let registration = Registration {
             name: self.service,
             secret: self.has_replicas.then(|| api.secret(WEBHOOK_SECRET)),
@@ -220,6 +244,7 @@ impl SidecarTasks {
                 .has_replicas
                 .then(|| process.readiness.register("certificate of the webhook")),
         };
+
         let errors = api.write_errors.reporter("configuration of the webhooks");
         tasks.spawn(
             "webhook certificate",
@@ -240,6 +265,7 @@ async fn follow_namespaces(
             .gateways
             .keys()
             .filter_map(|key| key.namespace.parse().ok());
+
         let all = translation
             .mesh
             .pods

@@ -59,6 +59,7 @@ impl Source {
                     sidecars: kubernetes.sidecars.is_some(),
                     snapshot: data.file("objects.snapshot"),
                 };
+
                 let (source, feeds) =
                     KubernetesSource::open(api.client(), options, registry).or_exit(Exit::Io)?;
                 let Feeds {
@@ -67,12 +68,14 @@ impl Source {
                     gateways,
                     mesh,
                 } = feeds;
+
                 let kubernetes = Some(KubernetesFeeds {
                     observed,
                     gateways,
                     mesh,
                     status: source.status(),
                 });
+
                 Ok((
                     Self::Kubernetes(Box::new(source)),
                     SourceFeeds { state, kubernetes },

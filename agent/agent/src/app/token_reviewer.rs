@@ -22,10 +22,12 @@ impl ReviewToken for ApiServerReviewer {
                 .review(token, AUDIENCE)
                 .await
                 .map_err(to_review_error)?;
+
             let namespace = account
                 .namespace
                 .parse()
                 .map_err(|error| TokenReviewError::Invalid(Box::new(error)))?;
+
             Ok(TokenOwner {
                 account: AccountName {
                     namespace,

@@ -1,7 +1,8 @@
-//! Determines up to which revision all local gateways and proxies apply the trust configuration of the federation.
+//! Determines up to which revision all local gateways and proxies apply the trust configuration of
+//! the federation.
 //!
-//! A CA rotation advances when all clusters confirm its last step, so an early confirmation breaks connections.
-//! Without a rotation there is nothing to confirm.
+//! A CA rotation advances when all clusters confirm its last step, so an early confirmation breaks
+//! connections. Without a rotation there is nothing to confirm.
 
 mod cluster;
 
@@ -20,8 +21,8 @@ pub(super) use self::cluster::ClusterConfirmation;
 use crate::ca::ClusterTrust;
 use crate::control::{GatewayStatus, Gateways};
 
-/// How long the agent waits for a disconnected gateway or proxy. It may be restarting with an old configuration.
-/// Longer than the reconnect delay of both.
+/// How long the agent waits for a disconnected gateway or proxy. It may be restarting with an old
+/// configuration. Longer than the reconnect delay of both.
 const RECONNECT_TIME: Duration = Duration::from_secs(10);
 /// How long a step waits for connected proxies. Any pod can open an xDS stream and confirm nothing.
 const PROXY_DEADLINE: Duration = Duration::from_secs(60);
@@ -70,8 +71,8 @@ impl TrustRolloutTracker {
         self.target.subscribe()
     }
 
-    /// Records that a plan for `view` was applied as data-plane configuration `sequence`. `bundles` is `None` while
-    /// no CA is being rotated.
+    /// Records that a plan for `view` was applied as data-plane configuration `sequence`. `bundles`
+    /// is `None` while no CA is being rotated.
     pub(super) fn plan_applied(
         &mut self,
         view: &FederationView,
@@ -85,13 +86,16 @@ impl TrustRolloutTracker {
                 .send_if_modified(|target| target.take().is_some());
             return;
         };
+
         let rotations: BTreeMap<_, _> = view
             .bundles
             .values()
             .filter_map(|bundle| Some((bundle.trust_domain.clone(), bundle.rotation?)))
             .collect();
+
         let signing_ca = trust.signing_ca.id();
         let ca_manager_ready = rotations.get(&trust.bundle.trust_domain).copied() == trust.rotation;
+
         let same_trust = self
             .last
             .as_ref()
@@ -102,6 +106,7 @@ impl TrustRolloutTracker {
             // The last target covers this plan, too.
             return;
         }
+
         let sequence = same_trust.map_or(sequence, |last| last.target.sequence);
         let target = RolloutTarget {
             revision: view.revision,
@@ -109,6 +114,7 @@ impl TrustRolloutTracker {
             signing_ca,
             ca_manager_ready,
         };
+
         self.last = Some(AppliedTrust {
             bundles,
             rotations,
@@ -126,13 +132,15 @@ pub(super) fn is_rotation_in_progress(view: &FederationView) -> bool {
 }
 
 impl RolloutTarget {
-    /// Whether the gateway applied the trust configuration and uses a certificate of the signing CA, or is gone.
+    /// Whether the gateway applied the trust configuration and uses a certificate of the signing
+    /// CA, or is gone.
     fn is_reached_by(&self, gateway: &GatewayStatus) -> bool {
         if gateway.open_watches == 0 {
             return gateway
                 .disconnected_at
                 .is_none_or(|at| at.elapsed() > RECONNECT_TIME);
         }
+
         // Another replica confirms for its own gateways.
         let is_remote = gateway.open_watches == gateway.remote_watches;
         is_remote
@@ -161,10 +169,12 @@ impl RolloutWatcher {
         let confirm = async {
             // After a start, the agent does not know yet which gateways and proxies exist.
             sleep(RECONNECT_TIME).await;
+
             loop {
                 let target = targets
                     .borrow_and_update()
                     .filter(|target| target.ca_manager_ready);
+
                 let step = async {
                     if let Some(target) = target {
                         self.wait_for(target).await;
@@ -173,21 +183,25 @@ impl RolloutWatcher {
                     send_if_changed(&self.delaying, BTreeSet::new());
                     std::future::pending().await
                 };
+
                 tokio::select! {
                     () = step => {}
                     changed = targets.changed() => if changed.is_err() { return },
                 }
             }
         };
+
         tokio::select! {
             () = confirm => {}
             () = drain.wait() => {}
         }
     }
 
-    /// Gateways have no deadline: an operator runs them, and they carry the traffic of all namespaces.
+    /// Gateways have no deadline: an operator runs them, and they carry the traffic of all
+    /// namespaces.
     async fn wait_for(&self, target: RolloutTarget) {
         let start = Instant::now();
+
         loop {
             let mut gateways = self.gateways.all();
             gateways.retain(|_, gateway| !target.is_reached_by(gateway));
@@ -195,9 +209,11 @@ impl RolloutWatcher {
             if gateways.is_empty() && proxies.is_empty() {
                 return;
             }
+
             let is_overdue = gateways.is_empty() && start.elapsed() >= PROXY_DEADLINE;
             let names: BTreeSet<String> = gateways.into_keys().chain(proxies).collect();
             let first = Vec::from_iter(names.iter().take(10).cloned()).join(", ");
+
             if is_overdue {
                 return tracing::warn!(
                     count = names.len(),
@@ -205,6 +221,7 @@ impl RolloutWatcher {
                     "the CA rotation continues without some proxies"
                 );
             }
+
             if start.elapsed() >= REPORT_TIME && self.delaying.borrow().is_empty() {
                 tracing::warn!(
                     count = names.len(),
@@ -212,11 +229,13 @@ impl RolloutWatcher {
                     "gateways or proxies delay the CA rotation"
                 );
             }
+
             let is_late = start.elapsed() >= REPORT_TIME;
             send_if_changed(
                 &self.delaying,
                 if is_late { names } else { BTreeSet::new() },
             );
+
             sleep(if is_late {
                 CHECK_INTERVAL
             } else {

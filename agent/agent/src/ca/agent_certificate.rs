@@ -1,4 +1,5 @@
-//! The agent's certificate in the trust domain of its cluster. Gateways verify it when they connect over TLS.
+//! The agent's certificate in the trust domain of its cluster. Gateways verify it when they connect
+//! over TLS.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -42,7 +43,8 @@ impl AgentCertificate {
         self.identity.clone()
     }
 
-    /// Renews the certificate after half of its lifetime, with jitter, and whenever `trust` changes, until the drain.
+    /// Renews the certificate after half of its lifetime, with jitter, and whenever `trust`
+    /// changes, until the drain.
     pub async fn run(self, mut trust: watch::Receiver<Arc<ClusterTrust>>, drain: DrainWatcher) {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
         loop {
@@ -51,6 +53,7 @@ impl AgentCertificate {
                 Ok(()) = trust.changed() => {}
                 () = drain.wait() => return,
             }
+
             match self.issuer.issue_identity(&self.id) {
                 Ok(identity) => {
                     backoff.reset();
@@ -77,6 +80,7 @@ impl AgentCertificate {
         let remaining = at
             .duration_since(SystemTime::now())
             .unwrap_or(Duration::ZERO);
+
         remaining
             .mul_f64(rand::rng().random_range(0.9..=1.0))
             .max(Duration::from_secs(1))
@@ -96,21 +100,24 @@ mod tests {
         let long = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(100_000));
         let ca = Arc::new(DomainCa::create(&domain, long).unwrap());
         let bundle = Bundle::new(domain, vec![], 1, 1);
+
         let trust = ClusterTrust {
             bundle,
             signing_ca: Arc::clone(&ca),
             rotation: None,
         };
+
         let (_sender, trust) = watch::channel(Arc::new(trust));
         let issuer = Arc::new(LocalCa::new(ca, Duration::from_secs(2)));
         let certificate = AgentCertificate::issue(issuer).unwrap();
         let identity = certificate.identity();
         let first = identity.get().unwrap();
         assert_eq!(first.id().to_string(), "spiffe://east.lab/isthmus/agent");
+
         let (trigger, drain) = federation_kit::drain::channel();
         let task = tokio::spawn(certificate.run(trust, drain));
         let renewed = async || identity.get().filter(|now| now.chain() != first.chain());
-        federation_kit::testing::eventually(Duration::from_secs(60), renewed)
+        federation_testkit::eventually(Duration::from_secs(60), renewed)
             .await
             .unwrap();
         trigger.drain(Duration::from_secs(60)).await;

@@ -1,4 +1,5 @@
-//! Performs the actions that [`CaRotation`] requests, and publishes the trust configuration to the rest of the agent.
+//! Performs the actions that [`CaRotation`] requests, and publishes the trust configuration to the
+//! rest of the agent.
 
 mod task;
 
@@ -24,8 +25,8 @@ pub use task::CaReplication;
 
 /// How often the configured CA files are checked and failed actions are retried.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// A CA stays trusted for this time after its last certificate was replaced, so that pending handshakes can finish.
-/// Equal to the handshake timeout of the gateways.
+/// A CA stays trusted for this time after its last certificate was replaced, so that pending
+/// handshakes can finish. Equal to the handshake timeout of the gateways.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Manages the CA of the cluster's trust domain.
@@ -45,16 +46,16 @@ pub struct CaManager {
     files_problem: Option<String>,
     /// Why the last action failed.
     action_problem: Option<String>,
-    /// The new CA of an aborted rotation. After an aborted rotation, the agent retries only on operator request or
-    /// restart.
+    /// The new CA of an aborted rotation. After an aborted rotation, the agent retries only on
+    /// operator request or restart.
     aborted: Option<CaId>,
     shared_key: SharedKeyCheck,
 }
 
 impl CaManager {
-    /// Loads the CA from the data directory, or obtains one from `source` and stores it. If the configured files
-    /// contain another CA than the data directory, a rotation replaces it later. `published` is the last known bundle
-    /// in the federation. Blocking.
+    /// Loads the CA from the data directory, or obtains one from `source` and stores it. If the
+    /// configured files contain another CA than the data directory, a rotation replaces it later.
+    /// `published` is the last known bundle in the federation. Blocking.
     ///
     /// # Errors
     /// If there is no usable CA.
@@ -65,9 +66,12 @@ impl CaManager {
         published: Option<&Bundle>,
     ) -> Result<Self, CaError> {
         let (current, next) = store::load(&data, domain)?;
-        // Certificates of an expired CA are trusted nowhere, so it is replaced at once instead of by a rotation.
+
+        // Certificates of an expired CA are trusted nowhere, so it is replaced at once instead of
+        // by a rotation.
         let now = i64::try_from(unix_seconds()).unwrap_or(i64::MAX);
         let current = current.filter(|current| current.ca.lifetime().not_after > now);
+
         let current = match (current, source) {
             (Some(current), _) => current,
             (None, CaSource::Files { cert, key }) => {
@@ -87,8 +91,10 @@ impl CaManager {
                 CaSlot::Current.store(&data, command.create_ca(domain).await?)?
             }
         };
+
         let mut rotation = CaRotation::new(current, next);
         let trust = watch::Sender::new(Arc::new(rotation.trust(published, unix_seconds())));
+
         Ok(Self {
             data,
             domain: domain.clone(),
@@ -115,17 +121,19 @@ impl CaManager {
         self.problem.subscribe()
     }
 
-    /// Performs the next action. Returns how long to wait if the action must be delayed. File access blocks here: the
-    /// files are small and rarely written.
+    /// Performs the next action. Returns how long to wait if the action must be delayed. File
+    /// access blocks here: the files are small and rarely written.
     async fn advance(&mut self, published: Option<&Bundle>, replace: bool) -> Option<Duration> {
         let progress = published.and_then(|published| published.rotation);
         if progress.is_none_or(|progress| progress.step != Step::Retiring) {
             self.retiring_since = None;
         }
+
         let action = self.rotation.next_action(progress, replace);
         if action != Action::None && Instant::now() < self.retry_at {
             return None;
         }
+
         let result = match action {
             Action::None => Ok(()),
             Action::ObtainNext => self
@@ -141,9 +149,11 @@ impl CaManager {
                 self.finish(target)
             }
         };
+
         if result.is_err() {
             self.retry_at = Instant::now() + CHECK_INTERVAL;
         }
+
         self.action_problem = result.err().map(|error| chain(&error).to_string());
         self.publish_problem();
         None
@@ -156,6 +166,7 @@ impl CaManager {
             .as_ref()
             .or(self.files_problem.as_ref())
             .cloned();
+
         if send_if_changed(&self.problem, problem.clone())
             && let Some(problem) = problem
         {
@@ -163,8 +174,8 @@ impl CaManager {
         }
     }
 
-    /// Whether to start a rotation without an operator request: the configured files contain another CA, or two
-    /// thirds of the lifetime of a CA from another source have passed.
+    /// Whether to start a rotation without an operator request: the configured files contain
+    /// another CA, or two thirds of the lifetime of a CA from another source have passed.
     fn should_replace(&mut self) -> bool {
         let current = &self.rotation.current.ca;
         let CaSource::Files { cert, key } = &self.source else {
@@ -175,6 +186,7 @@ impl CaManager {
             return self.aborted.is_none()
                 && age >= lifetime.not_after.saturating_sub(lifetime.not_before) / 3 * 2;
         };
+
         let (configured, problem) = match self.read_configured(cert, key) {
             Ok(ca) => (ca.map(|ca| ca.id()), None),
             Err(error) => (None, Some(chain(&error).to_string())),
@@ -185,16 +197,19 @@ impl CaManager {
         replace
     }
 
-    /// Adopts a later certificate for the current key from the configured files, as cert-manager issues it with
-    /// `rotationPolicy: Never`. All issued certificates stay valid, so it needs no rotation. Returns whether there was one.
+    /// Adopts a later certificate for the current key from the configured files, as cert-manager
+    /// issues it with `rotationPolicy: Never`. All issued certificates stay valid, so it needs no
+    /// rotation. Returns whether there was one.
     fn adopt_renewed_certificate(&mut self) -> Result<bool, CaError> {
         let (CaSource::Files { cert, key }, None) = (&self.source, &self.rotation.next) else {
             return Ok(false);
         };
+
         let current = &self.rotation.current.ca;
         let is_renewed = |ca: &DomainCa| {
             ca.id() == current.id() && ca.lifetime().not_after > current.lifetime().not_after
         };
+
         // `should_replace` reports invalid files.
         let Some(renewed) = self
             .read_configured(cert, key)
@@ -204,6 +219,7 @@ impl CaManager {
         else {
             return Ok(false);
         };
+
         let _lock = self.data.lock_identity();
         self.rotation.current = CaSlot::Current.store(&self.data, renewed)?;
         tracing::info!(ca = %self.rotation.current.ca.id(), "adopted the renewed CA certificate");
@@ -227,6 +243,7 @@ impl CaManager {
                 .filter(|configured| configured.id() != current)
                 .ok_or_else(|| CaError::NotReplaced(cert.clone()))?,
         };
+
         tracing::info!(ca = %next.id(), "starting a CA rotation");
         let _lock = self.data.lock_identity();
         CaSlot::Next.store(&self.data, next)
@@ -237,6 +254,7 @@ impl CaManager {
         let Some(next) = self.rotation.next.clone() else {
             return Ok(());
         };
+
         let _lock = self.data.lock_identity();
         let remaining = match target {
             RotationTarget::New => store::promote(&self.data, &next)?,
@@ -246,6 +264,7 @@ impl CaManager {
                 self.rotation.current.clone()
             }
         };
+
         tracing::info!(ca = %remaining.ca.id(), ?target, "finished the CA rotation");
         self.rotation.finish(remaining);
         Ok(())

@@ -1,4 +1,5 @@
-//! Decides, from the progress of the rotation, which CA signs, what the bundle contains and what to do next.
+//! Decides, from the progress of the rotation, which CA signs, what the bundle contains and what to
+//! do next.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,11 +28,13 @@ pub struct CaRotation {
 /// The trust configuration of this cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterTrust {
-    /// The bundle of the cluster's trust domain: published to the federation, and used by local gateways and proxies.
+    /// The bundle of the cluster's trust domain: published to the federation, and used by local
+    /// gateways and proxies.
     pub bundle: Bundle,
     /// Issues certificates.
     pub signing_ca: Arc<DomainCa>,
-    /// The progress of the rotation that this configuration is based on. `None` while the key of the new CA is missing.
+    /// The progress of the rotation that this configuration is based on. `None` while the key of
+    /// the new CA is missing.
     pub rotation: Option<Progress>,
 }
 
@@ -100,7 +103,8 @@ impl CaRotation {
 
     /// Replaces the CAs by those that another replica has stored.
     pub fn reload(&mut self, current: StoredCa, next: Option<StoredCa>) {
-        (self.current, self.next) = (current, next);
+        self.current = current;
+        self.next = next;
     }
 
     /// The CA that signs, and the other one. The next CA signs only after all clusters trust it.
@@ -108,8 +112,10 @@ impl CaRotation {
         let Some(next) = &self.next else {
             return (&self.current, None);
         };
+
         let is_trusted =
             |ca: &StoredCa| published.is_some_and(|bundle| bundle.authorities.contains(&ca.anchor));
+
         match published.and_then(|published| published.rotation) {
             Some(Progress {
                 step: Step::Distributed | Step::Active | Step::Retiring,
@@ -123,12 +129,14 @@ impl CaRotation {
 
     /// The present trust configuration. `published` is the bundle in the federation.
     ///
-    /// Every changed bundle gets a higher sequence than all previous ones. `now`, in seconds since the epoch, ensures
-    /// this even if neither the agent nor the federation remembers the previous sequence.
+    /// Every changed bundle gets a higher sequence than all previous ones. `now`, in seconds since
+    /// the epoch, ensures this even if neither the agent nor the federation remembers the previous
+    /// sequence.
     pub fn trust(&mut self, published: Option<&Bundle>, now: u64) -> ClusterTrust {
         let progress = published.and_then(|published| published.rotation);
         self.retired
             .extend(published.iter().flat_map(|published| &published.retired));
+
         if let Some(published) = published
             && progress.is_some_and(|progress| progress.step == Step::Retiring)
             && self.next.is_none()
@@ -140,6 +148,7 @@ impl CaRotation {
                     .ca_ids(&published.trust_domain),
             );
         }
+
         let (signer, other) = self.signer(published);
         let authorities: Vec<_> = std::iter::once(signer)
             .chain(other)
@@ -147,6 +156,7 @@ impl CaRotation {
             .collect();
         let domain = signer.ca.domain().clone();
         let ids = self.ids();
+
         let bundle = |sequence| Bundle {
             incoming: self.next.as_ref().map(|next| next.ca.id()),
             retired: self
@@ -157,18 +167,22 @@ impl CaRotation {
                 .collect(),
             ..Bundle::new(domain.clone(), authorities.clone(), sequence, REFRESH_HINT)
         };
+
         let last = self
             .last_bundle
             .iter()
             .chain(published)
             .max_by_key(|last| last.sequence);
+
         let bundle = match last {
             Some(last) if is_unchanged(last, &bundle(last.sequence)) => bundle(last.sequence),
             Some(last) => bundle(now.max(last.sequence.saturating_add(1))),
             None => bundle(now.max(1)),
         };
+
         let signing_ca = Arc::clone(&signer.ca);
         self.last_bundle = Some(bundle.clone());
+
         let is_incoming_known = published
             .and_then(|published| published.incoming)
             .is_none_or(|id| ids.contains(&id));
@@ -178,6 +192,7 @@ impl CaRotation {
         } else {
             None
         };
+
         ClusterTrust {
             bundle,
             signing_ca,

@@ -32,15 +32,14 @@ pub enum CaSource {
     Command(SigningCommand),
 }
 
-/// A command that has a CA certificate signed, for example by Vault, step, cert-manager or `isthmus ca sign`.
+/// A command that has a CA certificate signed, for example by Vault, step, cert-manager or
+/// `isthmus ca sign`.
 ///
 /// It reads a certificate request (PKCS#10, PEM) from standard input and the trust domain from
 /// `ISTHMUS_TRUST_DOMAIN`. It prints the certificate chain up to the root (PEM).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SigningCommand {
-    /// The program.
     pub program: PathBuf,
-    /// Its arguments.
     pub arguments: Vec<String>,
 }
 
@@ -56,14 +55,14 @@ pub enum SigningError {
     /// The command returned an error.
     #[error("{} failed with {status}: {stderr}", program.display())]
     Failed {
-        /// The program.
         program: PathBuf,
         /// Its exit status.
         status: std::process::ExitStatus,
         /// The end of its standard error.
         stderr: String,
     },
-    /// The output is not a CA certificate for the trust domain and the requested key, or no request could be created.
+    /// The output is not a CA certificate for the trust domain and the requested key, or no request
+    /// could be created.
     #[error("the certificate from {} cannot be used", .0.display())]
     Trust(PathBuf, #[source] TrustError),
 }
@@ -80,6 +79,7 @@ impl SigningCommand {
         let output = tokio::time::timeout(TIMEOUT, self.run(domain, &request)).await;
         let output = output.map_err(|_| SigningError::TimedOut(self.program.clone()))?;
         let output = output.map_err(|error| SigningError::Run(self.program.clone(), error))?;
+
         if !output.status.success() {
             let stderr = String::from_utf8_lossy(&output.stderr);
             let skipped = stderr.chars().count().saturating_sub(MAX_STDERR);
@@ -90,6 +90,7 @@ impl SigningCommand {
                 stderr,
             });
         }
+
         DomainCa::from_signed_request(domain, &String::from_utf8_lossy(&output.stdout), key)
             .map_err(unusable)
     }
@@ -103,10 +104,12 @@ impl SigningCommand {
             .stderr(Stdio::piped())
             .kill_on_drop(true)
             .spawn()?;
+
         if let Some(mut input) = child.stdin.take() {
             // A command may end without reading its input. Its status and output decide.
             let _ = input.write_all(request.as_bytes()).await;
         }
+
         child.wait_with_output().await
     }
 }

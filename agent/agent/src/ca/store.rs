@@ -20,6 +20,9 @@ use crate::storage::data_dir::{DataDir, read_if_present, remove_if_present};
 /// Lifetime of a self-signed CA.
 const LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
+/// A copy of a new certificate, which exists while its key and the certificate itself are written.
+const PENDING: &str = "ca-pending.pem";
+
 /// The files of one CA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaSlot {
@@ -34,8 +37,8 @@ pub enum CaSlot {
 pub struct StoredCa {
     /// Certificate chain and key.
     pub ca: Arc<DomainCa>,
-    /// The self-signed certificate of the CA in the bundle. Stored, because re-signing produces a different
-    /// certificate.
+    /// The self-signed certificate of the CA in the bundle. Stored, because re-signing produces a
+    /// different certificate.
     pub anchor: CaCertificate,
 }
 
@@ -45,7 +48,8 @@ pub enum CaError {
     /// A file cannot be read or written.
     #[error("cannot access the CA files")]
     File(#[from] FileError),
-    /// Either the certificate or the key is missing. It is not replaced, because clusters trust the existing CA.
+    /// Either the certificate or the key is missing. It is not replaced, because clusters trust the
+    /// existing CA.
     #[error("{} is missing although {} exists; restore it, or remove both", missing.display(), present.display())]
     Incomplete {
         /// The missing file.
@@ -108,6 +112,7 @@ impl CaPem {
             missing: missing.to_owned(),
             present: present.to_owned(),
         };
+
         match (read_text(cert)?, read_text(key)?) {
             (Some(cert), Some(key)) => Ok(Some(Self { cert, key })),
             (None, Some(_)) => Err(incomplete(cert, key)),
@@ -148,13 +153,17 @@ impl CaSlot {
         let Some(pem) = CaPem::read(&cert, &key)? else {
             return Ok(None);
         };
+
         let ca = Arc::new(pem.parse(domain, &cert)?);
         let stored =
             read_text(&anchor)?.and_then(|text| read_certificates(&text).ok()?.into_iter().next());
-        // A damaged anchor, or the anchor of another CA or of an earlier certificate, is created again.
+
+        // A damaged anchor, or the anchor of another CA or of an earlier certificate, is created
+        // again.
         let is_current = |anchor: &_| {
             lifetime_of(anchor).is_ok_and(|own| own.not_after >= ca.lifetime().not_after)
         };
+
         match stored.filter(|anchor| ca.matches_anchor(anchor) && is_current(anchor)) {
             Some(anchor) => Ok(Some(StoredCa {
                 ca,
@@ -167,15 +176,22 @@ impl CaSlot {
         }
     }
 
-    /// Stores a CA in this slot. The key is written first: after a crash in between, [`CaSlot::load`] reports the
-    /// missing certificate. Blocking.
+    /// Stores a CA in this slot. After a crash, [`load`] completes that for the current CA.
+    /// Blocking.
     ///
     /// # Errors
     /// If a file cannot be written.
     pub fn store(self, data: &DataDir, ca: DomainCa) -> Result<StoredCa, CaError> {
         let [cert, key, anchor] = self.files(data);
+        let pending = data.file(PENDING);
+        files::write_atomic(&pending, ca.chain().to_pem().as_bytes(), 0o644)?;
         files::write_atomic(&key, ca.key_pem().as_bytes(), 0o600)?;
         files::write_atomic(&cert, ca.chain().to_pem().as_bytes(), 0o644)?;
+        remove_if_present(&pending).map_err(|source| CaError::Remove {
+            path: pending,
+            source,
+        })?;
+
         let anchor = create_anchor(&ca, &anchor)?;
         data.identity_changed();
         Ok(StoredCa {
@@ -212,8 +228,8 @@ pub fn promote(data: &DataDir, next: &StoredCa) -> Result<StoredCa, CaError> {
     Ok(next.clone())
 }
 
-/// Loads the current and the next CA. Completes an interrupted [`promote`]. Removes an incomplete next CA, which was
-/// never published. Blocking.
+/// Loads the current and the next CA. Completes an interrupted [`promote`]. Removes an incomplete
+/// next CA, which was never published. Blocking.
 ///
 /// # Errors
 /// If one of them is invalid, or the current CA is incomplete.
@@ -221,6 +237,7 @@ pub fn load(
     data: &DataDir,
     domain: &TrustDomain,
 ) -> Result<(Option<StoredCa>, Option<StoredCa>), CaError> {
+    complete_store(data, domain)?;
     let next = match CaSlot::Next.load(data, domain) {
         Ok(next) => next,
         Err(CaError::Incomplete { .. }) => {
@@ -229,13 +246,30 @@ pub fn load(
         }
         Err(error) => return Err(error),
     };
+
     let [_, key, _] = CaSlot::Current.files(data);
     if let Some(next) = &next
         && read_text(&key)?.is_some_and(|key| key == next.ca.key_pem())
     {
         return Ok((Some(promote(data, next)?), None));
     }
+
     Ok((CaSlot::Current.load(data, domain)?, next))
+}
+
+/// Gives the current key its certificate, if a crash came between the two files.
+fn complete_store(data: &DataDir, domain: &TrustDomain) -> Result<(), CaError> {
+    let path = data.file(PENDING);
+    let Some(pending) = read_text(&path)? else {
+        return Ok(());
+    };
+
+    let [cert, key, _] = CaSlot::Current.files(data);
+    if read_text(&key)?.is_some_and(|key| DomainCa::load(domain, &pending, &key).is_ok()) {
+        files::write_atomic(&cert, pending.as_bytes(), 0o644)?;
+        data.identity_changed();
+    }
+    remove_if_present(&path).map_err(|source| CaError::Remove { path, source })
 }
 
 /// Creates a self-signed CA, not stored yet.
@@ -266,10 +300,45 @@ fn read_text(path: &Path) -> Result<Option<Zeroizing<String>>, CaError> {
     let Some(bytes) = read_if_present(path)? else {
         return Ok(None);
     };
+
     text_of_file(bytes)
         .map(Some)
         .map_err(|source| CaError::Trust {
             path: path.to_owned(),
             source,
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agent_starts_after_a_crash_between_its_ca_key_and_certificate() {
+        let dir = tempfile::tempdir().unwrap();
+        let domain: TrustDomain = "east.lab".parse().unwrap();
+        let data = DataDir::open(
+            dir.path(),
+            &"lab".parse().unwrap(),
+            &"east".parse().unwrap(),
+        )
+        .unwrap();
+        let ca = create(&data, &domain).unwrap();
+        let id = ca.id().to_string();
+
+        // A directory in its place stops the write of the certificate.
+        std::fs::create_dir(data.file("ca.pem")).unwrap();
+        CaSlot::Current.store(&data, ca).unwrap_err();
+        std::fs::remove_dir(data.file("ca.pem")).unwrap();
+        assert_eq!(
+            load(&data, &domain).unwrap().0.unwrap().ca.id().to_string(),
+            id
+        );
+
+        std::fs::remove_file(data.file("ca.pem")).unwrap();
+        assert!(matches!(
+            load(&data, &domain),
+            Err(CaError::Incomplete { .. })
+        ));
+    }
 }

@@ -17,8 +17,8 @@ use crate::ca::ClusterTrust;
 /// A failed renewal is retried after this time.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// A workload that reads its certificate from a directory: `cert.pem` (chain, leaf first), `key.pem` (mode 0600) and
-/// `bundle.pem` (the CA certificates of the cluster's trust domain).
+/// A workload that reads its certificate from a directory: `cert.pem` (chain, leaf first),
+/// `key.pem` (mode 0600) and `bundle.pem` (the CA certificates of the cluster's trust domain).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileWorkload {
     /// The identity in the certificate.
@@ -37,8 +37,8 @@ enum WorkloadError {
 }
 
 impl FileWorkload {
-    /// Writes the files at start, after half of the certificate's lifetime, and whenever the trust configuration
-    /// changes, until the drain.
+    /// Writes the files at start, after half of the certificate's lifetime, and whenever the trust
+    /// configuration changes, until the drain.
     pub async fn maintain_files(
         self,
         issuer: Arc<dyn CertificateIssuer>,
@@ -60,6 +60,7 @@ impl FileWorkload {
                     RETRY_DELAY
                 }
             };
+
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
                 Ok(()) = trust.changed() => {}
@@ -139,11 +140,15 @@ mod tests {
             let identity = Identity::from_pem(&read("cert.pem")?, &read("key.pem")?).ok()?;
             let (bundles, _) = BundleSet::from_bundles([&trust.bundle]);
             let verified = identity.verify(&bundles, UnixTime::now()).ok()?;
-            (verified.id == id && read("bundle.pem")? == bundle_to_pem(&trust.bundle))
-                .then_some(verified)
+
+            if verified.id == id && read("bundle.pem")? == bundle_to_pem(&trust.bundle) {
+                Some(verified)
+            } else {
+                None
+            }
         };
         let timeout = Duration::from_secs(60);
-        federation_kit::testing::eventually(timeout, async || issued_by(&first).await)
+        federation_testkit::eventually(timeout, async || issued_by(&first).await)
             .await
             .unwrap();
         let mode = std::fs::metadata(directory.path().join("key.pem"))
@@ -154,7 +159,7 @@ mod tests {
         let second = new_trust();
         issuer.replace_ca(Arc::clone(&second.signing_ca));
         sender.send_replace(Arc::clone(&second));
-        federation_kit::testing::eventually(timeout, async || issued_by(&second).await)
+        federation_testkit::eventually(timeout, async || issued_by(&second).await)
             .await
             .unwrap();
         trigger.drain(Duration::from_secs(60)).await;

@@ -49,15 +49,18 @@ async fn execute(
     if self_test {
         return Ok(node_capture::self_test()?);
     }
+
     telemetry::init(&log)?;
     let stop = signal::shutdown()?;
     let client = connect(&ClientOptions::default()).await?;
     tracing::info!(node, "redirecting the connections of pods with a sidecar");
     let (waiting, pods) = watch::channel(BTreeMap::new());
+
     tokio::select! {
         () = node_pods::run(client, node, waiting) => {}
         result = node_capture::run(pods) => result?,
         _signal = stop => {}
     }
+
     Ok(())
 }

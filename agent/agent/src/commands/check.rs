@@ -1,4 +1,5 @@
-//! `isthmus-agent check`: checks whether an agent with this configuration can run here. It changes nothing.
+//! `isthmus-agent check`: checks whether an agent with this configuration can run here. It changes
+//! nothing.
 
 mod report;
 mod source;
@@ -47,16 +48,19 @@ pub(super) async fn run(args: &CheckArgs) -> ExitCode {
             return ExitCode::from(UNKNOWN);
         }
     };
+
     report.step(
         "configuration",
         true,
         format!("{} is valid", args.config.display()),
     );
+
     if let Some(kubernetes) = config.kubernetes() {
         let options = ClientOptions {
             kubeconfig: kubernetes.kubeconfig.clone(),
             context: kubernetes.context.clone(),
         };
+
         let client = match connect(&options).await {
             Ok(client) => client,
             Err(error) => {
@@ -64,6 +68,7 @@ pub(super) async fn run(args: &CheckArgs) -> ExitCode {
                 return ExitCode::from(UNKNOWN);
             }
         };
+
         match probe(&client).await {
             Ok(version) => report.step("api server", true, version),
             Err(error) => {
@@ -71,14 +76,17 @@ pub(super) async fn run(args: &CheckArgs) -> ExitCode {
                 return ExitCode::from(UNKNOWN);
             }
         }
+
         steps::permissions(&client, kubernetes, &mut report).await;
         source::kubernetes(&client, kubernetes, &mut report).await;
         steps::membership(&client, &config, kubernetes, &mut report).await;
     } else {
         source::files(&config, &mut report).await;
     }
+
     steps::ca(&config, &mut report);
     steps::servers(&config, &mut report).await;
+
     if report.is_ok() {
         ExitCode::SUCCESS
     } else {

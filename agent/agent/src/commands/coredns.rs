@@ -1,4 +1,5 @@
-//! `isthmus-agent coredns`: forwards names under `clusterset.local` from the cluster's DNS to the agent.
+//! `isthmus-agent coredns`: forwards names under `clusterset.local` from the cluster's DNS to the
+//! agent.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -24,7 +25,8 @@ use crate::config::Config;
 pub(super) struct CoreDnsArgs {
     #[command(subcommand)]
     action: Action,
-    /// The agent's configuration file, for the connection to the API server and the agent's namespace
+    /// The agent's configuration file, for the connection to the API server and the agent's
+    /// namespace
     #[arg(long, value_name = "FILE", global = true)]
     config: Option<PathBuf>,
     /// The Service of the agent's DNS server [default: isthmus-dns in the configured namespace]
@@ -55,7 +57,8 @@ enum Action {
         #[arg(long, value_name = "IP,...", value_delimiter = ',')]
         bind: Vec<String>,
     },
-    /// Add the stub zone to CoreDNS, kube-dns or the DNS operator of OpenShift; the rest does not change
+    /// Add the stub zone to CoreDNS, kube-dns or the DNS operator of OpenShift; the rest does not
+    /// change
     Apply,
     /// Remove the stub zone
     Remove,
@@ -96,15 +99,15 @@ async fn execute(args: &CoreDnsArgs) -> anyhow::Result<String> {
     } else {
         RestartPolicy::IfNeeded
     };
+
     Ok(match &args.action {
         Action::Print { backend, bind } => {
-            let (dns, listen) = (
-                dns_address(args).await?,
-                Listen {
-                    port: 53,
-                    bind: bind.join(" "),
-                },
-            );
+            let dns = dns_address(args).await?;
+            let listen = Listen {
+                port: 53,
+                bind: bind.join(" "),
+            };
+
             match backend {
                 Backend::Corefile => coredns::stub_zone(dns, &listen),
                 Backend::CorednsCustom => coredns::custom_patch(dns, &listen),
@@ -129,7 +132,8 @@ async fn execute(args: &CoreDnsArgs) -> anyhow::Result<String> {
     })
 }
 
-/// An empty input is an error: values with only the stub zone would stop all other names from resolving.
+/// An empty input is an error: values with only the stub zone would stop all other names from
+/// resolving.
 fn read_corefile() -> anyhow::Result<String> {
     let corefile =
         std::io::read_to_string(std::io::stdin()).context("cannot read standard input")?;
@@ -158,6 +162,7 @@ async fn client(args: &CoreDnsArgs) -> anyhow::Result<Client> {
             context: args.context.clone(),
         },
     };
+
     Ok(connect(&options).await?)
 }
 
@@ -165,6 +170,7 @@ async fn dns_address(args: &CoreDnsArgs) -> anyhow::Result<IpAddr> {
     if let Some(address) = args.dns_address {
         return Ok(address);
     }
+
     let service = match (&args.dns_service, &args.config) {
         (Some(service), _) => service.clone(),
         (None, Some(file)) => {
@@ -178,5 +184,6 @@ async fn dns_address(args: &CoreDnsArgs) -> anyhow::Result<IpAddr> {
             bail!("give --config FILE, --dns-service NAMESPACE/NAME or --dns-address IP")
         }
     };
+
     Ok(coredns::service_address(&client(args).await?, &service).await?)
 }

@@ -40,7 +40,8 @@ pub(super) struct RawAuthorizer {
     /// Added before the path, for `http`.
     #[serde(default)]
     path_prefix: String,
-    /// Headers of the request that the service receives, for `http`. In all lists, a name can begin or end with `*`.
+    /// Headers of the request that the service receives, for `http`. In all lists, a name can begin
+    /// or end with `*`.
     #[serde(default)]
     request_headers: Vec<String>,
     /// Further headers that it receives, with their values, for `http`.
@@ -74,6 +75,7 @@ pub(super) fn parse(
         if let Err(error) = agent_objects::check_headers(&raw.added_headers) {
             problems.add(&format!("{key}.added_headers"), error);
         }
+
         if raw
             .status_on_failure
             .is_some_and(|status| !Authorizer::is_known_status(status))
@@ -83,6 +85,7 @@ pub(super) fn parse(
                 "is not an HTTP status that Envoy knows",
             );
         }
+
         let protocol = match raw.protocol {
             RawAuthorizerProtocol::Grpc => AuthorizerProtocol::Grpc,
             RawAuthorizerProtocol::Http => AuthorizerProtocol::Http(HttpAuthorizer {
@@ -94,11 +97,15 @@ pub(super) fn parse(
                 refusal_headers: raw.refusal_headers,
             }),
         };
+
         let timeout = Duration::from_millis(raw.timeout_millis.unwrap_or(TIMEOUT_MILLIS).into());
         if timeout.is_zero() {
             problems.add(&format!("{key}.timeout_millis"), "is 0");
         }
-        let (allows_partial, is_raw) = (raw.allow_partial_body, raw.raw_body);
+
+        let allows_partial = raw.allow_partial_body;
+
+        let is_raw = raw.raw_body;
         let authorizer = Authorizer {
             service: service?,
             protocol,
@@ -112,7 +119,9 @@ pub(super) fn parse(
             }),
             clears_route_cache: raw.clear_route_cache,
         };
+
         Some((name, authorizer))
     };
+
     raw.into_iter().filter_map(authorizer).collect()
 }

@@ -16,7 +16,8 @@ use super::problems::Problems;
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawConnectivity {
-    /// Whether other clusters can connect to the east-west gateways. With `false`, the cluster only dials out. Default: true.
+    /// Whether other clusters can connect to the east-west gateways. With `false`, the cluster only
+    /// dials out. Default: true.
     inbound: bool,
     /// Whether this cluster relays for the clusters that name it in `relays`.
     relay: bool,
@@ -26,9 +27,11 @@ pub(super) struct RawConnectivity {
     private_gateways: Vec<String>,
     /// The port of `internal_listen` in the gateways' pods. Only on Kubernetes.
     internal_port: Option<NonZeroU16>,
-    /// The `internal_listen` address of each gateway. Without these or `internal_port`, the cluster accepts no reverse sessions.
+    /// The `internal_listen` address of each gateway. Without these or `internal_port`, the cluster
+    /// accepts no reverse sessions.
     internal_gateways: Vec<String>,
-    /// Whether the agent and the gateways follow `HTTPS_PROXY` and `NO_PROXY` to servers and other clusters. Default: true without `inbound`.
+    /// Whether the agent and the gateways follow `HTTPS_PROXY` and `NO_PROXY` to servers and other
+    /// clusters. Default: true without `inbound`.
     http_proxy: Option<bool>,
 }
 
@@ -67,21 +70,25 @@ impl RawConnectivity {
     ) -> ConnectivityConfig {
         let accepts_reverse_sessions =
             self.internal_port.is_some() || !self.internal_gateways.is_empty();
+
         if self.internal_port.is_some() && !is_on_kubernetes {
             problems.add(
                 "connectivity.internal_port",
                 "is supported only with [source.kubernetes]; use internal_gateways",
             );
         }
+
         if self.relay && !accepts_reverse_sessions {
             problems.add(
                 "connectivity.relay",
                 "requires internal_port or internal_gateways",
             );
         }
+
         if self.relay && !self.inbound {
             problems.add("connectivity.relay", "requires inbound connections");
         }
+
         if self.relays.len() > MAX_RELAYS {
             problems.add(
                 "connectivity.relays",
@@ -91,11 +98,13 @@ impl RawConnectivity {
                 ),
             );
         }
+
         let private = addresses(
             problems,
             "connectivity.private_gateways",
             &self.private_gateways,
         );
+
         let published = Connectivity {
             no_inbound: !self.inbound,
             accepts_reverse_sessions,
@@ -114,7 +123,9 @@ impl RawConnectivity {
                 })
                 .collect(),
         };
-        // Some platforms set the variables in all pods, also where other clusters are reachable only without the proxy.
+
+        // Some platforms set the variables in all pods, also where other clusters are reachable
+        // only without the proxy.
         let http_proxy = if self.http_proxy.unwrap_or(!self.inbound) {
             problems
                 .take("connectivity.http_proxy", HttpProxy::from_env())
@@ -122,11 +133,13 @@ impl RawConnectivity {
         } else {
             None
         };
+
         let internal_gateways = addresses(
             problems,
             "connectivity.internal_gateways",
             &self.internal_gateways,
         );
+
         ConnectivityConfig {
             published,
             internal_port: self.internal_port,
@@ -143,10 +156,12 @@ fn addresses(problems: &mut Problems, key: &str, given: &[String]) -> BTreeSet<S
             format!("{} given, at most {MAX_GATEWAYS} are allowed", given.len()),
         );
     }
+
     let all: BTreeSet<SocketAddr> = given
         .iter()
         .filter_map(|text| problems.parse(key, text))
         .collect();
+
     for address in all
         .iter()
         .filter(|address| address.port() == 0 || address.ip().is_unspecified())
@@ -156,5 +171,6 @@ fn addresses(problems: &mut Problems, key: &str, given: &[String]) -> BTreeSet<S
             format!("{address} is not an address that clients can connect to"),
         );
     }
+
     all
 }

@@ -28,6 +28,7 @@ impl Environment {
                 .ok()
                 .filter(|value| !value.trim().is_empty())
         };
+
         Self {
             pod_ips: read("POD_IPS"),
             pod_namespace: read("POD_NAMESPACE"),
@@ -53,6 +54,7 @@ impl Environment {
                 families.push(family);
             }
         }
+
         Ok(families)
     }
 }

@@ -37,6 +37,7 @@ impl RawGlobalDns {
         let listen = self
             .listen
             .unwrap_or_else(|| (Ipv4Addr::LOCALHOST, 15_054).into());
+
         let mut options = AuthoritativeOptions::new(vec![listen], self.zone, self.name_servers);
         options.ttl_seconds = self.ttl_seconds.unwrap_or(options.ttl_seconds);
         options.responses_per_second = self
@@ -49,12 +50,17 @@ impl RawGlobalDns {
 
 impl RawGlobalHosts {
     pub(super) fn check(self, problems: &mut Problems, is_from_files: bool) -> GlobalHostSettings {
-        let namespaces = (self.namespaces != ["*"]).then(|| {
-            self.namespaces
-                .iter()
-                .filter_map(|it| problems.parse("global_hosts.namespaces", it))
-                .collect()
-        });
+        let namespaces = if self.namespaces == ["*"] {
+            None
+        } else {
+            Some(
+                self.namespaces
+                    .iter()
+                    .filter_map(|it| problems.parse("global_hosts.namespaces", it))
+                    .collect(),
+            )
+        };
+
         GlobalHostSettings {
             namespaces,
             is_from_files,

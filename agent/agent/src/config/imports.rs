@@ -7,12 +7,13 @@ use serde::Deserialize;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ImportsConfig {
-    /// What the name of an import resolves to: `vip` (default), `clusterIP`, or `auto`, which is `clusterIP` unless the
-    /// installation is older than this key.
+    /// What the name of an import resolves to: `vip` (default), `clusterIP`, or `auto`, which is
+    /// `clusterIP` unless the installation is older than this key.
     addresses: Addresses,
     /// Whether imports that have a VIP keep it beside their cluster IP. Default: true.
     keep_vips: bool,
-    /// Whether local clients connect directly to the local pods of all exports, and not only to those with a NetworkPolicy.
+    /// Whether local clients connect directly to the local pods of all exports, and not only to
+    /// those with a NetworkPolicy.
     pub direct: bool,
 }
 

@@ -1,4 +1,5 @@
-//! The table `[source.kubernetes]`, and `[control]` and `[gateway]`, which are valid only together with it.
+//! The table `[source.kubernetes]`, and `[control]` and `[gateway]`, which are valid only together
+//! with it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -43,8 +44,8 @@ pub struct KubernetesConfig {
     pub gateway_service: ServiceId,
     /// The Service of the agent's DNS server.
     pub dns_service: ServiceId,
-    /// Whether the MCS controller runs. Without it, the agent does not write ServiceImports, EndpointSlices or
-    /// conditions.
+    /// Whether the MCS controller runs. Without it, the agent does not write ServiceImports,
+    /// EndpointSlices or conditions.
     pub write: bool,
     /// How pods without a proxy reach imports.
     pub imports: ImportsConfig,
@@ -80,6 +81,7 @@ impl KubernetesConfig {
             .sidecars
             .iter()
             .flat_map(|sidecars| &sidecars.root_namespaces);
+
         let root: RootNamespaces = [&self.namespace]
             .into_iter()
             .chain(added)
@@ -88,6 +90,7 @@ impl KubernetesConfig {
         let Some(sidecars) = self.sidecars.clone() else {
             return root.into();
         };
+
         MeshSettings {
             root,
             ingress_namespace: sidecars.ingress.is_some().then(|| self.namespace.clone()),
@@ -136,6 +139,7 @@ impl FromStr for AccountName {
         if !is_object_name(name) {
             return Err(invalid());
         }
+
         Ok(Self {
             namespace,
             name: name.to_owned(),
@@ -157,6 +161,7 @@ fn is_object_name(text: &str) -> bool {
     let is_inner = |byte: u8| {
         byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.')
     };
+
     text.len() <= 253
         && text.bytes().all(is_inner)
         && is_edge(text.bytes().next())
@@ -180,13 +185,15 @@ pub(super) struct RawKubernetes {
     /// How pods without a proxy reach imports.
     #[serde(default)]
     imports: ImportsConfig,
-    /// Whether the agent adds `clusterset.local` to the configuration of the cluster's DNS, and keeps it there.
+    /// Whether the agent adds `clusterset.local` to the configuration of the cluster's DNS, and
+    /// keeps it there.
     #[serde(default)]
     manage_coredns: bool,
     /// Whether it restarts the CoreDNS pods instead of waiting for a reload.
     #[serde(default)]
     restart_coredns: bool,
-    /// Whether the agent reports a problem if the cluster's DNS does not forward `clusterset.local`. Default: true.
+    /// Whether the agent reports a problem if the cluster's DNS does not forward
+    /// `clusterset.local`. Default: true.
     #[serde(default = "yes")]
     check_dns: bool,
 }
@@ -200,7 +207,8 @@ fn yes() -> bool {
 pub(super) struct RawControl {
     /// Listen address. Default: `0.0.0.0:15012`.
     listen: Option<String>,
-    /// Service accounts (`namespace/name`) of east-west gateways. Default: `isthmus-gateway` in the system namespace.
+    /// Service accounts (`namespace/name`) of east-west gateways. Default: `isthmus-gateway` in the
+    /// system namespace.
     gateway_accounts: Option<Vec<String>>,
     /// ConfigMap in which the agent publishes its CA certificates. Default: `isthmus-ca`.
     ca_config_map: Option<String>,
@@ -227,12 +235,14 @@ pub(super) fn parse(
         .as_deref()
         .or(pod_namespace)
         .unwrap_or(NAMESPACE);
+
     let namespace: Option<Namespace> = problems.parse("source.kubernetes.namespace", namespace);
     let service = raw.gateway_service.as_deref().unwrap_or("isthmus-gateway");
     let service = problems.parse("source.kubernetes.gateway_service", service);
     let ports = ports.and_then(|gateway| gateway.egress_ports);
     let egress_ports: Option<Option<PortRange>> =
         problems.parse_some("gateway.egress_ports", ports.as_deref());
+
     if let Some(Some(range)) = egress_ports
         && (1..LOWEST_PORT)
             .filter_map(NonZeroU16::new)
@@ -243,10 +253,12 @@ pub(super) fn parse(
             format!("ports under {LOWEST_PORT} require a privilege that gateways do not have"),
         );
     }
+
     let control = match control {
         Some(control) => parse_control(control, namespace.as_ref(), problems).map(Some),
         None => Some(None),
     };
+
     let namespace = namespace?;
     Some(KubernetesConfig {
         kubeconfig: raw.kubeconfig,
@@ -288,6 +300,7 @@ fn parse_control(
         None => vec![format!("{}/isthmus-gateway", namespace?)],
         Some(accounts) => accounts,
     };
+
     if accounts.is_empty() || accounts.len() > MAX_ACCOUNTS {
         let count = accounts.len();
         problems.add(
@@ -295,10 +308,12 @@ fn parse_control(
             format!("{count} given, 1 to {MAX_ACCOUNTS} are allowed"),
         );
     }
+
     let parsed: Vec<Option<AccountName>> = accounts
         .iter()
         .map(|text| problems.parse("control.gateway_accounts", text))
         .collect();
+
     let ca_config_map = raw.ca_config_map.unwrap_or_else(|| "isthmus-ca".to_owned());
     if !is_object_name(&ca_config_map) {
         problems.add(
@@ -306,6 +321,7 @@ fn parse_control(
             format!("`{ca_config_map}` is not a valid name of a ConfigMap"),
         );
     }
+
     Some(ControlConfig {
         listen: listen?,
         accounts: parsed.into_iter().collect::<Option<_>>()?,

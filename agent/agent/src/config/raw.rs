@@ -27,8 +27,8 @@ pub(super) struct Raw {
     cluster: String,
     /// Name of the clusterset.
     clusterset: String,
-    /// Network of the pods. Clusters in one network reach the pods of each other's headless Services without a gateway.
-    /// Default: the name of the cluster.
+    /// Network of the pods. Clusters in one network reach the pods of each other's headless
+    /// Services without a gateway. Default: the name of the cluster.
     network: Option<String>,
     /// Region of the cluster. Failover prefers clusters in the same region.
     region: Option<String>,
@@ -43,7 +43,8 @@ pub(super) struct Raw {
     cluster_domain: Option<Hostname>,
     /// Directory for the identity, the CA and the last valid state.
     data_dir: PathBuf,
-    /// Local address range for the VIPs, or one range for each IP family. Default: the VIPs themselves.
+    /// Local address range for the VIPs, or one range for each IP family. Default: the VIPs
+    /// themselves.
     vip_view: Option<OneOrMany>,
     /// `IPv4` and `IPv6`, the preferred one first. Default: those of the agent's pod, or both.
     ip_families: Option<Vec<IpFamily>>,
@@ -63,7 +64,8 @@ pub(super) struct Raw {
     global_hosts: RawGlobalHosts,
     /// The listener for status, metrics and probes.
     http: Option<Listen>,
-    /// Addresses of the east-west gateways for other clusters. Default on Kubernetes: those of their Service.
+    /// Addresses of the east-west gateways for other clusters. Default on Kubernetes: those of
+    /// their Service.
     #[serde(default)]
     gateways: Vec<RawGateway>,
     /// NAT, relays, private addresses and HTTP proxies.
@@ -95,9 +97,11 @@ enum OneOrMany {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Join {
-    /// Federation servers (`host:port`). After joining, the agent uses the addresses that the servers report.
+    /// Federation servers (`host:port`). After joining, the agent uses the addresses that the
+    /// servers report.
     servers: Vec<String>,
-    /// Addresses that the agent dials instead of those of some servers, such as `{ "lb.example:7400" = "10.0.0.5:7400" }`.
+    /// Addresses that the agent dials instead of those of some servers, such as
+    /// `{ "lb.example:7400" = "10.0.0.5:7400" }`.
     #[serde(default)]
     server_overrides: BTreeMap<String, String>,
     /// File with the join token.
@@ -127,7 +131,8 @@ struct Local {
     listen: Option<String>,
     /// Whether standalone Envoys follow routes and policies.
     mesh: bool,
-    /// Whether the Gateways in files configure Envoys. Requires `mesh`. Files have no Secrets, so no listener can terminate TLS.
+    /// Whether the Gateways in files configure Envoys. Requires `mesh`. Files have no Secrets, so
+    /// no listener can terminate TLS.
     ingress: bool,
 }
 
@@ -203,18 +208,21 @@ impl Raw {
         let own_domain: Option<Option<TrustDomain>> =
             problems.parse_some("trust_domain", self.trust_domain.as_deref());
         let servers = problems.take("join.servers", Servers::new(self.join.servers));
+
         let servers = servers.and_then(|servers| {
             problems.take(
                 "join.server_overrides",
                 servers.with_overrides(self.join.server_overrides),
             )
         });
+
         let default_local = format!(
             "unix:{}",
             values::absolute(&self.data_dir)
                 .join("agent.sock")
                 .display()
         );
+
         let local = self.local.listen.unwrap_or(default_local);
         let local = problems.parse("local.listen", &local);
         let (dns_listen, upstream) = self
@@ -222,12 +230,14 @@ impl Raw {
             .map_or((None, vec![]), |dns| (dns.listen, dns.upstream));
         let dns = values::listen(problems, "dns.listen", dns_listen.as_deref(), 15_053);
         let dns_upstream = values::upstreams(problems, &upstream);
+
         let http = values::listen(
             problems,
             "http.listen",
             self.http.as_ref().map(|http| http.listen.as_str()),
             15_014,
         );
+
         let (gateways, named_gateways) = values::gateways(problems, &self.gateways);
         let connectivity = self
             .connectivity
@@ -235,17 +245,21 @@ impl Raw {
         let is_from_files = self.source.kubernetes.is_none();
         let global_dns = self.global_dns.map(|raw| raw.check(problems));
         let global_hosts = self.global_hosts.check(problems, is_from_files);
+
         if self.local.ingress && !(self.local.mesh && is_from_files) {
             problems.add("local.ingress", "requires `local.mesh` and `source.files`");
         }
+
         let families = values::families(problems, self.ip_families, environment);
         let vip_view = values::vip_view(problems, self.vip_view, &families);
+
         let mut source = values::source(
             problems,
             self.source,
             (self.control, self.gateway, self.sidecars),
             environment,
         );
+
         match (self.replicas, &mut source) {
             (Some(raw), Some(SourceConfig::Kubernetes(config))) => {
                 config.replica = replicas::parse(raw, environment, problems)
@@ -255,11 +269,14 @@ impl Raw {
             }
             _ => {}
         }
-        let (cluster, clusterset) = (cluster?, clusterset?);
+
+        let cluster = cluster?;
+        let clusterset = clusterset?;
         let trust_domain = match own_domain? {
             Some(domain) => Some(domain),
             None => problems.take("clusterset", TrustDomain::of_cluster(&cluster, &clusterset)),
         }?;
+
         if trust_domain == clusterset {
             // Otherwise the CA of this cluster could issue certificates for federation servers.
             problems.add(
@@ -267,12 +284,14 @@ impl Raw {
                 "must differ from the domain of the clusterset",
             );
         }
+
         let workloads = values::workloads(problems, &trust_domain, self.workloads);
         if self.local.mesh
             && matches!(&source, Some(SourceConfig::Kubernetes(config)) if config.sidecars.is_none())
         {
             problems.add("local.mesh", "requires the table [sidecars] on Kubernetes");
         }
+
         Some(Config {
             cluster,
             clusterset,

@@ -36,27 +36,33 @@ pub(super) fn parse(
         .name
         .or_else(|| environment.pod_name.clone())
         .filter(|name| !name.is_empty());
+
     if name.is_none() {
         problems.add("replicas.name", "is required, because POD_NAME is not set");
     }
+
     let listen: SocketAddr = match raw.listen {
         None => (Ipv4Addr::UNSPECIFIED, 15_013).into(),
         Some(text) => problems.parse("replicas.listen", &text)?,
     };
+
     let of_pod = environment
         .pod_ips
         .iter()
         .flat_map(|ips| ips.split(','))
         .filter_map(|ip| ip.trim().parse().ok());
+
     // A listener on `::` also accepts IPv4.
     let is_usable = |ip: &IpAddr| !ip.is_unspecified() && (ip.is_ipv4() || listen.is_ipv6());
     let ip = std::iter::once(listen.ip()).chain(of_pod).find(is_usable);
+
     if ip.is_none() {
         problems.add(
             "replicas.listen",
             "must name one address, because POD_IPS has none that it includes",
         );
     }
+
     Some(ReplicaConfig {
         name: name?,
         listen,

@@ -22,7 +22,8 @@ use super::telemetry::{self, RawTelemetry};
 pub struct SidecarConfig {
     /// The image with Envoy.
     pub proxy_image: String,
-    /// The image with `nft`. `None`: a DaemonSet pod on each node redirects the connections of pods.
+    /// The image with `nft`. `None`: a DaemonSet pod on each node redirects the connections of
+    /// pods.
     pub capture_image: Option<String>,
     /// Secrets for pulling the images.
     pub pull_secrets: Vec<String>,
@@ -52,7 +53,8 @@ pub struct SidecarConfig {
     pub trust_domain_aliases: TrustDomainAliases,
     /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.
     pub envoy_filter_namespaces: BTreeSet<String>,
-    /// Whether a Service also has the endpoints that other clusters export under its name, after the local ones.
+    /// Whether a Service also has the endpoints that other clusters export under its name, after
+    /// the local ones.
     pub cluster_local_failover: bool,
     /// The namespace of the node proxies and of the capture DaemonSet.
     pub node_namespace: Namespace,
@@ -69,7 +71,8 @@ pub struct AmbientConfig {
     /// Whether Istio's labels apply too.
     #[serde(default)]
     pub istio_label: bool,
-    /// Listen address for virtual machines, to which the east-west gateways forward. Absent: none can join.
+    /// Listen address for virtual machines, to which the east-west gateways forward. Absent: none
+    /// can join.
     pub machines: Option<SocketAddr>,
 }
 
@@ -78,7 +81,8 @@ pub struct AmbientConfig {
 pub(super) struct RawSidecars {
     /// Image with Envoy.
     proxy_image: String,
-    /// Image with `nft`, for the init container that redirects connections. Absent: a DaemonSet redirects them.
+    /// Image with `nft`, for the init container that redirects connections. Absent: a DaemonSet
+    /// redirects them.
     capture_image: Option<String>,
     /// Secrets for pulling these images, in the namespace of each pod.
     #[serde(default)]
@@ -102,17 +106,18 @@ pub(super) struct RawSidecars {
     /// Namespaces whose policies apply to the whole mesh, beside the system namespace.
     #[serde(default)]
     root_namespaces: Vec<Namespace>,
-    /// Services that decide about requests, by their name in AuthorizationPolicies with the action `CUSTOM`.
+    /// Services that decide about requests, by their name in AuthorizationPolicies with the action
+    /// `CUSTOM`.
     #[serde(default)]
     authorizers: BTreeMap<String, RawAuthorizer>,
     /// Enables the standard metrics and Telemetry resources for new pods.
     telemetry: Option<RawTelemetry>,
-    /// `isthmus` (default) or `istio`: the meaning of resources where the two differ. `istio` implies `istio_annotations` and the root
-    /// namespace `istio-system`.
+    /// `isthmus` (default) or `istio`: the meaning of resources where the two differ. `istio`
+    /// implies `istio_annotations` and the root namespace `istio-system`.
     #[serde(default)]
     semantics: Semantics,
-    /// `NONE`, `BASE`, `MERGE_SLASHES` or `DECODE_AND_MERGE_SLASHES`: how all Envoys normalize paths. Default: `BASE` at ingress gateways, and
-    /// with Istio's semantics everywhere.
+    /// `NONE`, `BASE`, `MERGE_SLASHES` or `DECODE_AND_MERGE_SLASHES`: how all Envoys normalize
+    /// paths. Default: `BASE` at ingress gateways, and with Istio's semantics everywhere.
     path_normalization: Option<PathNormalization>,
     /// Trust domains that AuthorizationPolicies treat as the local one.
     #[serde(default)]
@@ -120,7 +125,8 @@ pub(super) struct RawSidecars {
     /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.
     #[serde(default)]
     envoy_filter_namespaces: BTreeSet<String>,
-    /// Whether a Service also has the endpoints that other clusters export under its name, after the local ones.
+    /// Whether a Service also has the endpoints that other clusters export under its name, after
+    /// the local ones.
     #[serde(default)]
     cluster_local_failover: bool,
     /// Namespace of the node proxies and of the capture DaemonSet. Default: `kube-system`.
@@ -140,11 +146,13 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         .ambient
         .as_ref()
         .map(|ambient| ("sidecars.ambient.image", &ambient.image));
+
     for (key, image) in std::iter::once(proxy).chain(capture).chain(ambient) {
         if image.is_empty() || image.contains(char::is_whitespace) {
             problems.add(key, format!("{image:?} is not the name of an image"));
         }
     }
+
     let webhook = match raw.webhook {
         None => Some((Ipv4Addr::UNSPECIFIED, 15_017).into()),
         Some(text) => problems.parse("sidecars.webhook", &text),
@@ -153,6 +161,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
     let telemetry = raw
         .telemetry
         .map(|raw| telemetry::parse(raw, problems).into());
+
     Some(SidecarConfig {
         proxy_image: raw.proxy_image,
         capture_image: raw.capture_image,

@@ -12,7 +12,8 @@ use super::problems::Problems;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawTelemetry {
-    /// Providers by their name in Telemetry resources, beside the built-in `prometheus`, `envoy` and `envoy-json`.
+    /// Providers by their name in Telemetry resources, beside the built-in `prometheus`, `envoy`
+    /// and `envoy-json`.
     #[serde(default)]
     providers: BTreeMap<String, RawProvider>,
     /// The providers that apply unless a Telemetry names others.
@@ -23,7 +24,8 @@ pub(super) struct RawTelemetry {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawProvider {
-    /// `otlp-grpc` or `otlp-http` for access logs and traces, `zipkin` for traces, `stdout` for access logs.
+    /// `otlp-grpc` or `otlp-http` for access logs and traces, `zipkin` for traces, `stdout` for
+    /// access logs.
     protocol: RawProviderProtocol,
     /// `namespace/name:port` of the collector's Service. Not for `stdout`.
     service: Option<String>,
@@ -47,6 +49,7 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
         defaults: raw.default_providers,
         ..Providers::default()
     };
+
     for (name, provider) in raw.providers {
         let key = format!("sidecars.telemetry.providers.{name}");
         providers.by_name.extend(
@@ -55,11 +58,13 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
                 .map(|provider| (name, provider)),
         );
     }
+
     let DefaultProviders {
         metrics,
         access_logging,
         tracing,
     } = &providers.defaults;
+
     let key = |kind| format!("sidecars.telemetry.default_providers.{kind}");
     let mut check = |kind, names: &[String], exists: &dyn Fn(&str) -> bool| {
         for name in names.iter().filter(|name| !exists(name)) {
@@ -69,6 +74,7 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
             );
         }
     };
+
     check("metrics", metrics, &|name| name == PROMETHEUS);
     check("access_logging", access_logging, &|name| {
         providers.for_logs(name).is_some()
@@ -76,9 +82,11 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
     check("tracing", tracing, &|name| {
         providers.for_traces(name).is_some()
     });
+
     if tracing.len() > 1 {
         problems.add(&key("tracing"), "has more than one provider");
     }
+
     providers
 }
 
@@ -93,9 +101,11 @@ impl RawProvider {
             (_, None, fields) => Ok(LogFormat::Fields(fields.unwrap_or_default())),
             (_, text, None) => Ok(LogFormat::Text(text)),
         };
+
         let service = self
             .service
             .map(|service| problems.parse(&format!("{key}.service"), &service));
+
         let provider = match (self.protocol, service) {
             (RawProviderProtocol::Stdout, None) => format.map(Provider::Stdout),
             (RawProviderProtocol::Stdout, Some(_)) => {
@@ -112,6 +122,7 @@ impl RawProvider {
                 } else {
                     CollectorProtocol::OtlpHttp
                 };
+
                 let collector = Collector {
                     service: service?,
                     protocol,
@@ -119,6 +130,7 @@ impl RawProvider {
                 format.map(|format| Provider::Otlp(collector, format))
             }
         };
+
         provider.map_err(|message| problems.add(key, message)).ok()
     }
 }
@@ -163,6 +175,7 @@ mod tests {
         ] {
             assert!(problems(table.clone()).contains(expected), "{table}");
         }
+
         let valid = json!({ "providers": { "a": { "protocol": "otlp-http", "service": "a/b:1" } }, "default_providers": { "tracing": ["a"] } });
         assert_eq!(problems(valid), format!("{:?}", Problems::default()));
     }

@@ -36,11 +36,13 @@ fn global_dns_and_its_namespaces_are_validated() {
         parse(dns).global_dns.unwrap().listen,
         ["127.0.0.1:15054".parse().unwrap()]
     );
+
     assert_eq!(
         parse(dns).global_hosts.namespaces,
         Some([].into()),
         "no namespace may publish by default"
     );
+
     for (list, expected) in [("['*']", None), ("[]", Some(0)), ("['edge']", Some(1))] {
         let config = parse(&format!(
             "local = {{ mesh = true, ingress = true }}\nglobal_hosts.namespaces = {list}"
@@ -55,6 +57,7 @@ fn global_dns_and_its_namespaces_are_validated() {
             expected
         );
     }
+
     for (more, key) in [
         (format!("{dns}global_dns.ttl_seconds = 0"), "`global_dns`"),
         (
@@ -164,11 +167,13 @@ fn configuration_requires_exactly_one_source() {
                 sources
             }
         ));
+
         assert!(
             errors.contains("`source`: give either `files` or a table [source.kubernetes]"),
             "{errors}"
         );
     }
+
     let errors = problems(&format!(
         "{MINIMAL}[control]\n[gateway]\negress_ports = '1-2'\n"
     ));
@@ -194,6 +199,7 @@ gateway_accounts = ['isthmus-gateway', 'a/B']
 ca_config_map = 'CA'
 "
     ));
+
     for key in [
         "`source.kubernetes.namespace`: ",
         "`source.kubernetes.gateway_service`: ",
@@ -215,6 +221,7 @@ fn unknown_key_is_reported_with_its_position() {
         "{}",
         problems(&text)
     );
+
     let text = format!("{MINIMAL}[dns]\nlisten = 5\n");
     assert!(
         problems(&text).starts_with("agent.toml:8:10: `dns.listen`: invalid type"),
@@ -239,7 +246,9 @@ dns.listen = 'here'
 dns.upstream = ['1.1.1.1']
 gateways = [{ address = '0.0.0.0:1', weight = 0 }, { address = 'x' }, { address = 'a b:1' }]
 ";
+
     let errors = problems(text);
+
     for key in [
         "`cluster`: cluster id has the character 'E'",
         "`zone`: zone has",
@@ -260,6 +269,7 @@ gateways = [{ address = '0.0.0.0:1', weight = 0 }, { address = 'x' }, { address 
 fn contradictory_connectivity_is_reported() {
     let table = "inbound = false\nhttp_proxy = false\nrelay = true\nrelays = ['South']\nprivate_gateways = ['0.0.0.0:1']";
     let errors = problems(&format!("{MINIMAL}[connectivity]\n{table}\n"));
+
     for key in [
         "`connectivity.relay`: requires internal_port or internal_gateways",
         "`connectivity.relay`: requires inbound connections",
@@ -299,6 +309,7 @@ fn ca_is_self_signed_provided_or_signed_by_a_command() {
         source("cert = 'a'\nkey = 'b'"),
         Ok(CaSource::Files { .. })
     ));
+
     let command = SigningCommand {
         program: "sign".into(),
         arguments: vec!["--hsm".to_owned()],
@@ -307,6 +318,7 @@ fn ca_is_self_signed_provided_or_signed_by_a_command() {
         source("upstream = ['sign', '--hsm']").unwrap(),
         CaSource::Command(command)
     );
+
     for invalid in [
         "cert = 'a'",
         "key = 'b'",

@@ -10,7 +10,8 @@ use tonic::server::NamedService;
 
 use super::authorizer::CallAuthorizer;
 
-/// Forwards authorized requests to `inner`, with their [`AuthorizedCall`](super::authorizer::AuthorizedCall) and
+/// Forwards authorized requests to `inner`, with their
+/// [`AuthorizedCall`](super::authorizer::AuthorizedCall) and
 /// [`ProxyAccount`](agent_xds::ProxyAccount) as extensions.
 #[derive(Debug, Clone)]
 pub struct AuthorizedService<S> {
@@ -48,6 +49,7 @@ where
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
         let authorizer = self.authorizer.clone();
+
         Box::pin(async move {
             let peer = request.extensions().get::<TlsPeer>();
             let authentication = peer
@@ -55,6 +57,7 @@ where
                 .unwrap_or_default();
             let source = peer.map(|peer| peer.address.ip());
             let verifying = authentication.begin();
+
             match authorizer.authorize(request.headers(), source).await {
                 Ok(call) => {
                     let account = call.workload();

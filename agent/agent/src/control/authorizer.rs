@@ -1,6 +1,7 @@
 //! Authorizes gateway requests over TLS by the service-account token in their headers.
 //!
-//! A token is verified before the request body is read. Denials do not reveal which accounts have access.
+//! A token is verified before the request body is read. Denials do not reveal which accounts have
+//! access.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,19 +12,20 @@ use std::time::Duration;
 use agent_inject::bootstrap::TOKEN_HEADER;
 use agent_xds::ProxyAccount;
 use federation_kit::exit::chain;
+use federation_kit::request_headers;
 use futures::FutureExt;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use tonic::Status;
 use tonic::codegen::http::HeaderMap;
-use tonic::codegen::http::header::AUTHORIZATION;
 
 use super::review_queues::ReviewQueues;
 use super::token_review::{MAX_TOKEN_BYTES, ReviewToken, TokenOwner, TokenReviewError};
 use crate::config::AccountName;
 
-/// How often the token of an open stream is verified again. A stream outlives a revoked token by at most this time.
+/// How often the token of an open stream is verified again. A stream outlives a revoked token by
+/// at most this time.
 pub const REVIEW_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Why a request was denied. The metric label `reason`.
@@ -108,11 +110,13 @@ impl CallAuthorizer {
         for reason in CallRefusal::ALL {
             drop(refused.get_or_create(&[("reason", reason.label())]));
         }
+
         registry.register(
             "gateway_calls_refused",
             "East-west gateway requests over TLS that were denied because of their token, by reason",
             refused.clone(),
         );
+
         Self {
             reviewer,
             queues: Some(Arc::default()),
@@ -158,6 +162,7 @@ impl CallAuthorizer {
             None => self.verify(token).await,
         };
         let owner = verified.map_err(|reason| self.refuse(reason))?;
+
         Ok(AuthorizedCall {
             authorizer: self.clone(),
             token: token.into(),
@@ -210,8 +215,9 @@ impl AuthorizedCall {
         }
     }
 
-    /// Verifies the token every [`REVIEW_INTERVAL`] and returns when it is no longer valid. The stream continues
-    /// while the token cannot be verified, so that an outage of the API server disconnects no gateway.
+    /// Verifies the token every [`REVIEW_INTERVAL`] and returns when it is no longer valid. The
+    /// stream continues while the token cannot be verified, so that an outage of the API server
+    /// disconnects no gateway.
     pub async fn revoked(self) -> Status {
         loop {
             tokio::time::sleep(REVIEW_INTERVAL).await;
@@ -225,25 +231,11 @@ impl AuthorizedCall {
     }
 }
 
-/// The token of the `authorization` header, or of the header that sidecars use, because Envoy cannot add `Bearer`. `None`
-/// unless there is exactly one well-formed token.
+/// The token of the `authorization` header, or of the header that sidecars use, because Envoy
+/// cannot add `Bearer`. `None` unless there is exactly one well-formed token.
 fn bearer_token(headers: &HeaderMap) -> Option<&str> {
-    let mut values = headers
-        .get_all(AUTHORIZATION)
-        .iter()
-        .chain(headers.get_all(TOKEN_HEADER));
-    let (value, None) = (values.next()?.to_str().ok()?, values.next()) else {
-        return None;
-    };
-    let token = match value.split_once(' ') {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token,
-        None if headers.contains_key(TOKEN_HEADER) => value,
-        _ => return None,
-    };
-    let well_formed = !token.is_empty()
-        && token.len() <= MAX_TOKEN_BYTES
-        && token.bytes().all(|byte| byte.is_ascii_graphic());
-    well_formed.then_some(token)
+    request_headers::bearer_token(headers, TOKEN_HEADER)
+        .filter(|token| token.len() <= MAX_TOKEN_BYTES)
 }
 
 impl fmt::Debug for CallAuthorizer {

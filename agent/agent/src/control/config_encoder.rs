@@ -9,7 +9,8 @@ use agent_ir::{Clusterset, GatewayEncoder};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-/// Sends patches where it can. Equal configurations have equal versions, whichever messages led to them.
+/// Sends patches where it can. Equal configurations have equal versions, whichever messages led to
+/// them.
 #[derive(Debug)]
 pub(super) struct ConfigEncoder {
     accepts_patches: bool,
@@ -39,16 +40,17 @@ impl ConfigEncoder {
                 .udp_egress
                 .retain(|_, port| port.listen_port.is_some());
         }
+
         let base = self
             .base
             .take()
             .filter(|(base, _)| patch::is_possible(base, &config));
+
         let (message, hash) = if let Some((base, hash)) = base {
-            let (changed, replaced) = (
-                patch::between(&base, &config),
-                patch::between(&config, &base),
-            );
+            let changed = patch::between(&base, &config);
+            let replaced = patch::between(&config, &base);
             let routes = hash.routes + hash_routes(&changed) - hash_routes(&replaced);
+
             (
                 wire::GatewayConfig {
                     base_version: hash.version(),
@@ -61,6 +63,7 @@ impl ConfigEncoder {
             let hash = ContentHash::of(&message);
             (message, hash)
         };
+
         self.base = self.accepts_patches.then_some((config, hash));
         wire::GatewayConfig {
             version: hash.version(),
@@ -72,7 +75,8 @@ impl ConfigEncoder {
 /// The hash of a configuration, in two parts.
 #[derive(Debug, Clone, Copy)]
 struct ContentHash {
-    /// The sum of the hashes of the routes and listeners, so that a patch needs to hash only those that it changes.
+    /// The sum of the hashes of the routes and listeners, so that a patch needs to hash only those
+    /// that it changes.
     routes: Wrapping<u128>,
     /// The hash of all other fields.
     rest: u128,
@@ -91,6 +95,7 @@ impl ContentHash {
             withheld_endpoints: message.withheld_endpoints.clone(),
             ..wire::GatewayConfig::default()
         };
+
         Self {
             routes: hash_routes(message),
             rest: hash(&[&rest.encode_to_vec()]),
@@ -113,6 +118,7 @@ fn hash_routes(message: &wire::GatewayConfig) -> Wrapping<u128> {
             .map(|entry| Wrapping(hash(&[field.as_bytes(), &entry.encode_to_vec()])))
             .sum()
     }
+
     sum("ingress", &message.ingress)
         + sum("egress", &message.egress)
         + sum("udp_ingress", &message.udp_ingress)

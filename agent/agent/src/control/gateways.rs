@@ -45,7 +45,8 @@ pub struct GatewayStatus {
     pub remote_watches: usize,
     /// When the last watch stream ended; `None` while one is open.
     pub disconnected_at: Option<Instant>,
-    /// The sequence ([`agent_xds::ConfigSender::set`]) of the last configuration that it reported as applied.
+    /// The sequence ([`agent_xds::ConfigSender::set`]) of the last configuration that it reported
+    /// as applied.
     pub applied_sequence: u64,
     /// The CA that issued its certificate.
     pub ca: Option<CaId>,
@@ -53,15 +54,16 @@ pub struct GatewayStatus {
 
 /// The state of all gateways by name. Cheap to clone.
 ///
-/// A disconnected gateway is remembered until another one needs its place: a replaced pod has a new name. Gateways
-/// with the same name share one entry.
+/// A disconnected gateway is remembered until another one needs its place: a replaced pod has a new
+/// name. Gateways with the same name share one entry.
 #[derive(Debug, Clone)]
 pub struct Gateways(Arc<watch::Sender<GatewayRecords>>);
 
 #[derive(Debug, Default)]
 struct GatewayRecords {
     statuses: BTreeMap<String, GatewayStatus>,
-    /// Version and sequence of the last sent configurations. Equal configurations have the same version.
+    /// Version and sequence of the last sent configurations. Equal configurations have the same
+    /// version.
     sent: VecDeque<(String, u64)>,
     /// The names, the least recently updated one first.
     order: VecDeque<String>,
@@ -115,6 +117,7 @@ impl Gateways {
             .take(MAX_PROBLEMS)
             .map(truncate)
             .collect();
+
         self.update(name, |status| {
             status.version = Some(version);
             status.problems = problems;
@@ -133,19 +136,26 @@ impl Gateways {
             ..
         } = request;
         let accepted = self.update(name, |status| {
-            (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
-            (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
+            status.program_version = version;
+            status.selects_endpoints = selects_endpoints;
+            status.keeps_connections = keeps_connections;
+            status.knows_paths = knows_paths;
             status.open_watches += 1;
             status.disconnected_at = None;
         });
-        accepted.then(|| GatewayWatch {
+        if !accepted {
+            return None;
+        }
+
+        Some(GatewayWatch {
             gateways: self.clone(),
             name: name.to_owned(),
             is_remote: false,
         })
     }
 
-    /// Records a gateway that another replica serves. Returns `None` if there are too many gateways.
+    /// Records a gateway that another replica serves. Returns `None` if there are too many
+    /// gateways.
     pub(crate) fn open_remote_watch(&self, gateway: ConnectedGateway) -> Option<GatewayWatch> {
         let ConnectedGateway {
             name,
@@ -157,23 +167,33 @@ impl Gateways {
             knows_paths,
             drained_connections,
         } = gateway;
+
         let accepted = self.update(&name, |status| {
             if status.open_watches == status.remote_watches {
-                (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
-                (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
-                (status.version, status.problems) = (Some(config_version), problems);
+                status.program_version = version;
+                status.selects_endpoints = selects_endpoints;
+                status.keeps_connections = keeps_connections;
+                status.knows_paths = knows_paths;
+                status.version = Some(config_version);
+                status.problems = problems;
                 status.drained_connections =
                     connections_from_wire(drained_connections).unwrap_or_default();
             }
+
             status.open_watches += 1;
             status.remote_watches += 1;
             status.disconnected_at = None;
         });
-        accepted.then(|| GatewayWatch {
-            gateways: self.clone(),
-            name,
-            is_remote: true,
-        })
+
+        if accepted {
+            Some(GatewayWatch {
+                gateways: self.clone(),
+                name,
+                is_remote: true,
+            })
+        } else {
+            None
+        }
     }
 
     fn update(&self, name: &str, change: impl FnOnce(&mut GatewayStatus)) -> bool {
@@ -181,12 +201,14 @@ impl Gateways {
             let accepted = records.statuses.contains_key(name)
                 || records.statuses.len() < MAX_GATEWAYS
                 || records.remove_oldest_disconnected();
+
             if accepted {
                 records.order.retain(|known| known != name);
                 records.order.push_back(name.to_owned());
                 let GatewayRecords { statuses, sent, .. } = records;
                 let status = statuses.entry(name.to_owned()).or_default();
                 change(status);
+
                 let is_reported =
                     |(version, _): &&(String, u64)| Some(version) == status.version.as_ref();
                 let applied = sent
@@ -196,6 +218,7 @@ impl Gateways {
                     .map_or(0, |(_, sequence)| *sequence);
                 status.applied_sequence = applied.max(status.applied_sequence);
             }
+
             accepted
         })
     }
@@ -212,9 +235,11 @@ impl GatewayRecords {
         let Some(index) = self.order.iter().position(disconnected) else {
             return false;
         };
+
         if let Some(name) = self.order.remove(index) {
             self.statuses.remove(&name);
         }
+
         true
     }
 }

@@ -1,4 +1,5 @@
-//! Adds up the TCP traffic of the east-west gateways with each other cluster, for `/status`, metrics and the servers.
+//! Adds up the TCP traffic of the east-west gateways with each other cluster, for `/status`,
+//! metrics and the servers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,13 +15,15 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const WINDOW: Duration = Duration::from_secs(WINDOW_SECONDS);
-/// Increases within this time share an entry, so that memory does not grow with the number of gateways.
+/// Increases within this time share an entry, so that memory does not grow with the number of
+/// gateways.
 const RESOLUTION: Duration = Duration::from_secs(1);
 
 /// Counters by the other cluster.
 pub(super) type PeerCounters = BTreeMap<ClusterId, LinkCounters>;
 
-/// The traffic of all gateways, also of those that are connected to another replica. Clones share it.
+/// The traffic of all gateways, also of those that are connected to another replica. Clones share
+/// it.
 #[derive(Debug, Clone, Default)]
 pub struct LinkTraffic(Arc<Mutex<BTreeMap<ClusterId, PeerTraffic>>>);
 
@@ -44,8 +47,8 @@ impl PeerTraffic {
 }
 
 impl LinkTraffic {
-    /// Adds the increase between two reports of one gateway. The first report, and the first after a restart, add nothing: the time
-    /// that they cover is unknown.
+    /// Adds the increase between two reports of one gateway. The first report, and the first after
+    /// a restart, add nothing: the time that they cover is unknown.
     pub(super) fn record(&self, previous: Option<&PeerCounters>, reported: &PeerCounters) {
         let mut peers = self.lock();
         for (cluster, counters) in reported {
@@ -54,11 +57,13 @@ impl LinkTraffic {
                 .unwrap_or_default();
             let peer = peers.entry(cluster.clone()).or_default();
             peer.total = peer.total.plus(increase);
+
             match peer.increases.back_mut() {
                 Some((at, last)) if at.elapsed() < RESOLUTION => *last = last.plus(increase),
                 _ => peer.increases.push_back((Instant::now(), increase)),
             }
         }
+
         peers.retain(|_, peer| {
             peer.increases.retain(|(at, _)| at.elapsed() < WINDOW);
             !peer.increases.is_empty()
@@ -85,6 +90,7 @@ impl LinkTraffic {
             });
             (cluster.to_string(), figures)
         };
+
         self.lock().iter().map(render).collect()
     }
 
@@ -102,21 +108,25 @@ impl Collector for LinkTraffic {
                 value(peer.total).encode(family.encode_family(&[("peer", cluster.as_str())])?)
             })
         };
+
         counter(
             "isthmus_agent_link_sent_bytes",
             "Bytes that the east-west gateways sent to another cluster",
             |total| ConstCounter::new(total.sent_bytes),
         )?;
+
         counter(
             "isthmus_agent_link_received_bytes",
             "Bytes that the east-west gateways received from another cluster",
             |total| ConstCounter::new(total.received_bytes),
         )?;
+
         counter(
             "isthmus_agent_link_sent_segments",
             "TCP segments that the east-west gateways sent to another cluster",
             |total| ConstCounter::new(total.sent_segments),
         )?;
+
         counter(
             "isthmus_agent_link_retransmitted_segments",
             "TCP segments that the east-west gateways retransmitted to another cluster",
@@ -141,12 +151,14 @@ mod tests {
                 sent_bytes,
                 ..ProbedCluster::default()
             };
+
             probes.record(gateway, vec![west], replica).unwrap();
             probes
                 .traffic()
                 .last_minute(&"west".parse().unwrap())
                 .sent_bytes
         };
+
         assert_eq!(
             report("a", 9_000, None),
             0,
@@ -154,10 +166,12 @@ mod tests {
         );
         assert_eq!(report("a", 9_100, None), 100);
         assert_eq!(report("a", 9_100, Some("replica")), 100);
+
         tokio::time::advance(WINDOW / 2).await;
         report("b", 0, Some("replica"));
         assert_eq!(report("b", 20, Some("replica")), 120);
         assert_eq!(report("a", 0, None), 120, "the gateway has restarted");
+
         tokio::time::advance(WINDOW / 2).await;
         assert_eq!(report("a", 3, None), 23);
         assert_eq!(

@@ -1,11 +1,12 @@
-//! The gRPC listeners: xDS and gateway control on the local socket, and gateway control over TLS for gateways in
-//! other pods.
+//! The gRPC listeners: xDS and gateway control on the local socket, and gateway control over TLS
+//! for gateways in other pods.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_api::MAX_LOCAL_MESSAGE_BYTES;
 use agent_api::gateway::gateway_control_server::GatewayControlServer;
+use agent_api::gateway::local_addresses_server::LocalAddressesServer;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
@@ -16,12 +17,15 @@ use agent_xds::{
 use federation_kit::bind::BindError;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
 use federation_trust::CertificateIssuer;
+use futures::FutureExt;
+use futures::future::OptionFuture;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
 use super::RequestLimits;
 use super::gateways::Gateways;
+use super::local_addresses::LocalAddressService;
 use super::probes::Probes;
 use super::service::{GatewayControlService, GatewayReports};
 use super::tls::{Tls, TlsListenError, TlsListener};
@@ -33,7 +37,6 @@ pub enum LocalApiError {
     /// The address cannot be bound.
     #[error("cannot listen on {address}")]
     Bind {
-        /// The address.
         address: LocalAddr,
         /// The reason.
         #[source]
@@ -75,7 +78,9 @@ impl LocalApi {
             source,
         })?;
         let stop = CancellationToken::new();
-        let (reports, status) = (GatewayReports::default(), XdsStatus::default());
+        let reports = GatewayReports::default();
+        let status = XdsStatus::default();
+
         let xds = XdsServer::new(
             config.clone(),
             Arc::clone(&issuer),
@@ -83,9 +88,11 @@ impl LocalApi {
             stop.child_token(),
             registry,
         );
+
         let control =
             GatewayControlService::new(config, issuer, reports.clone(), stop.child_token());
         let plaintext = PlaintextClients::default();
+
         Ok(Self {
             incoming,
             tls: None,
@@ -113,6 +120,15 @@ impl LocalApi {
     #[must_use]
     pub fn with_assigned_ports(mut self) -> Self {
         self.control.has_assigned_ports = true;
+        self
+    }
+
+    /// Tells gateways the addresses of the pods and nodes, so that other clients cannot use
+    /// imports.
+    #[must_use]
+    pub fn with_local_addresses(mut self, client: agent_kubernetes::Client) -> Self {
+        self.control.local_addresses =
+            Some(LocalAddressService::new(client, self.stop.child_token()));
         self
     }
 
@@ -185,16 +201,35 @@ impl LocalApi {
             plaintext,
             status,
         } = self;
+
         let envoy_stats = xds.stats(reports.traffic.clone());
         let stopping = async {
             stop.await;
-            // Both servers watch this token. Their shutdown waits for the streams, which end with it.
+            // Both servers watch this token. Their shutdown waits for the streams, which end with
+            // it.
             streams.cancel();
             futures::future::pending::<()>().await;
         };
+
         let plaintext = PlaintextLog::new(plaintext, streams.child_token());
-        let (xds_for_pods, stats_of_pods) = (xds.clone(), (reports.traffic, plaintext.clone()));
+        let xds_for_pods = xds.clone();
+        let stats_of_pods = (reports.traffic, plaintext.clone());
+
+        let addresses = OptionFuture::from(
+            control
+                .local_addresses
+                .clone()
+                .map(LocalAddressService::run),
+        )
+        .map(Ok);
+
         let local = Server::builder()
+            .add_optional_service(
+                control
+                    .local_addresses
+                    .clone()
+                    .map(LocalAddressesServer::new),
+            )
             .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))
             .add_optional_service(limits.map(RateLimitServiceServer::new))
             .add_service(
@@ -208,6 +243,7 @@ impl LocalApi {
                     .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
             )
             .serve_with_incoming_shutdown(incoming, streams.clone().cancelled_owned());
+
         let pods = async {
             match tls {
                 Some(tls) => {
@@ -223,8 +259,9 @@ impl LocalApi {
                 None => Ok(()),
             }
         };
+
         tokio::select! {
-            served = async { tokio::try_join!(local, pods) } => served.map(drop).map_err(LocalApiError::Serve),
+            served = async { tokio::try_join!(local, pods, addresses) } => served.map(drop).map_err(LocalApiError::Serve),
             () = stopping => Ok(()),
         }
     }

@@ -23,7 +23,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum time between two writes for one machine.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The first call of a machine uses up its token. Only a client that knows the secret causes requests to the API server.
+/// The first call of a machine uses up its token. Only a client that knows the secret causes
+/// requests to the API server.
 #[derive(Debug)]
 pub(super) struct MachineReviewer {
     mesh: MeshReceiver,
@@ -124,6 +125,7 @@ impl NodeControlService {
     ) -> Option<()> {
         let mut mesh = self.mesh.clone();
         let entry = entry(mesh.borrow().as_ref()?.ir.machine(name)?.0);
+
         let heartbeats = async {
             loop {
                 let is_ready = reports
@@ -132,19 +134,23 @@ impl NodeControlService {
                     .ok()?
                     .problem
                     .is_none();
+
                 if let Err(error) = entry.report(&self.conditions.0, is_ready).await {
                     tracing::warn!(machine = name, error = %chain(&error), "cannot record the readiness of a machine, retrying");
                 }
+
                 tokio::time::sleep(WRITE_INTERVAL).await;
                 let changed = reports.wait_for(|report| report.problem.is_none() != is_ready);
                 drop(tokio::time::timeout(HEARTBEAT_INTERVAL, changed).await);
             }
         };
+
         let deleted = mesh.wait_for(|mesh| {
             mesh.as_ref()
                 .and_then(|mesh| mesh.ir.machine(name))
                 .is_none_or(|(_, machine)| machine.uid != entry.uid)
         });
+
         tokio::select! {
             ended = heartbeats => ended,
             _ = deleted => None,

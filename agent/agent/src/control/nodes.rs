@@ -1,4 +1,5 @@
-//! The gRPC service `isthmus.node.v1.NodeControl`. A node proxy gets policies and certificates only for the pods of its node.
+//! The gRPC service `isthmus.node.v1.NodeControl`. A node proxy gets policies and certificates only
+//! for the pods of its node.
 
 mod conditions;
 
@@ -32,7 +33,8 @@ pub use self::conditions::PodConditions;
 /// Other clusters accept the certificate of a deleted machine for at most this time.
 const MACHINE_CERTIFICATE_LIFETIME: Duration = Duration::from_secs(3_600);
 
-/// The name of each node whose self-test fails, and the cause with the next step. `capture` has those of the capture DaemonSet, by node.
+/// The name of each node whose self-test fails, and the cause with the next step. `capture` has
+/// those of the capture DaemonSet, by node.
 pub fn self_test_failures(
     proxies: &Nodes,
     capture: &BTreeMap<String, String>,
@@ -65,16 +67,19 @@ impl NodeControl for NodeControlService {
         request: Request<Streaming<NodeReport>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let (caller, proxy) = self.authorize(&request)?;
-        let (service, revoked) = (self.clone(), caller.revoked.clone());
+        let service = self.clone();
+        let revoked = caller.revoked.clone();
         let offered = request
             .metadata()
             .get(NODE_PROTOCOL)
             .and_then(|value| value.to_str().ok()?.parse().ok());
+
         let updates = updates(
             self.mesh.clone(),
             proxy.clone(),
             offered.unwrap_or(1).min(PROTOCOL_VERSION),
         );
+
         let session = async move {
             let (last, reported) = watch::channel(NodeReport::default());
             let write_status = async {
@@ -87,6 +92,7 @@ impl NodeControl for NodeControlService {
                         .await;
                 }
             };
+
             tokio::select! {
                 _ = service.record_reports(&proxy, request.into_inner(), last) => {}
                 () = write_status => {}
@@ -94,6 +100,7 @@ impl NodeControl for NodeControlService {
                 () = revoked => {}
             }
         };
+
         Ok(Response::new(updates.take_until(session).boxed()))
     }
 
@@ -105,6 +112,7 @@ impl NodeControl for NodeControlService {
         let account = caller.service_account.clone();
         let IssueRequest { pod_uid, csr } = request.into_inner();
         let published = self.mesh.borrow().clone();
+
         let member = published.and_then(|PublishedIr { ir, .. }| {
             let pod = ir.nodes.get(&proxy)?.pods.get(&pod_uid)?;
             // The entry of a machine can have changed since its token was verified.
@@ -113,15 +121,18 @@ impl NodeControl for NodeControlService {
             }
             Some((pod.id.clone(), pod.info.description(&ir.trust().cluster)))
         });
+
         let (id, description) =
             member.ok_or_else(|| Status::permission_denied("the node has no such ambient pod"))?;
         let csr = csr::verify_csr(&csr)
             .map_err(|error| Status::invalid_argument(format!("csr: {error}")))?;
+
         let lifetime = if is_machine(&proxy) {
             MACHINE_CERTIFICATE_LIFETIME
         } else {
             Duration::MAX
         };
+
         let chain = self.gateways.issuer.sign_for(lifetime, &csr, &id, Some(&description)).map_err(|error| {
             tracing::error!(error = &error as &dyn std::error::Error, %id, "cannot issue a certificate for an ambient pod");
             Status::unavailable("the CA of the cluster could not sign; see the log of the agent")
@@ -138,18 +149,21 @@ impl NodeControl for NodeControlService {
         let report = TrafficReport::try_from(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let published = self.mesh.borrow().clone();
+
         if let Some(PublishedIr { ir, .. }) = published {
             self.gateways
                 .reports
                 .traffic
                 .add_from_node(&ir, &proxy, report);
         }
+
         Ok(Response::new(CalledResponse {}))
     }
 }
 
 impl NodeControlService {
-    /// Lists the node proxy with the Envoys, so that a CA rotation waits for it. Returns when the stream ends.
+    /// Lists the node proxy with the Envoys, so that a CA rotation waits for it. Returns when the
+    /// stream ends.
     async fn record_reports(
         &self,
         proxy: &str,
@@ -158,14 +172,17 @@ impl NodeControlService {
     ) -> Option<()> {
         let shorten = |text: &String| text.chars().take(MAX_PROBLEM_CHARS).collect();
         let mut report = reports.next().await?.ok()?;
+
         let name = if is_machine(proxy) {
             proxy.to_owned()
         } else {
             format!("{}/{proxy}", self.namespace)
         };
+
         let status = self
             .status
             .add_stream(&name, Some(shorten(&report.version)))?;
+
         loop {
             status.report(report.sequence, report.problem.as_ref().map(shorten));
             let failure = report.self_test_failure.as_ref();
@@ -181,6 +198,7 @@ impl NodeControlService {
         let node = mesh
             .as_ref()
             .and_then(|published| published.ir.nodes.get(proxy));
+
         let name =
             node.iter()
                 .flat_map(|node| &node.topology)
@@ -203,9 +221,15 @@ impl NodeControlService {
                        ..
                    }: &ProxyAccount| match pod.as_ref()? {
             name if is_machine(name) => Some(format!("{namespace}/{name}")),
-            name => (namespace.as_str() == self.namespace && service_account == NODE_PROXY)
-                .then(|| name.clone()),
+            name => {
+                if namespace.as_str() == self.namespace && service_account == NODE_PROXY {
+                    Some(name.clone())
+                } else {
+                    None
+                }
+            }
         };
+
         let caller = request.extensions().get::<ProxyAccount>();
         caller
             .zip(caller.and_then(key))
@@ -223,6 +247,7 @@ fn updates(
     version: u32,
 ) -> impl Stream<Item = Result<NodeUpdate, Status>> {
     mesh.mark_changed();
+
     stream::unfold(
         (mesh, proxy, None::<PublishedIr>),
         move |(mut mesh, proxy, mut last)| async move {
@@ -231,12 +256,16 @@ fn updates(
                 let Some(next) = mesh.borrow_and_update().clone() else {
                     continue;
                 };
+
                 let Some(changes) =
                     Changes::between(last.as_ref().map(|last| &*last.ir), &next.ir, &proxy)
                 else {
                     continue;
                 };
-                let (changes, sequence) = (changes.in_version(version), next.sequence);
+
+                let changes = changes.in_version(version);
+
+                let sequence = next.sequence;
                 if last
                     .replace(next)
                     .is_none_or(|last| last.sequence != sequence)

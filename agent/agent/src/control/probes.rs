@@ -21,8 +21,8 @@ use super::link_traffic::{LinkTraffic, PeerCounters};
 
 /// A report expires after this time. Gateways send one after each round of probes.
 const REPORT_LIFETIME: Duration = Duration::from_secs(60);
-/// Number of failed probes that a gateway needs to report a cluster that it has never reached. Its first probes know no round-trip
-/// time, so one lost packet can fail them.
+/// Number of failed probes that a gateway needs to report a cluster that it has never reached. Its
+/// first probes know no round-trip time, so one lost packet can fail them.
 const MIN_FIRST_FAILURES: u64 = 3;
 
 /// The last report of each gateway. Clones share the reports.
@@ -78,11 +78,15 @@ impl Probes {
         if clusters.len() > MAX_LINKS {
             return Err(InvalidProbeReport::TooMany(clusters.len()));
         }
-        let (mut totals, mut counters) = (BTreeMap::new(), PeerCounters::new());
+
+        let mut totals = BTreeMap::new();
+        let mut counters = PeerCounters::new();
         let mut unreachable = UnreachableGateways::new();
+
         for probed in &clusters {
             let cluster: ClusterId = probed.cluster.parse()?;
             counters.insert(cluster.clone(), to_counters(probed));
+
             if probed.answers {
                 let addresses = probed
                     .unreachable
@@ -90,22 +94,30 @@ impl Probes {
                     .filter_map(|address| address.parse().ok());
                 unreachable.extend(addresses.map(|address| (cluster.clone(), address)));
             }
+
             totals.insert(cluster, [probed.probes, probed.lost]);
         }
-        let (message, replica) = (clusters.clone(), replica.map(str::to_owned));
+
+        let message = clusters.clone();
+        let replica = replica.map(str::to_owned);
+
         let clusters = clusters
             .into_iter()
             .filter(|probed| !is_premature(probed))
             .map(to_measurement)
             .collect::<Result<_, _>>()?;
+
         let now = Instant::now();
+
         self.reports.send_modify(|reports| {
             reports.retain(|_, report| report.is_current(now));
+
             if reports.len() < MAX_GATEWAYS || reports.contains_key(gateway) {
                 self.traffic.record(
                     reports.get(gateway).map(|previous| &previous.counters),
                     &counters,
                 );
+
                 reports.insert(
                     gateway.to_owned(),
                     ProbeReport {
@@ -120,6 +132,7 @@ impl Probes {
                 );
             }
         });
+
         Ok(())
     }
 
@@ -148,8 +161,8 @@ pub fn next_expiry(reports: &ProbeReports, now: Instant) -> Option<Instant> {
         .min()
 }
 
-/// The best measurement of each cluster in the current reports: reachable before unreachable, without a relay before with one, then the lowest
-/// round-trip time.
+/// The best measurement of each cluster in the current reports: reachable before unreachable,
+/// without a relay before with one, then the lowest round-trip time.
 pub fn best_measurements(
     reports: &ProbeReports,
     now: Instant,
@@ -161,6 +174,7 @@ pub fn best_measurements(
             .map_or(Duration::MAX, |percentiles| percentiles.p50);
         (!link.reachable, !link.relays.is_empty(), round_trip)
     };
+
     for report in reports.values().filter(|report| report.is_current(now)) {
         for (cluster, link) in &report.clusters {
             match best.get(cluster) {
@@ -169,6 +183,7 @@ pub fn best_measurements(
             }
         }
     }
+
     best
 }
 
@@ -184,22 +199,27 @@ pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> Unreachable
 /// The best measurements and the probes of all gateways, for the servers.
 pub fn link_samples(all: &Probes, now: Instant) -> BTreeMap<ClusterId, LinkSample> {
     let reports = &all.reports.borrow();
+
     let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
     let sample = |(cluster, link): (ClusterId, LinkMeasurement)| {
         let totals = reports
             .values()
             .filter_map(|report| report.totals.get(&cluster));
+
         let sum = |index: usize| {
             totals
                 .clone()
                 .filter_map(|total| total.get(index))
                 .fold(0_u64, |sum, n| sum.saturating_add(*n))
         };
+
         let round_trip_micros = link
             .round_trip
             .map(|Percentiles { p50, p90, p99 }| [p50, p90, p99].map(micros));
-        let (probes, lost) = (sum(0), sum(1));
+        let probes = sum(0);
+        let lost = sum(1);
         let last_minute = all.traffic.last_minute(&cluster);
+
         (
             cluster,
             LinkSample {
@@ -211,6 +231,7 @@ pub fn link_samples(all: &Probes, now: Instant) -> BTreeMap<ClusterId, LinkSampl
             },
         )
     };
+
     best_measurements(reports, now)
         .into_iter()
         .map(sample)
@@ -234,19 +255,26 @@ fn to_counters(probed: &wire::ProbedCluster) -> LinkCounters {
 fn to_measurement(probed: wire::ProbedCluster) -> Result<(ClusterId, LinkMeasurement), InvalidId> {
     let micros = |micros: u32| Duration::from_micros(micros.into());
     let measured = probed.p50_micros > 0;
-    let round_trip = measured.then(|| Percentiles {
-        p50: micros(probed.p50_micros),
-        p90: micros(probed.p90_micros),
-        p99: micros(probed.p99_micros),
-    });
+    let round_trip = if measured {
+        Some(Percentiles {
+            p50: micros(probed.p50_micros),
+            p90: micros(probed.p90_micros),
+            p99: micros(probed.p99_micros),
+        })
+    } else {
+        None
+    };
+
     let loss_percent = u8::try_from(probed.lost_percent.min(100)).unwrap_or(100);
     let relay = |relay: &wire::ProbedRelay| Ok((relay.cluster.parse()?, micros(relay.p50_micros)));
+
     let relays = probed
         .relays
         .iter()
         .take(MAX_RELAYS)
         .map(relay)
         .collect::<Result<_, InvalidId>>()?;
+
     Ok((
         probed.cluster.parse()?,
         LinkMeasurement {
@@ -263,7 +291,10 @@ mod tests {
     use super::*;
 
     fn probed(cluster: &str, answers: bool, p50_micros: u32) -> wire::ProbedCluster {
-        let (cluster, (p90_micros, p99_micros)) = (cluster.to_owned(), (p50_micros, p50_micros));
+        let cluster = cluster.to_owned();
+        let p90_micros = p50_micros;
+        let p99_micros = p50_micros;
+
         wire::ProbedCluster {
             cluster,
             answers,
@@ -322,7 +353,8 @@ mod tests {
 
     #[test]
     fn unreachable_address_belongs_to_the_cluster_that_claims_it() {
-        let (probes, address) = (Probes::default(), "192.0.2.1:15443");
+        let probes = Probes::default();
+        let address = "192.0.2.1:15443";
         let liar = wire::ProbedCluster {
             unreachable: vec![address.to_owned()],
             ..probed("liar", true, 300)
@@ -330,6 +362,7 @@ mod tests {
         probes
             .record("a", vec![liar, probed("west", true, 300)], None)
             .unwrap();
+
         let unreachable = unreachable_gateways(&probes.subscribe().borrow(), Instant::now());
         assert_eq!(
             unreachable,
@@ -340,6 +373,7 @@ mod tests {
     #[test]
     fn first_failed_probes_of_a_gateway_do_not_count() {
         let probes = Probes::default();
+
         for (lost, expected) in [(1, 0), (2, 0), (3, 1)] {
             probes
                 .record(
@@ -351,6 +385,7 @@ mod tests {
                     None,
                 )
                 .unwrap();
+
             assert_eq!(
                 best_measurements(&probes.subscribe().borrow(), Instant::now()).len(),
                 expected
@@ -366,6 +401,7 @@ mod tests {
             probes.record("a", many, None),
             Err(InvalidProbeReport::TooMany(MAX_LINKS + 1))
         );
+
         let unnamed = vec![probed("", true, 1)];
         assert!(matches!(
             probes.record("a", unnamed, None),

@@ -1,6 +1,7 @@
 //! Tells Envoys whether a global rate limit is reached. Speaks Envoy's protocol for rate limits.
 //!
-//! The leader counts the requests to its cluster. For limits of all clusters, the federation servers pass the counts on.
+//! The leader counts the requests to its cluster. For limits of all clusters, the federation
+//! servers pass the counts on.
 
 #[cfg(test)]
 mod tests;
@@ -59,11 +60,13 @@ impl RequestLimits {
         for result in ["allowed", "refused", "unknown"] {
             drop(requests.get_or_create(&[("result", result)]));
         }
+
         registry.register(
             "isthmus_agent_limited_requests",
             "Requests with a global rate limit, by result. Unknown: the request count was unavailable",
             requests.clone(),
         );
+
         Self {
             mesh,
             counts,
@@ -88,6 +91,7 @@ impl RequestLimits {
                     .limits
                     .values()
                     .flat_map(|policies| policies.values());
+
                 policies.any(|policy| {
                     policy
                         .limits
@@ -95,11 +99,13 @@ impl RequestLimits {
                         .any(|limit| limit.scope == LimitScope::ClusterSet)
                 })
             };
+
             let needed = mesh
                 .borrow_and_update()
                 .as_ref()
                 .is_some_and(|mesh| limits(&mesh.ir.policies.all));
             self.counts.set_needed(needed);
+
             tokio::select! {
                 changed = mesh.changed() => if changed.is_err() { return },
                 () = drain.wait() => return,
@@ -111,28 +117,35 @@ impl RequestLimits {
         self.requests.get_or_create(&[("result", result)]).inc();
     }
 
-    /// `caller`: the namespace of the pod that asks. New counters are in its share, also those of a policy of a root namespace.
-    /// On the local socket, they are in the share of the policy's namespace.
+    /// `caller`: the namespace of the pod that asks. New counters are in its share, also those of a
+    /// policy of a root namespace. On the local socket, they are in the share of the policy's
+    /// namespace.
     fn find_limits(
         &self,
         descriptors: &[RateLimitDescriptor],
         caller: Option<&str>,
     ) -> Result<CountRequest, Status> {
-        let (now, mesh) = ((self.clock)(), self.mesh.borrow().clone());
+        let now = (self.clock)();
+        let mesh = self.mesh.borrow().clone();
         let Some(mesh) = mesh else {
             return Err(Status::unavailable("the policies are not known yet"));
         };
-        let (mut limits, mut namespace) = (Vec::new(), caller);
+
+        let mut limits = Vec::new();
+
+        let mut namespace = caller;
         for descriptor in descriptors {
             let value = |name: &str| {
                 let entry = descriptor.entries.iter().find(|entry| entry.key == name);
                 entry.map_or("", |entry| entry.value.as_str())
             };
             let id = value("header_match");
+
             // A policy that was just deleted limits nothing.
             let Some((name, limit)) = find(&mesh.ir.policies.all, id, caller) else {
                 continue;
             };
+
             namespace = namespace.or_else(|| id.split('/').next());
             let is_shared = limit.scope == LimitScope::ClusterSet;
             let interval = u64::try_from(limit.interval.as_millis()).unwrap_or(u64::MAX);
@@ -141,12 +154,14 @@ impl RequestLimits {
                 counter,
                 requests: limit.requests.get().into(),
             };
+
             limits.push(Limit {
                 count: Some((&count).into()),
                 is_shared,
                 is_strict: limit.is_strict,
             });
         }
+
         Ok(CountRequest {
             limits,
             namespace: namespace.unwrap_or_default().to_owned(),
@@ -170,6 +185,7 @@ impl RequestLimits {
                 _ => {}
             }
         }
+
         self.count_locally(request)
     }
 
@@ -185,39 +201,48 @@ impl RequestLimits {
                     "the requests to other clusters are not known",
                 ));
             }
+
             let count = count.and_then(|count| RequestCount::try_from(count).ok());
             let RequestCount { counter, requests } =
                 count.ok_or_else(|| Status::invalid_argument("limits.count"))?;
             Ok((counter, requests, is_shared))
         };
+
         let limits: Vec<_> = request
             .limits
             .into_iter()
             .map(convert)
             .collect::<Result<_, _>>()?;
+
         Ok(self
             .counts
             .count(&request.namespace, &limits, (self.clock)()))
     }
 }
 
-/// The limit with the id `namespace/policy/index` and the name of its counters, if it can apply to pods in the namespace `caller`.
+/// The limit with the id `namespace/policy/index` and the name of its counters, if it can apply to
+/// pods in the namespace `caller`.
 fn find<'a>(
     policies: &'a SecurityPolicies,
     id: &str,
     caller: Option<&str>,
 ) -> Option<(String, &'a RequestLimit)> {
     let mut parts = id.splitn(3, '/');
-    let (namespace, name, index) = (parts.next()?, parts.next()?, parts.next()?);
+    let namespace = parts.next()?;
+    let name = parts.next()?;
+    let index = parts.next()?;
     let policy = policies.limits.get(namespace)?.get(name)?;
+
     let counters = match caller.filter(|caller| *caller != namespace) {
         Some(_) if !policies.root.contains(namespace) => return None,
-        // Any pod can claim to be a gateway, and must not use up the limits of the gateways in other namespaces.
+        // Any pod can claim to be a gateway, and must not use up the limits of the gateways in
+        // other namespaces.
         Some(caller) if policy.selection.labels().is_none_or(selects_gateways) => {
             format!("{id}/{caller}")
         }
         _ => id.to_owned(),
     };
+
     Some((counters, policy.limits.get(index.parse::<usize>().ok()?)?))
 }
 
@@ -231,11 +256,13 @@ impl RateLimitService for RequestLimits {
             .extensions()
             .get::<ProxyAccount>()
             .map(|workload| workload.namespace.as_str());
+
         let decision = async {
             self.decide(self.find_limits(&request.get_ref().descriptors, caller)?)
                 .await
         }
         .await;
+
         let response = match decision.inspect_err(|_| self.count("unknown"))? {
             Counted::Allowed => {
                 self.count("allowed");
@@ -246,6 +273,7 @@ impl RateLimitService for RequestLimits {
             }
             Counted::Refused(until) => {
                 self.count("refused");
+
                 let seconds = until.since((self.clock)()).div_ceil(1_000).max(1);
                 RateLimitResponse {
                     overall_code: Code::OverLimit.into(),
@@ -263,6 +291,7 @@ impl RateLimitService for RequestLimits {
                 ));
             }
         };
+
         Ok(Response::new(response))
     }
 }

@@ -1,6 +1,7 @@
 //! A queue for the token reviews of each source address.
 //!
-//! The API server gets a limited number of reviews at a time. Without these queues, a pod would wait behind all invented tokens of another.
+//! The API server gets a limited number of reviews at a time. Without these queues, a pod would
+//! wait behind all invented tokens of another.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -11,7 +12,8 @@ use tokio::sync::Semaphore;
 /// Maximum number of concurrent reviews of one source: a quarter of those of the agent.
 const MAX_REVIEWS: usize = 4;
 
-/// The sources with running reviews. A source is a whole address, because the pods of a node share an IPv6 prefix.
+/// The sources with running reviews. A source is a whole address, because the pods of a node share
+/// an IPv6 prefix.
 #[derive(Debug, Default)]
 pub(super) struct ReviewQueues(Mutex<HashMap<IpAddr, Queue>>);
 

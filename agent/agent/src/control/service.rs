@@ -21,6 +21,7 @@ use wire::gateway_control_server::GatewayControl;
 use super::authorizer::AuthorizedCall;
 use super::config_encoder::ConfigEncoder;
 use super::gateways::{GatewayWatch, Gateways, MAX_NAME_BYTES};
+use super::local_addresses::LocalAddressService;
 use super::probes::Probes;
 
 /// Serves all east-west gateways of the cluster.
@@ -32,6 +33,8 @@ pub struct GatewayControlService {
     stop: CancellationToken,
     /// Whether gateways listen on assigned ports instead of the VIPs.
     pub(super) has_assigned_ports: bool,
+    /// Set on Kubernetes.
+    pub(super) local_addresses: Option<LocalAddressService>,
 }
 
 /// Where the reports of the gateways are collected.
@@ -59,6 +62,7 @@ impl GatewayControlService {
             reports,
             stop,
             has_assigned_ports: false,
+            local_addresses: None,
         }
     }
 }
@@ -83,15 +87,19 @@ impl Watch {
         if self.ended {
             return None;
         }
-        let (stop, sent) = (self.stop.clone(), self.sent);
+
+        let stop = self.stop.clone();
+        let sent = self.sent;
         let is_new =
             |next: &Option<PublishedIr>| next.as_ref().is_some_and(|next| next.sequence != sent);
+
         let next = tokio::select! {
             biased;
             () = stop.cancelled() => return None,
             status = &mut self.revoked => Err(status),
             next = self.config.wait_for(is_new) => Ok(next.ok()?.clone()?),
         };
+
         let next = match next {
             Ok(next) => next,
             Err(status) => {
@@ -104,6 +112,7 @@ impl Watch {
                 ));
             }
         };
+
         self.sent = next.sequence;
         let message = self.encoder.encode(&next.ir.clusterset);
         self.record.sent(&message.version, next.sequence);
@@ -139,25 +148,25 @@ impl GatewayControl for GatewayControlService {
             None => future::pending().boxed(),
         };
         let request = request.into_inner();
-        let (name, accepts_patches) = (
-            check_name(request.gateway.clone())?,
-            request.accepts_patches,
-        );
+        let name = check_name(request.gateway.clone())?;
+        let accepts_patches = request.accepts_patches;
+
         if request.version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!(
                 "version: more than {MAX_NAME_BYTES} bytes"
             )));
         }
+
         let record = self
             .reports
             .gateways
             .open_watch(&name, request)
             .ok_or_else(too_many_gateways)?;
-        let (config, encoder) = (
-            self.config.clone(),
-            ConfigEncoder::new(accepts_patches, self.has_assigned_ports),
-        );
+
+        let config = self.config.clone();
+        let encoder = ConfigEncoder::new(accepts_patches, self.has_assigned_ports);
         let stop = self.stop.clone();
+
         let watch = Watch {
             config,
             stop,
@@ -167,6 +176,7 @@ impl GatewayControl for GatewayControlService {
             encoder,
             sent: 0,
         };
+
         Ok(Response::new(Box::pin(stream::unfold(watch, Watch::next))))
     }
 
@@ -181,16 +191,20 @@ impl GatewayControl for GatewayControlService {
             authority,
             drained_connections,
         } = request.into_inner();
+
         let drained = connections_from_wire(drained_connections)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
+
         // Gateways of earlier versions do not report their CA.
         let ca = authority.try_into().ok().map(CaId);
         let name = check_name(gateway)?;
+
         if version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!(
                 "version: more than {MAX_NAME_BYTES} bytes"
             )));
         }
+
         if !problems.is_empty() {
             tracing::warn!(
                 gateway = name,
@@ -199,6 +213,7 @@ impl GatewayControl for GatewayControlService {
                 "gateway could not apply its whole configuration"
             );
         }
+
         if self
             .reports
             .gateways
@@ -233,10 +248,12 @@ impl GatewayControl for GatewayControlService {
             extensions.get::<TlsPeer>().map(|peer| peer.address),
             extensions.get::<LocalPeer>(),
         );
+
         let name = &format!("{peer:?}");
         let report = TrafficReport::try_from(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let traffic = &self.reports.traffic;
+
         traffic.demand().record_traffic(
             Reporter {
                 namespace: "",
@@ -245,6 +262,7 @@ impl GatewayControl for GatewayControlService {
             },
             &report,
         );
+
         traffic.add(&report);
         Ok(Response::new(wire::CalledResponse {}))
     }

@@ -1,4 +1,5 @@
-//! The TLS 1.3 listener for gateways in other pods. Gateways authenticate with tokens instead of client certificates.
+//! The TLS 1.3 listener for gateways in other pods. Gateways authenticate with tokens instead of
+//! client certificates.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -19,13 +20,16 @@ use super::request_limits::RequestLimits;
 use super::token_review::ReviewToken;
 use crate::config::AccountName;
 
-/// Maximum number of authenticated connections. Each namespace has a fair share. A gateway or sidecar needs one.
+/// Maximum number of authenticated connections. Each namespace has a fair share. A gateway or
+/// sidecar needs one.
 pub const MAX_CONNECTIONS: usize = 16_384;
 /// The same for virtual machines. Their listener is reachable from outside of the cluster.
 const MAX_MACHINES: usize = 2_048;
-/// Maximum number of connections without a verified token. After a restart, all sidecars wait for a TokenReview.
+/// Maximum number of connections without a verified token. After a restart, all sidecars wait for a
+/// TokenReview.
 const MAX_UNAUTHENTICATED: usize = 8_192;
-/// The same for virtual machines. Below the limit of an east-west gateway, which cannot tell which connections are idle.
+/// The same for virtual machines. Below the limit of an east-west gateway, which cannot tell which
+/// connections are idle.
 const MAX_UNAUTHENTICATED_MACHINES: usize = 512;
 /// Maximum number of concurrent requests on a connection.
 pub const MAX_CALLS: u32 = 16;
@@ -37,13 +41,15 @@ pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;
 pub struct TlsListener {
     /// The address to listen on.
     pub listen: SocketAddr,
-    /// The server certificate: `spiffe://<trust domain of the cluster>/isthmus/agent`. Handshakes fail without one.
+    /// The server certificate: `spiffe://<trust domain of the cluster>/isthmus/agent`. Handshakes
+    /// fail without one.
     pub identity: SharedIdentity,
     /// Verifies the tokens.
     pub reviewer: Arc<dyn ReviewToken>,
     /// The service accounts of gateways.
     pub accounts: BTreeSet<AccountName>,
-    /// The cluster's Services and the limits for requests, if all service accounts may connect sidecars.
+    /// The cluster's Services and the limits for requests, if all service accounts may connect
+    /// sidecars.
     pub mesh: Option<(MeshReceiver, RequestLimits)>,
     /// Enables the service for node proxies.
     pub pod_conditions: Option<PodConditions>,
@@ -98,10 +104,12 @@ impl TlsListener {
             node_namespace,
             machines,
         } = self;
+
         let config = server_config(identity)?;
         let control = registry.sub_registry_with_prefix("isthmus_agent_control");
         let metrics = HandshakeMetrics::register(control);
         let authorizer = CallAuthorizer::new(reviewer, accounts, control);
+
         let machines = match machines {
             Some(listen) => Some(
                 TlsIncoming::bind(listen, Arc::clone(&config), metrics.clone())
@@ -110,6 +118,7 @@ impl TlsListener {
             ),
             None => None,
         };
+
         let bound = TlsIncoming::bind(listen, config, metrics).await;
         let incoming = bound.map_err(TlsListenError::Bind)?;
         let local_addr = incoming.local_addr();
@@ -117,6 +126,7 @@ impl TlsListener {
             ClientLimits::unauthenticated(unauthenticated, AUTHENTICATION_TIMEOUT)
                 .authenticated(authenticated)
         };
+
         Ok(Tls {
             incoming: incoming.limit_clients(limits(MAX_UNAUTHENTICATED, MAX_CONNECTIONS)),
             local_addr,
@@ -131,14 +141,15 @@ impl TlsListener {
     }
 }
 
-/// Clients need no certificate: gateways obtain their first one here. Session resumption is off, so that every new
-/// connection verifies the present server certificate.
+/// Clients need no certificate: gateways obtain their first one here. Session resumption is off, so
+/// that every new connection verifies the present server certificate.
 fn server_config(identity: SharedIdentity) -> Result<Arc<ServerConfig>, TlsListenError> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(TlsListenError::Setup)?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(identity));
+
     config.alpn_protocols = vec![b"h2".to_vec()];
     config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

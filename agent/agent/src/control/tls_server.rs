@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use agent_api::MAX_LOCAL_MESSAGE_BYTES;
 use agent_api::gateway::gateway_control_server::GatewayControlServer;
+use agent_api::gateway::local_addresses_server::LocalAddressesServer;
 use agent_api::node::machine_directory_server::MachineDirectoryServer;
 use agent_api::node::node_control_server::NodeControlServer;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
@@ -20,11 +21,13 @@ use super::nodes::NodeControlService;
 use super::service::GatewayControlService;
 use super::tls::{MAX_CALLS, MAX_REQUEST_BYTES, Tls};
 
-/// Interval and timeout of HTTP/2 pings over TLS. They free the connections of machines that disappeared.
+/// Interval and timeout of HTTP/2 pings over TLS. They free the connections of machines that
+/// disappeared.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Largest flush of an Envoy's statistics. It must hold the maximum number of series of the standard metrics and of open connections.
+/// Largest flush of an Envoy's statistics. It must hold the maximum number of series of the
+/// standard metrics and of open connections.
 const MAX_STATS_BYTES: usize = 16 << 20;
 
 /// Serves gateway control, xDS and the receiver of statistics to clients with a valid token.
@@ -44,8 +47,10 @@ pub(super) async fn serve_tls(
         machines,
         ..
     } = tls;
+
     let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
+
     let nodes = mesh
         .clone()
         .zip(pod_conditions)
@@ -57,27 +62,39 @@ pub(super) async fn serve_tls(
             conditions,
             stop: stop.child_token(),
         });
+
     let xds = mesh.map(|mesh| xds.with_mesh(mesh));
     let stats = xds.as_ref().map(|xds| {
         MetricsServiceServer::new(xds.stats(traffic)).max_decoding_message_size(MAX_STATS_BYTES)
     });
-    let plaintext = xds
-        .is_some()
-        .then(|| AccessLogServiceServer::new(plaintext));
+
+    let plaintext = if xds.is_some() {
+        Some(AccessLogServiceServer::new(plaintext))
+    } else {
+        None
+    };
+
     let limits = limits.map(RateLimitServiceServer::new);
     let sidecars = xds.map(|xds| AdsService::new(xds, MAX_REQUEST_BYTES));
+    let addresses = control
+        .local_addresses
+        .clone()
+        .map(LocalAddressesServer::new);
+
     let control = GatewayControlServer::new(control)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
     let directory = nodes.clone().map(|nodes| {
         AuthorizedService::new(MachineDirectoryServer::new(nodes), authorizer.clone())
     });
+
     let node_control = |nodes, authorizer| {
         AuthorizedService::new(
             NodeControlServer::new(nodes).max_decoding_message_size(MAX_REQUEST_BYTES),
             authorizer,
         )
     };
+
     let for_machines = async {
         let Some((incoming, nodes)) = machines.zip(nodes.clone()) else {
             return Ok(());
@@ -88,8 +105,12 @@ pub(super) async fn serve_tls(
             .serve_with_incoming_shutdown(incoming, stop.cancelled())
             .await
     };
+
     let for_pods = server()
         .add_optional_service(directory)
+        .add_optional_service(
+            addresses.map(|service| AuthorizedService::new(service, authorizer.clone())),
+        )
         .add_service(AuthorizedService::new(control, authorizer.clone()))
         .add_optional_service(
             sidecars.map(|service| AuthorizedService::new(service, all_accounts())),
@@ -105,6 +126,7 @@ pub(super) async fn serve_tls(
         )
         .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))
         .serve_with_incoming_shutdown(incoming, stop.cancelled());
+
     tokio::try_join!(for_pods, for_machines).map(drop)
 }
 

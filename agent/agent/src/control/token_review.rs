@@ -10,10 +10,11 @@ use crate::config::AccountName;
 /// Maximum length of a token, in bytes. Kubernetes tokens have about 1 KiB.
 pub const MAX_TOKEN_BYTES: usize = 16 * 1024;
 
-/// Verifies service-account tokens. The implementation checks the audience and caches results: it is called for every
-/// gateway call.
+/// Verifies service-account tokens. The implementation checks the audience and caches results: it
+/// is called for every gateway call.
 pub trait ReviewToken: fmt::Debug + Send + Sync + 'static {
-    /// Returns the account of a valid token. `token` has 1 to [`MAX_TOKEN_BYTES`] bytes and must not be logged.
+    /// Returns the account of a valid token. `token` has 1 to [`MAX_TOKEN_BYTES`] bytes and must
+    /// not be logged.
     fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>>;
 }
 

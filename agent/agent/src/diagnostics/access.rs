@@ -1,8 +1,10 @@
-//! `/access/NAMESPACE/SERVICE?client=CLIENT`: whether a client is authorized for a service, and why. `/access` answers this for all
-//! services, and the clients that it names or that are in the cluster.
+//! `/access/NAMESPACE/SERVICE?client=CLIENT`: whether a client is authorized for a service, and
+//! why. `/access` answers this for all services, and the clients that it names or that are in the
+//! cluster.
 //!
-//! `CLIENT` is `none` (without mTLS), a SPIFFE id, `NAMESPACE/ACCOUNT`, `CLUSTER/NAMESPACE/ACCOUNT`, or `CLUSTER/none`
-//! (through the east-west gateway of that cluster). `address` is its IP address, and `tcp` says that it sends no HTTP.
+//! `CLIENT` is `none` (without mTLS), a SPIFFE id, `NAMESPACE/ACCOUNT`,
+//! `CLUSTER/NAMESPACE/ACCOUNT`, or `CLUSTER/none` (through the east-west gateway of that cluster).
+//! `address` is its IP address, and `tcp` says that it sends no HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -27,27 +29,33 @@ const MAX_PAIRS: usize = 100_000;
 
 /// The SPIFFE id of a client; `None` without mTLS.
 fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
-    let (own, domains) = (&ir.trust().trust_domain, &ir.trust().cluster_domains);
+    let own = &ir.trust().trust_domain;
+    let domains = &ir.trust().cluster_domains;
+
     let parse = |id: &str| {
         id.parse()
             .map(Some)
             .map_err(|error| format!("{id} is no client: {error}"))
     };
+
     if text == NONE {
         return Ok(None);
     }
     if text.starts_with("spiffe://") {
         return parse(text);
     }
+
     let id = |domain: &TrustDomain, namespace, account| {
         parse(&format!("spiffe://{domain}/ns/{namespace}/sa/{account}"))
     };
+
     let domain = |cluster: &str| {
         let found = domains.iter().find(|(_, known)| known.as_str() == cluster);
         found
             .map(|(domain, _)| domain)
             .ok_or_else(|| format!("there is no cluster {cluster}"))
     };
+
     match text.split('/').collect::<Vec<_>>().as_slice() {
         [cluster, NONE] if let Ok(domain) = domain(cluster) => Ok(Some(gateway_id(domain))),
         [namespace, account] => id(own, namespace, account),
@@ -67,6 +75,7 @@ fn decisions(
     traffic: Traffic<'_>,
 ) -> Vec<Value> {
     let decide = |address| decide(ir, (id, port.app, address), client, traffic);
+
     let mut pods: BTreeMap<(String, &str, Option<&str>), BTreeSet<SocketAddr>> = BTreeMap::new();
     for target in port.endpoints() {
         let (Decision { verdict, reason }, enforced_by) = decide(target.address);
@@ -75,10 +84,12 @@ fn decisions(
             Verdict::Denied => "refused",
             Verdict::Depends => "depends",
         };
+
         pods.entry((reason, verdict, enforced_by))
             .or_default()
             .insert(target.address);
     }
+
     let render = |((reason, verdict, enforced_by), pods): (
         (String, &str, Option<&str>),
         BTreeSet<SocketAddr>,
@@ -97,6 +108,7 @@ pub(super) fn check(
 ) -> Result<Value, String> {
     let client = client(ir, name)?;
     let host = Domain::Cluster.host(service);
+
     let ports = ir
         .local_ports
         .iter()
@@ -114,6 +126,7 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
         .iter()
         .map(|name| client(ir, name))
         .collect::<Result<_, _>>()?;
+
     if clients.is_empty() {
         clients = ir
             .workloads
@@ -122,6 +135,7 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
             .chain([None])
             .collect();
     }
+
     let pairs = ir
         .local_ports
         .iter()
@@ -133,12 +147,14 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
     Ok(pairs.take(MAX_PAIRS).map(render).collect())
 }
 
-/// The authorization rules for the pods of exported services, for the federation servers. Long lists are cut.
+/// The authorization rules for the pods of exported services, for the federation servers. Long
+/// lists are cut.
 pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
     let all = &ir.policies.all;
     let exported: BTreeSet<&ServiceId> =
         ir.clusterset.exports.keys().map(|id| &id.service).collect();
     let mut labels: BTreeMap<&ServiceId, BTreeSet<_>> = BTreeMap::new();
+
     for (id, port) in ir
         .local_ports
         .iter()
@@ -152,6 +168,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
             .or_default()
             .extend(pods.map(|pod| &*pod.labels));
     }
+
     let mut rules = Vec::new();
     for (service, labels) in labels {
         let mut seen = BTreeSet::new();
@@ -161,6 +178,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
         {
             let local = all.select(&all.rules, &service.namespace, workload);
             let shared = all.select_shared(&service.namespace, workload);
+
             let attached =
                 all.in_scope(&all.rules, &service.namespace)
                     .filter(|(namespace, _, policy)| {
@@ -171,6 +189,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
                                 .iter()
                                 .any(|name| name == service.name.as_str())
                     });
+
             for (namespace, name, policy) in
                 local.into_iter().chain(shared).flatten().chain(attached)
             {
@@ -182,6 +201,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
                         .iter()
                         .map(Some)
                         .chain(is_empty.then_some(None));
+
                     rules.extend(lines.map(|rule| {
                         (
                             &service.namespace,
@@ -192,6 +212,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
             }
         }
     }
+
     let groups = crate::report_limits::rules(rules).into_iter();
     groups
         .map(|(service, rules)| (service.clone(), rules.into_iter().map(describe).collect()))

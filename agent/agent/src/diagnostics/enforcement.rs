@@ -29,12 +29,14 @@ pub(super) fn decide(
     client: Option<&SpiffeId>,
     traffic: Traffic<'_>,
 ) -> (Decision, Option<&'static str>) {
-    let (trust, export) = (ir.trust(), ir.clusterset.exports.get(id));
+    let trust = ir.trust();
+    let export = ir.clusterset.exports.get(id);
     let own = &trust.trust_domain;
     let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
     let request = traffic
         .request
         .map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
+
     let call = |client, is_tcp: bool| Call {
         client,
         port,
@@ -50,6 +52,7 @@ pub(super) fn decide(
             serial: None,
         },
     };
+
     // The Service of an ingress gateway has the name of its service account.
     if let Some(gateway) = ir.ingress(&id.service.to_string()) {
         let call = call(
@@ -61,6 +64,7 @@ pub(super) fn decide(
             Some("ingress"),
         );
     }
+
     let remote = client.filter(|client| client.trust_domain() != own);
     let is_end_to_end = export.is_some_and(|export| export.is_end_to_end(&endpoint));
     let at_gateway = match (remote, export) {
@@ -72,12 +76,14 @@ pub(super) fn decide(
             ..Admission::default()
         }),
     };
+
     if let Err(denial) = at_gateway {
         return (
             decision(Verdict::Denied, &denial.to_string()),
             Some("gateway"),
         );
     }
+
     let Some(pod) = ir.workloads.peer(endpoint.ip()) else {
         return match remote {
             Some(_) if is_end_to_end => (
@@ -103,6 +109,7 @@ pub(super) fn decide(
             ),
         };
     };
+
     // A gateway that terminates mTLS sends plaintext to the pod.
     let client = if remote.is_some() && !is_end_to_end {
         None
@@ -122,16 +129,20 @@ fn decide_at_pod(
     let Some(member) = Member::new(ir, pod) else {
         return (checks.decide(Some(service), call), Some("sidecar"));
     };
+
     let federation = Federation {
         trust: checks.trust.clone(),
         exports: checks.exports.clone(),
     };
+
     let hop = if matches!(call.sent, Sent::Tcp) {
         Hop::NotHttp
     } else {
         Hop::ToWaypoint
     };
+
     let at_node = member.checks(&federation, hop).decide(Some(service), call);
+
     match &member.waypoint {
         Some(waypoint) if hop == Hop::ToWaypoint && at_node.verdict == Verdict::Allowed => {
             if waypoint.route.port.groups.is_empty() {
@@ -143,6 +154,7 @@ fn decide_at_pod(
                     Some("node proxy"),
                 );
             }
+
             (checks.decide(Some(service), call), Some("waypoint"))
         }
         _ => (at_node, Some("node proxy")),

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::service::{render_rule, render_targets};
 
-/// The rule for a request, the earlier rules that do not match, and the destinations. `requested` is the backend of the
-/// service port; an ingress gateway has none.
+/// The rule for a request, the earlier rules that do not match, and the destinations. `requested`
+/// is the backend of the service port; an ingress gateway has none.
 pub(super) fn evaluate<'a>(
     rules: &PortRoutes,
     client: Client<'_>,
@@ -24,7 +24,9 @@ pub(super) fn evaluate<'a>(
         };
         skipped.push(json!({ "source": route.source, "reason": reason }));
     }
+
     let has_rules = rules.0.iter().any(rules.applicable(client));
+
     let destinations = |forward: &Forward| match requested {
         Some(backend) if forward.to.is_empty() => {
             let to = format!("{}:{}", backend.id.host(), backend.id.port.port);
@@ -34,6 +36,7 @@ pub(super) fn evaluate<'a>(
         }
         _ => destinations(forward, |to| backend(to, rule?.kind.into())),
     };
+
     let (action, destinations) = match rule.map(|rule| rule.action.as_ref()) {
         Some(action @ Action::Forward(forward)) => (action.to_string(), destinations(forward)),
         Some(action) => (action.to_string(), Vec::new()),
@@ -47,6 +50,7 @@ pub(super) fn evaluate<'a>(
             (action, destinations(&Forward::default()))
         }
     };
+
     json!({ "rule": rule.map(render_rule), "skipped": skipped, "action": action, "destinations": destinations })
 }
 
@@ -66,5 +70,6 @@ pub(super) fn destinations<'a>(
             "targets": port.unwrap_or_default(),
         })
     });
+
     render.collect()
 }

@@ -1,4 +1,5 @@
-//! `/gateways/NAMESPACE/NAME`: what the Envoys of a Gateway do with a request. The header `host` is required.
+//! `/gateways/NAMESPACE/NAME`: what the Envoys of a Gateway do with a request. The header `host` is
+//! required.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -24,11 +25,13 @@ pub(super) fn render(
         host,
         request,
     };
+
     let tcp = ingress
         .listeners
         .tcp
         .iter()
         .map(|(port, accepts)| gateway.tcp(*port, accepts));
+
     let udp = ingress
         .listeners
         .udp
@@ -97,12 +100,14 @@ impl GatewayPage<'_> {
                 "respond with status 404, because no route has this host",
             );
         };
+
         let request = self.request.to(self.host.as_str(), port);
         let rules = rules.as_ref();
         let result =
             evaluation::evaluate(rules, self.request.client(), &request, None, |to, sent| {
                 self.ingress.backend(to, sent).map(AsRef::as_ref)
             });
+
         self.port(
             port,
             protocol,
@@ -123,10 +128,12 @@ impl GatewayPage<'_> {
             weight: *weight,
             ..WeightedDestination::default()
         };
+
         let forward = Forward {
             to: to.iter().map(destination).collect(),
             ..Forward::default()
         };
+
         let destinations = evaluation::destinations(&forward, |to| {
             self.ingress.backend(to, sent).map(AsRef::as_ref)
         });

@@ -4,7 +4,8 @@ use agent_ir::Ir;
 use agent_xds::PlaintextClients;
 use serde_json::{Value, json};
 
-/// Each client and port of a pod, with the pod's identity and labels, which select PeerAuthentications.
+/// Each client and port of a pod, with the pod's identity and labels, which select
+/// PeerAuthentications.
 pub(super) fn render(ir: &Ir, clients: &PlaintextClients) -> Vec<Value> {
     let render =
         |(client, target, ago): (std::net::IpAddr, std::net::SocketAddr, std::time::Duration)| {
@@ -19,5 +20,6 @@ pub(super) fn render(ir: &Ir, clients: &PlaintextClients) -> Vec<Value> {
                 "seconds": ago.as_secs(),
             }))
         };
+
     clients.list().into_iter().filter_map(render).collect()
 }

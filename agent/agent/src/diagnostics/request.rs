@@ -33,9 +33,12 @@ impl ClientRequest {
         pods: &Workloads,
     ) -> Result<Option<Self>, String> {
         let mut parsed = Self::default();
-        (parsed.request.method, parsed.request.path) = ("GET".to_owned(), "/".to_owned());
+        parsed.request.method = "GET".to_owned();
+        parsed.request.path = "/".to_owned();
+
         for (name, value) in parameters {
             let invalid = |expected: &str| format!("{name}={value} is invalid: use {expected}");
+
             match name.as_str() {
                 "method" => parsed.request.method.clone_from(value),
                 "path" if value.starts_with('/') => parsed.set_path(value),
@@ -65,8 +68,8 @@ impl ClientRequest {
                     let pod = pod.ok_or_else(|| {
                         invalid("the address of a pod with a sidecar, or NAMESPACE/POD")
                     })?;
-                    (parsed.namespace, parsed.pod) =
-                        (Some(pod.namespace.clone()), Some(Arc::clone(pod)));
+                    parsed.namespace = Some(pod.namespace.clone());
+                    parsed.pod = Some(Arc::clone(pod));
                     parsed.labels.clone_from(&pod.labels);
                 }
                 _ => {
@@ -76,13 +79,16 @@ impl ClientRequest {
                 }
             }
         }
+
         Ok((!parameters.is_empty()).then_some(parsed))
     }
 
-    /// Envoy uses the first of several query parameters with the same name, and does not decode them.
+    /// Envoy uses the first of several query parameters with the same name, and does not decode
+    /// them.
     fn set_path(&mut self, text: &str) {
         let (path, query) = text.split_once('?').unwrap_or((text, ""));
         path.clone_into(&mut self.request.path);
+
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             self.request
@@ -114,7 +120,6 @@ impl ClientRequest {
         }
     }
 
-    /// The client.
     pub(super) fn client(&self) -> Client<'_> {
         Client {
             namespace: self.namespace.as_ref(),
@@ -130,11 +135,13 @@ impl ClientRequest {
         } else {
             format!("{host}:{port}")
         };
+
         let authority = request
             .headers
             .entry("host".to_owned())
             .or_insert(host)
             .clone();
+
         Request {
             authority,
             scheme: "http".to_owned(),

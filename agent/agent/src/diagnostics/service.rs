@@ -15,25 +15,30 @@ use serde_json::{Value, json};
 use super::evaluation;
 use super::request::ClientRequest;
 
-/// The local, imported and external ports of a service, in this order. Without a request, for clients that no rule names.
+/// The local, imported and external ports of a service, in this order. Without a request, for
+/// clients that no rule names.
 pub(super) fn render(ir: &Ir, service: &ServiceId, request: Option<&ClientRequest>) -> Vec<Value> {
     let view = request.map_or_else(
         || ir.for_client(Client::UNKNOWN),
         |request| request.view(ir),
     );
     let page = ServicePage { ir, view, request };
+
     let mut ports: Vec<_> = ir
         .catalog
         .ports()
         .filter(|(id, ..)| id.port.service == *service)
         .collect();
+
     ports.sort_by_key(|(id, ..)| id.domain != Domain::Cluster);
+
     let ports = ports.into_iter().map(|(id, app, entry)| {
         let routes = if app == AppProtocol::Tcp {
             None
         } else {
             view.routes().get(&id)
         };
+
         page.port(
             &id,
             &service.namespace,
@@ -41,11 +46,13 @@ pub(super) fn render(ir: &Ir, service: &ServiceId, request: Option<&ClientReques
             routes,
         )
     });
+
     let external = ir
         .catalog
         .get(Domain::External, service)
         .into_iter()
         .flat_map(|entry| entry.tcp.keys());
+
     let external = external.filter_map(|&port| {
         let ExternalPort {
             id,
@@ -59,12 +66,14 @@ pub(super) fn render(ir: &Ir, service: &ServiceId, request: Option<&ClientReques
                 port,
             })?
             .as_ref();
+
         let addresses = host
             .entry
             .addresses
             .iter()
             .map(|(address, length)| format!("{address}/{length}"))
             .collect();
+
         let protocol = if port.tls {
             "TLS".to_owned()
         } else {
@@ -72,6 +81,7 @@ pub(super) fn render(ir: &Ir, service: &ServiceId, request: Option<&ClientReques
         };
         Some(page.port(id, &host.namespace, (addresses, protocol), routes.as_ref()))
     });
+
     ports.chain(external).collect()
 }
 
@@ -90,18 +100,21 @@ impl ServicePage<'_> {
         (addresses, protocol): (Value, String),
         routes: Option<&Arc<Routes>>,
     ) -> Value {
-        let (host, unlisted) = (id.host(), self.unlisted(id, owner));
+        let host = id.host();
+        let unlisted = self.unlisted(id, owner);
         let find = |id: &BackendId| self.view.backend(id).map(AsRef::as_ref);
         let (backend, routes) = match &unlisted {
             Some(backend) => (Some(backend), Arc::default()),
             None => (find(id), routes.cloned().unwrap_or_default()),
         };
+
         let evaluate = |request: &ClientRequest| {
             let sent = request.to(&host, id.port.port);
             evaluation::evaluate(&routes.rules, self.view.client, &sent, backend, |to, _| {
                 find(routes.backend(to)?)
             })
         };
+
         let mut page = json!({
             "host": host,
             "port": id.port.port,
@@ -112,28 +125,35 @@ impl ServicePage<'_> {
             "rules": routes.rules.0.iter().map(render_rule).collect::<Vec<_>>(),
             "request": self.request.map(evaluate),
         });
+
         if let Some((page, waypoint)) = page.as_object_mut().zip(self.ir.routing_waypoint(id)) {
             page.insert("waypoint".to_owned(), waypoint.deployment.clone().into());
         }
+
         page
     }
 
-    /// Where a sidecar connects to if its Sidecar resource leaves the service out: to the original destination, or nowhere.
+    /// Where a sidecar connects to if its Sidecar resource leaves the service out: to the original
+    /// destination, or nowhere.
     fn unlisted(&self, id: &BackendId, owner: &Namespace) -> Option<Backend> {
-        let ((source, _), scope) = (self.view.sidecar()?, self.view.egress_scope());
+        let (source, _) = self.view.sidecar()?;
+        let scope = self.view.egress_scope();
         let is_headless = id.domain == Domain::Cluster && id.address.is_none();
         if self.view.client.namespace.is_none() || is_headless || scope.includes(id, owner) {
             return None;
         }
+
         let discovery = match scope.outbound {
             OutboundTrafficPolicy::AllowAny => Discovery::OriginalDestination(id.port.port),
             OutboundTrafficPolicy::RegistryOnly => Discovery::Static,
         };
+
         let backend = Backend::new(
             id.clone(),
             PortEndpoints::new(AppProtocol::Tcp, Vec::new()),
             TrafficPolicy::default(),
         );
+
         Some(Backend {
             discovery,
             sources: vec![source.clone()],
@@ -150,11 +170,13 @@ impl ServicePage<'_> {
             .iter()
             .filter(|rule| applies(rule))
             .map(|rule| &rule.resource);
+
         let of_pods = backend
             .port
             .endpoints()
             .flat_map(|endpoint| &endpoint.workload)
             .flat_map(|pod| &pod.mtls_sources);
+
         backend
             .sources
             .iter()
@@ -198,11 +220,13 @@ pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) 
             )];
         }
     };
+
     let targets = port
         .priorities
         .iter()
         .enumerate()
         .flat_map(|(priority, group)| group.endpoints.iter().map(move |target| (priority, target)));
+
     let targets = targets.enumerate().map(
         |(
             index,
@@ -223,6 +247,7 @@ pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) 
                 (None, Some(remote)) => remote.to_string(),
                 (None, None) => address.to_string(),
             };
+
             let cluster = if id.domain == Domain::External {
                 "outside"
             } else {
@@ -231,6 +256,7 @@ pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) 
             render_target(priority, &address, *weight, cluster, via)
         },
     );
+
     targets.collect()
 }
 
@@ -252,5 +278,6 @@ fn render_target(priority: usize, address: &str, weight: u32, cluster: &str, via
             ..
         } => Some(format!("spiffe://{trust_domain}/ns/{namespace}/*")),
     };
+
     json!({ "priority": priority, "address": address, "weight": weight, "cluster": cluster, "mtls": accepts })
 }

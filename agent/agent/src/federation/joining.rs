@@ -1,27 +1,28 @@
-//! Joins the federation with a token: at the first start, and whenever the token file contains a new token.
+//! Joins the federation with a token: at the first start, and whenever the token file contains a
+//! new token.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use federation_client::{ClientError, JoinedCluster, Servers, Timing, join};
+use federation_client::{ClientError, JoinedCluster, Servers, Timing, join_as_owner};
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, chain};
 use federation_kit::files::{self, FileError};
 use federation_trust::pem::decode_text;
-use federation_trust::{JoinTokenText, PrivateKey, SharedIdentity, TrustError};
+use federation_trust::{Identity, JoinTokenText, PrivateKey, SharedIdentity, TrustError};
 
 use super::Membership;
 use super::membership::MembershipError;
 use crate::config::Config;
 use crate::storage::data_dir::{DataDir, DataDirError, read_if_present};
 
-/// The key of a pending join. It is kept until the agent has joined: if the response was lost, the same key can use
-/// the same token again.
+/// The key of a pending join. It is kept until the agent has joined: if the response was lost, the
+/// same key can use the same token again.
 const KEY_FILE: &str = "join.key";
-/// The hash of the last used token, hex. If the token file contains another token, the agent joins again, for example
-/// after its certificate expired or its cluster was removed.
+/// The hash of the last used token, hex. If the token file contains another token, the agent joins
+/// again, for example after its certificate expired or its cluster was removed.
 const USED_TOKEN_FILE: &str = "join.used";
 /// How often a running agent looks for a new token.
 const TOKEN_POLL: Duration = Duration::from_secs(5);
@@ -114,12 +115,13 @@ impl From<JoinError> for Failure {
             JoinError::Rejected(_) => Exit::Unavailable,
             JoinError::Key(_) | JoinError::Disk(_) | JoinError::Membership(_) => Exit::Io,
         };
+
         Self::new(exit, error)
     }
 }
 
-/// Creates the key for joining, so that it can be copied before it is used. Returns whether the agent must join.
-/// Blocking.
+/// Creates the key for joining, so that it can be copied before it is used. Returns whether the
+/// agent must join. Blocking.
 ///
 /// # Errors
 /// If the data directory cannot be read or written.
@@ -139,10 +141,21 @@ pub fn valid_membership(data: &DataDir, config: &Config) -> Result<Option<Member
     Ok(found.filter(|found| found.is_usable_at(SystemTime::now())))
 }
 
+/// The stored identity, even if it has expired. It proves to the servers that this agent owns the
+/// cluster.
+fn previous_identity(data: &DataDir, config: &Config) -> Result<Option<Identity>, JoinError> {
+    let found = Membership::load(data, &config.clusterset, &config.cluster)?;
+    Ok(found.map(|membership| membership.identity))
+}
+
 /// The token in the token file, if it was not used before.
 fn new_token(data: &DataDir, config: &Config) -> Option<JoinTokenText> {
     let token = read_token(config.token_file.as_ref()?, config).ok()?;
-    (!is_used(data, &token)?).then_some(token)
+    if is_used(data, &token)? {
+        return None;
+    }
+
+    Some(token)
 }
 
 /// `None` if the last used token is unknown.
@@ -160,8 +173,8 @@ fn hash(token: &JoinTokenText) -> String {
         .collect()
 }
 
-/// Returns the stored membership if it is valid and there is no new token. Otherwise joins, and retries until a
-/// server responds.
+/// Returns the stored membership if it is valid and there is no new token. Otherwise joins, and
+/// retries until a server responds.
 ///
 /// # Errors
 /// If the agent cannot join without action by an operator.
@@ -170,6 +183,7 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
         let Some(token) = new_token(data, config) else {
             return Ok(membership);
         };
+
         // One attempt is enough, because the present membership is still valid.
         return match join_again(data, config, &token).await {
             Err(JoinError::Rejected(error)) => {
@@ -183,7 +197,9 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
             joined => joined,
         };
     }
-    let expired = Membership::load(data, &config.clusterset, &config.cluster)?.is_some();
+
+    let previous = previous_identity(data, config)?;
+    let expired = previous.is_some();
     let Some(path) = &config.token_file else {
         return Err(if expired {
             JoinError::Expired
@@ -191,11 +207,19 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
             JoinError::NoToken
         });
     };
+
     let token = read_token(path, config)?;
     if expired && is_used(data, &token) == Some(true) {
         return Err(JoinError::Expired);
     }
-    let joined = join_with_retries(&servers(config), &token, &join_key(data)?).await?;
+
+    let joined = join_with_retries(
+        &servers(config),
+        &token,
+        &join_key(data)?,
+        previous.as_ref(),
+    )
+    .await?;
     store_joined(data, config, &token, joined)
 }
 
@@ -213,18 +237,22 @@ async fn join_again(
     config: &Config,
     token: &JoinTokenText,
 ) -> Result<Membership, JoinError> {
-    let joined = join(
+    let previous = previous_identity(data, config)?;
+    let joined = join_as_owner(
         &servers(config),
         token,
         &join_key(data)?,
+        previous.as_ref(),
         &Timing::default(),
     )
     .await;
+
     store_joined(data, config, token, joined.map_err(JoinError::Rejected)?)
 }
 
-/// Joins again whenever the token file contains a new token: an operator has removed the cluster and wants it back, or
-/// the certificate has expired. The client uses the new identity for its next connection.
+/// Joins again whenever the token file contains a new token: an operator has removed the cluster
+/// and wants it back, or the certificate has expired. The client uses the new identity for its next
+/// connection.
 pub async fn follow_new_tokens(
     data: Arc<DataDir>,
     config: Arc<Config>,
@@ -237,6 +265,7 @@ pub async fn follow_new_tokens(
             () = tokio::time::sleep(TOKEN_POLL) => {}
             () = drain.wait() => return,
         }
+
         let new = new_token(&data, &config).filter(|token| refused != Some(token.secret_hash()));
         let Some(token) = new else { continue };
         match join_again(&data, &config, &token).await {
@@ -258,14 +287,18 @@ fn store_joined(
     joined: JoinedCluster,
 ) -> Result<Membership, JoinError> {
     if joined.clusterset != config.clusterset {
-        let (found, expected) = (joined.clusterset.to_string(), config.clusterset.to_string());
+        let found = joined.clusterset.to_string();
+        let expected = config.clusterset.to_string();
         return Err(JoinError::OtherClusterset { found, expected });
     }
+
     let membership = Membership::from(joined);
     membership.save(data)?;
     let used = data.file(USED_TOKEN_FILE);
     files::write_atomic(&used, hash(token).as_bytes(), 0o600).map_err(DataDirError::File)?;
-    // The membership contains the key. A remaining key file is harmless, because the token is used up.
+
+    // The membership contains the key. A remaining key file is harmless, because the token is used
+    // up.
     let _ = std::fs::remove_file(data.file(KEY_FILE));
     data.identity_changed();
     tracing::info!(id = %membership.identity.id(), "joined the federation");
@@ -276,10 +309,11 @@ async fn join_with_retries(
     servers: &Servers,
     token: &JoinTokenText,
     key: &PrivateKey,
+    previous: Option<&Identity>,
 ) -> Result<JoinedCluster, JoinError> {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
     loop {
-        match join(servers, token, key, &Timing::default()).await {
+        match join_as_owner(servers, token, key, previous, &Timing::default()).await {
             Ok(joined) => return Ok(joined),
             Err(error) if error.is_final() => return Err(JoinError::Rejected(error)),
             Err(error) => {
@@ -312,7 +346,9 @@ fn read_token(path: &Path, config: &Config) -> Result<JoinTokenText, JoinError> 
     if token.cluster() == &config.cluster {
         return Ok(token);
     }
-    let (token, cluster) = (token.cluster().to_string(), config.cluster.to_string());
+
+    let token = token.cluster().to_string();
+    let cluster = config.cluster.to_string();
     Err(JoinError::OtherCluster {
         path: path.to_owned(),
         token,

@@ -1,5 +1,5 @@
-//! `membership.json`: the agent's control-plane certificate and key, the CAs of the clusterset, and the server
-//! addresses.
+//! `membership.json`: the agent's control-plane certificate and key, the CAs of the clusterset, and
+//! the server addresses.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -78,7 +78,8 @@ impl Membership {
     /// Loads the membership; `None` if the agent never joined. Blocking.
     ///
     /// # Errors
-    /// If the file is unreadable or invalid. Expired certificates are not an error: see [`Membership::is_usable_at`].
+    /// If the file is unreadable or invalid. Expired certificates are not an error: see
+    /// [`Membership::is_usable_at`].
     pub fn load(
         data: &DataDir,
         clusterset: &TrustDomain,
@@ -88,27 +89,32 @@ impl Membership {
         let Some(found) = read_json::<OnDisk>(&path)? else {
             return Ok(None);
         };
+
         if found.version > VERSION {
             return Err(MembershipError::NewerVersion {
                 path,
                 found: found.version,
             });
         }
+
         let unusable = |source| MembershipError::Trust {
             path: path.clone(),
             source,
         };
         let identity = Identity::from_pem(&found.certificate, &found.key).map_err(unusable)?;
         let bundle = bundle_from_pem(clusterset, &found.bundle).map_err(unusable)?;
+
         let expected = agent_id(clusterset, cluster);
         if identity.id() != &expected {
-            let (found, expected) = (identity.id().to_string(), expected.to_string());
+            let found = identity.id().to_string();
+            let expected = expected.to_string();
             return Err(MembershipError::OtherAgent {
                 path,
                 found,
                 expected,
             });
         }
+
         Ok(Some(Self {
             identity,
             bundle,
@@ -129,17 +135,20 @@ impl Membership {
             bundle: bundle_to_pem(&self.bundle),
             servers: self.servers.clone(),
         };
+
         write_json(&data.file(FILE), &on_disk)?;
         data.identity_changed();
         Ok(())
     }
 
-    /// Whether the certificate is signed by a CA of the bundle, and is valid at `now` or can still be renewed.
+    /// Whether the certificate is signed by a CA of the bundle, and is valid at `now` or can still
+    /// be renewed.
     pub fn is_usable_at(&self, now: SystemTime) -> bool {
         let (bundles, _) = BundleSet::from_bundles([&self.bundle]);
         let since = now
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
+
         verify_for_renewal(
             self.identity.chain(),
             &bundles,
@@ -157,6 +166,7 @@ impl From<JoinedCluster> for Membership {
             servers,
             ..
         } = joined;
+
         Self {
             identity,
             bundle,
@@ -172,6 +182,7 @@ impl From<&RenewedIdentity> for Membership {
             bundle,
             servers,
         } = renewed.clone();
+
         Self {
             identity,
             bundle,

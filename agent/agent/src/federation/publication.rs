@@ -31,13 +31,17 @@ pub fn build(
     local: &LocalView,
     support: GatewaySupport,
 ) -> Publication {
-    let export = |own: &LocalExport| match support.lists_endpoints {
-        true => Arc::clone(&own.export),
-        false => Arc::new(Export {
-            endpoint_list: None,
-            ..Export::clone(&own.export)
-        }),
+    let export = |own: &LocalExport| {
+        if support.lists_endpoints {
+            Arc::clone(&own.export)
+        } else {
+            Arc::new(Export {
+                endpoint_list: None,
+                ..Export::clone(&own.export)
+            })
+        }
     };
+
     Publication {
         registration: Registration {
             cluster: config.cluster.clone(),

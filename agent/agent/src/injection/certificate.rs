@@ -1,6 +1,7 @@
 //! The certificates of the webhook. The API server is configured with them, so they need no CA.
 //!
-//! All replicas read the same certificates, and choose by the clock alone. So a renewal needs no leader.
+//! All replicas read the same certificates, and choose by the clock alone. So a renewal needs no
+//! leader.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
@@ -26,7 +27,8 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the certificates that are valid at `now`. Adds one for the DNS name `name` if a renewal is due.
+    /// Reads the certificates that are valid at `now`. Adds one for the DNS name `name` if a
+    /// renewal is due.
     ///
     /// # Errors
     /// If no key can be created.
@@ -35,6 +37,7 @@ impl Certificates {
             let key = stored.get(&format!("{}.key", file.strip_suffix(".crt")?))?;
             SelfSigned::from_pem(str::from_utf8(certificate).ok()?, str::from_utf8(key).ok()?).ok()
         };
+
         let all = stored
             .iter()
             .filter_map(|(file, content)| read((file, content)));
@@ -42,22 +45,22 @@ impl Certificates {
             .filter(|certificate| age(certificate, now) < LIFETIME)
             .collect();
         all.sort_by_key(|certificate| certificate.lifetime.not_after);
+
         if all.last().is_none_or(|newest| age(newest, now) >= RENEWAL) {
             all.push(SelfSigned::create(
                 name,
                 Lifetime::starting_at(now, LIFETIME),
             )?);
         }
+
         Ok(Self { all, now })
     }
 
     /// The content of the Secret.
     pub fn entries(&self) -> Entries {
         let files = |certificate: &SelfSigned| {
-            let (name, key) = (
-                certificate.lifetime.not_after,
-                certificate.key_pem().as_bytes().to_vec(),
-            );
+            let name = certificate.lifetime.not_after;
+            let key = certificate.key_pem().as_bytes().to_vec();
             [
                 (
                     format!("{name}.crt"),
@@ -66,6 +69,7 @@ impl Certificates {
                 (format!("{name}.key"), key.into()),
             ]
         };
+
         self.all.iter().flat_map(files).collect()
     }
 
@@ -77,8 +81,8 @@ impl Certificates {
             .or_else(|| self.all.first())
     }
 
-    /// The next `caBundle` of a webhook. Only the leader removes certificates: while none leads, an agent of an earlier release may
-    /// serve with its own.
+    /// The next `caBundle` of a webhook. Only the leader removes certificates: while none leads, an
+    /// agent of an earlier release may serve with its own.
     pub fn ca_bundle(&self, current: &str, is_leader: bool) -> String {
         let kept = if is_leader { "" } else { current };
         let missing = self
@@ -127,14 +131,17 @@ mod tests {
         let after = |stored: &Certificates, time| {
             Certificates::renewed(&stored.entries(), "agent", start + time).unwrap()
         };
+
         let active = |certificates: &Certificates| certificates.active().unwrap().pem.clone();
         let first = Certificates::renewed(&Entries::new(), "agent", start).unwrap();
         assert_eq!(
             after(&first, RENEWAL - ACTIVATION).entries(),
             first.entries()
         );
+
         let both = after(&first, RENEWAL);
         assert_eq!((both.all.len(), active(&both)), (2, active(&first)));
+
         let next = active(&after(&both, RENEWAL + ACTIVATION));
         assert_eq!(both.ca_bundle("", true), active(&first) + &next);
         assert_eq!(

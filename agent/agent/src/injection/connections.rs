@@ -1,7 +1,7 @@
 //! Ends the connections of the webhook, whose clients do not authenticate.
 //!
-//! The API server does not retry a request that it sent on a closing connection. So the webhook announces each end: with
-//! `Connection: close` in HTTP/1.1, and with GOAWAY in HTTP/2.
+//! The API server does not retry a request that it sent on a closing connection. So the webhook
+//! announces each end: with `Connection: close` in HTTP/1.1, and with GOAWAY in HTTP/2.
 
 use std::time::Duration;
 
@@ -27,7 +27,10 @@ pub(super) async fn serve(
     router: Router,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), tonic::transport::Error> {
-    let incoming = incoming.limit_clients(ClientLimits::unauthenticated(MAX_CONNECTIONS, MAX_AGE));
+    let incoming = incoming.limit_clients(
+        ClientLimits::unauthenticated(MAX_CONNECTIONS, MAX_AGE).without_read_budget(),
+    );
+
     Server::builder()
         .accept_http1(true)
         .max_connection_age(DRAIN_AGE)
@@ -51,7 +54,7 @@ mod tests {
 
     use axum::routing::post;
     use federation_kit::grpc::HandshakeMetrics;
-    use federation_kit::testing::eventually;
+    use federation_testkit::eventually;
     use rustls::pki_types::PrivateKeyDer;
     use rustls::{ClientConfig, RootCertStore, ServerConfig};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -117,6 +120,7 @@ mod tests {
             .write_all(b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n")
             .await
             .unwrap();
+
         let response = read_until_closed(stream).await;
         assert!(
             response.starts_with("HTTP/1.1 200") && response.contains("connection: close"),

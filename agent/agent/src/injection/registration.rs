@@ -51,14 +51,14 @@ impl Registration {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
         let [mut mutating, mut validating] =
             CONFIGURATIONS.map(|name| webhook_ca::changes(&client, name));
-        let (mut secret, mut stored) = (
-            self.secret.as_ref().map(SecretStore::changes),
-            Versioned::default(),
-        );
+        let mut secret = self.secret.as_ref().map(SecretStore::changes);
+        let mut stored = Versioned::default();
+
         let maintain = async {
             loop {
                 let result = self.update(&client, &mut stored).await;
                 errors.set(result.as_ref().err().map(|error| chain(error)));
+
                 let wait = match result {
                     Ok(()) => {
                         backoff.reset();
@@ -69,6 +69,7 @@ impl Registration {
                         backoff.next_delay()
                     }
                 };
+
                 tokio::select! {
                     () = tokio::time::sleep(wait) => {}
                     () = mutating.next() => {}
@@ -78,6 +79,7 @@ impl Registration {
                 }
             }
         };
+
         tokio::select! {
             () = maintain => {}
             () = drain.wait() => {}
@@ -93,9 +95,11 @@ impl Registration {
             if let Some(secret) = &self.secret {
                 *stored = secret.load_versioned().await?;
             }
+
             let certificates =
                 Certificates::renewed(&stored.entries, &self.name, SystemTime::now())?;
             let entries = certificates.entries();
+
             match &self.secret {
                 Some(secret) if entries != stored.entries => {
                     match secret.replace(stored, &entries).await {
@@ -105,14 +109,18 @@ impl Registration {
                 }
                 _ => stored.entries = entries,
             }
+
             break certificates;
         };
+
         self.certificate.set(&certificates);
         let is_leader = *self.is_leader.borrow_and_update();
         let update = |current: &str| certificates.ca_bundle(current, is_leader);
         let results =
             join_all(CONFIGURATIONS.map(|name| webhook_ca::publish(client, name, &update))).await;
-        // Also after an error: an operator may have deleted a configuration, and DNS must still work.
+
+        // Also after an error: an operator may have deleted a configuration, and DNS must still
+        // work.
         self.ready = None;
         Ok(results
             .into_iter()

@@ -6,8 +6,9 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
-/// The response to a review; `None` if it is not one. A pod that cannot have a sidecar starts without one, with a warning
-/// for the client, and is passed to `report`. A pod with an invalid annotation or the user of the sidecar is rejected.
+/// The response to a review; `None` if it is not one. A pod that cannot have a sidecar starts
+/// without one, with a warning for the client, and is passed to `report`. A pod with an invalid
+/// annotation or the user of the sidecar is rejected.
 pub fn respond(
     mut review: Value,
     inject: impl FnOnce(&mut Value) -> Result<(), NotInjected>,
@@ -17,6 +18,7 @@ pub fn respond(
     let uid = request.get("uid")?.as_str()?.to_owned();
     let pod = request.get_mut("object")?.take();
     let mut injected = pod.clone();
+
     let response = match inject(&mut injected) {
         Ok(()) => {
             let patch = json_patch::diff(&pod, &injected).to_string();
@@ -31,11 +33,13 @@ pub fn respond(
             let response = json!({
                 "uid": uid, "allowed": true, "warnings": [format!("the pod gets no Isthmus sidecar: {reason}")],
             });
+
             let namespace = request
                 .get("namespace")
                 .and_then(Value::as_str)
                 .unwrap_or_default()
                 .to_owned();
+
             if request.get("dryRun") != Some(&Value::Bool(true)) {
                 report(PodWithoutSidecar {
                     pod,
@@ -43,9 +47,11 @@ pub fn respond(
                     reason,
                 });
             }
+
             response
         }
     };
+
     Some(
         json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }),
     )
@@ -73,10 +79,12 @@ mod tests {
             version: None,
             user: Default::default(),
         };
+
         let review = json!({ "kind": "AdmissionReview", "request": { "uid": "7", "object": pod } });
         let response =
             respond(review, |pod| inject(pod, &settings), report).unwrap()["response"].take();
         assert_eq!(response["uid"], "7");
+
         response
     }
 
@@ -85,9 +93,11 @@ mod tests {
         let mut pod = json!({ "metadata": {}, "spec": { "containers": [{ "name": "app" }] } });
         let response = answer(&pod, |_| unreachable!("it has a sidecar"));
         assert_eq!(response["allowed"], true);
+
         let patch = BASE64_STANDARD
             .decode(response["patch"].as_str().unwrap())
             .unwrap();
+
         json_patch::patch(
             &mut pod,
             &serde_json::from_slice::<json_patch::Patch>(&patch).unwrap(),
@@ -107,16 +117,19 @@ mod tests {
             (&response["allowed"], response.get("patch")),
             (&json!(true), None)
         );
+
         assert!(
             response["warnings"][0]
                 .as_str()
                 .unwrap()
                 .contains("hostNetwork")
         );
+
         let annotations = json!({ "isthmus.dev/exclude-inbound-ports": "all" });
         let invalid = json!({ "metadata": { "annotations": annotations }, "spec": {} });
         let response = answer(&invalid, |_| unreachable!("it is rejected"));
         assert_eq!(response["allowed"], false);
+
         assert!(
             response["status"]["message"]
                 .as_str()

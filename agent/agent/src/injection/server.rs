@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use agent_inject::ambient::add_wait_container;
 use agent_inject::{Settings, inject};
+use agent_kubernetes::Client;
 use agent_kubernetes::pod_events::PodWithoutSidecar;
-use agent_kubernetes::{Client, webhook_ca};
+use agent_kubernetes::webhook_ca::IstioValidator;
 use agent_translate::Translation;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use federation_kit::connection_limit::ConnectionLimit;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::grpc::{HandshakeMetrics, TlsIncoming};
@@ -23,13 +26,11 @@ use rustls::ServerConfig;
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
+use super::body_budget::{self, MAX_BODY};
 use super::certificate::WebhookCertificate;
 use super::connections::serve;
 use super::review::respond;
 use super::validation;
-
-/// Largest request. Kubernetes objects have at most 1.5 MiB.
-const MAX_BODY: usize = 4 * 1024 * 1024;
 
 /// The bound server, not serving yet.
 #[derive(Debug)]
@@ -49,8 +50,8 @@ struct Shared {
 }
 
 impl Shared {
-    /// The settings for the namespace of an AdmissionReview. If the agent does not know it yet, OpenShift rejects the pod with the
-    /// default user, and its controller retries.
+    /// The settings for the namespace of an AdmissionReview. If the agent does not know it yet,
+    /// OpenShift rejects the pod with the default user, and its controller retries.
     fn settings_for(&self, review: &Value) -> Settings {
         let user = || {
             let namespace: Namespace = review
@@ -58,6 +59,7 @@ impl Shared {
                 .as_str()?
                 .parse()
                 .ok()?;
+
             self.translations
                 .borrow()
                 .as_ref()?
@@ -66,6 +68,7 @@ impl Shared {
                 .get(&namespace)
                 .copied()
         };
+
         self.settings.with_user(user())
     }
 }
@@ -90,9 +93,11 @@ impl InjectionServer {
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(certificate));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+
         let metrics = HandshakeMetrics::register(
             registry.sub_registry_with_prefix("isthmus_agent_injection"),
         );
+
         let incoming = TlsIncoming::bind(address, Arc::new(config), metrics).await?;
         Ok(Self {
             incoming,
@@ -122,9 +127,17 @@ impl InjectionServer {
         let router = Router::new()
             .route("/inject", post(review))
             .route("/ambient", post(review_ambient))
-            .route("/validate", post(validate).with_state(client))
+            .route(
+                "/validate",
+                post(validate).with_state(IstioValidator::new(client)),
+            )
             .layer(DefaultBodyLimit::max(MAX_BODY))
+            .layer(from_fn_with_state(
+                ConnectionLimit::new(body_budget::SLOTS),
+                body_budget::read_within,
+            ))
             .with_state(self.shared);
+
         serve(self.incoming, router, async move { drain.wait().await }).await
     }
 }
@@ -144,6 +157,7 @@ async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>)
         )
             .into_response();
     };
+
     let settings = shared.settings_for(&review);
     to_response(respond(
         review,
@@ -152,13 +166,8 @@ async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>)
     ))
 }
 
-async fn validate(State(client): State<Client>, Json(review): Json<Value>) -> Response {
-    let has_istio = async {
-        webhook_ca::has_istio_validator(&client)
-            .await
-            .unwrap_or(true)
-    };
-    to_response(validation::respond(&review, has_istio).await)
+async fn validate(State(istio): State<IstioValidator>, Json(review): Json<Value>) -> Response {
+    to_response(validation::respond(&review, istio.may_exist()).await)
 }
 
 fn to_response(review: Option<Value>) -> Response {

@@ -4,21 +4,26 @@ use agent_objects::admission::{self, Objection};
 use agent_objects::{fields, is_security_policy};
 use serde_json::{Value, json};
 
-/// The response to a review; `None` if it is not one. `has_istio` says whether an Istio in the cluster validates its kinds. It can know
-/// newer fields, so nothing of these kinds is rejected then.
+/// The response to a review; `None` if it is not one. `has_istio` says whether an Istio in the
+/// cluster validates its kinds. It can know newer fields, so nothing of these kinds is rejected
+/// then.
 pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> Option<Value> {
     let request = review.get("request")?;
-    let (uid, object) = (request.get("uid")?.as_str()?, request.get("object")?);
+    let uid = request.get("uid")?.as_str()?;
+    let object = request.get("object")?;
+
     // Finalizers and labels of a stored resource must remain editable.
     let is_unchanged = request
         .get("oldObject")
         .is_some_and(|old| old.is_object() && old.get("spec") == object.get("spec"));
+
     let response = match admission::review(object) {
         None => {
             let ignored = fields::ignored(object).into_iter();
             let warnings: Vec<_> = ignored
                 .map(|finding| format!("Isthmus: {finding}").replace(char::is_control, " "))
                 .collect();
+
             if warnings.is_empty() {
                 json!({ "uid": uid, "allowed": true })
             } else {
@@ -38,6 +43,7 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
                 } else {
                     "ignores it"
                 };
+
                 let warning = format!(
                     "Isthmus cannot use this {}, and keeps its last valid version or {effect}: {finding}",
                     resource.title()
@@ -46,6 +52,7 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
             }
         }
     };
+
     Some(
         json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }),
     )
@@ -62,6 +69,7 @@ mod tests {
             "metadata": { "namespace": "shop", "name": "web" },
             "spec": { "host": "web", "trafficPolicy": { "loadBalancer": { "backendUtilization": {} } } },
         });
+
         let review = json!({ "request": { "uid": "1", "object": rule } });
         let response = &respond(&review, async { false }).await.unwrap()["response"];
         let warning = response["warnings"][0].as_str().unwrap();
@@ -79,6 +87,7 @@ mod tests {
                 "metadata": { "namespace": "shop", "name": "web" }, "spec": { "mtls": { "mode": mode } },
             })
         };
+
         // Whether it is allowed, and whether there is a warning.
         for (mode, old, has_istio, expected) in [
             ("STRICT", None, false, (true, false)),

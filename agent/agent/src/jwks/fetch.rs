@@ -62,6 +62,7 @@ impl Fetcher {
     pub fn new() -> Result<Self, FetchError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+
         let tls =
             ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let tls = tls.map_err(|error| FetchError::Tls(TrustError::Tls(error)))?;
@@ -84,6 +85,7 @@ impl Fetcher {
                 serde_json::from_str(&text).map_err(|_| FetchError::NotConfiguration)?;
             text = self.get(&configuration.jwks_uri).await?;
         }
+
         if is_key_set(&text) {
             Ok(text.into())
         } else {
@@ -97,6 +99,7 @@ impl Fetcher {
         if response.status() != StatusCode::OK {
             return Err(FetchError::Status(response.status()));
         }
+
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             if body.len().saturating_add(chunk.len()) > MAX_BYTES {
@@ -104,6 +107,7 @@ impl Fetcher {
             }
             body.extend_from_slice(&chunk);
         }
+
         String::from_utf8(body).map_err(|_| FetchError::NotKeys)
     }
 }

@@ -1,4 +1,5 @@
-//! Saves the keys, so that tokens are still accepted if the agent restarts while their issuer cannot be reached.
+//! Saves the keys, so that tokens are still accepted if the agent restarts while their issuer
+//! cannot be reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,6 +48,7 @@ pub async fn save_changes(
             Ok(()) = keys.changed() => {}
             () = drain.wait() => return,
         }
+
         let state = Arc::clone(&source.borrow());
         let keys = fitting(&keys.borrow_and_update(), &named_urls(&state));
         save_json(
@@ -61,12 +63,14 @@ pub async fn save_changes(
     }
 }
 
-/// The keys that fit into a file that can be read again. The namespaces with the most bytes lose theirs.
+/// The keys that fit into a file that can be read again. The namespaces with the most bytes lose
+/// theirs.
 fn fitting(keys: &JwksByUrl, named: &BTreeSet<(&str, String)>) -> BTreeMap<String, Arc<str>> {
     // Escaping in JSON can double the text.
     let size = |url: &str, keys: &str| 2 * (url.len() + keys.len()) as u64;
     let mut totals: BTreeMap<&str, u64> = BTreeMap::new();
     let mut by_total = BTreeSet::new();
+
     for (namespace, url) in named {
         if let Some(keys) = keys.get(url).filter(|keys| ***keys != *NONE) {
             let total = totals.entry(namespace).or_default();
@@ -74,13 +78,16 @@ fn fitting(keys: &JwksByUrl, named: &BTreeSet<(&str, String)>) -> BTreeMap<Strin
             by_total.insert((*total, url, keys));
         }
     }
-    let (mut fitting, mut used) = (BTreeMap::new(), 0);
+
+    let mut fitting = BTreeMap::new();
+    let mut used = 0;
     for (_, url, keys) in by_total {
         if !fitting.contains_key(url) && used + size(url, keys) < MAX_FILE_BYTES {
             used += size(url, keys);
             fitting.insert(url.clone(), Arc::clone(keys));
         }
     }
+
     fitting
 }
 
@@ -89,7 +96,7 @@ mod tests {
     use agent_objects::{Document, Kind, LocalObjects};
     use agent_policy::RequestAuthentication;
     use federation_kit::drain::channel;
-    use federation_kit::testing::eventually;
+    use federation_testkit::eventually;
     use serde_json::json;
 
     use super::*;
@@ -103,16 +110,19 @@ mod tests {
                 .iter()
                 .map(|host| json!({"issuer": host, "jwksUri": format!("http://{host}")})),
         );
+
         let policy = json!({
             "apiVersion": "security.istio.io/v1", "kind": "RequestAuthentication",
             "metadata": {"namespace": "shop", "name": "tokens"}, "spec": {"jwtRules": rules},
         });
+
         let document = Document::from_value(&policy).unwrap();
         let mut objects = LocalObjects::default();
         let policy = RequestAuthentication::decode(&document).unwrap();
         objects
             .request_authentications
             .insert(document.key().clone(), policy.into());
+
         SourceState {
             objects,
             ..SourceState::default()
@@ -131,6 +141,7 @@ mod tests {
                 .iter()
                 .map(|(_, url, bytes)| (url.clone(), " ".repeat(*bytes).into()))
                 .collect();
+
             let named = all
                 .into_iter()
                 .map(|(namespace, url, _)| (namespace, url))
@@ -149,28 +160,34 @@ mod tests {
             &"east".parse().unwrap(),
         )
         .unwrap();
+
         let data = Arc::new(data);
         assert!(load(&data).is_empty());
+
         let (keys, changes) = watch::channel(JwksByUrl::default());
         let (trigger, drain) = channel();
         let source = watch::channel(source(&["a", "unreachable", "large"])).1;
         let task = tokio::spawn(save_changes(Arc::clone(&data), source, changes, drain));
         let key = |text: &str| Arc::<str>::from(text);
+
         let known = [
             ("a", key(r#"{"keys":[{}]}"#)),
             ("unreachable", key(NONE)),
             ("large", key(&" ".repeat(1 << 20))),
         ];
+
         keys.send_replace(Arc::new(
             known
                 .map(|(url, keys)| (format!("http://{url}"), keys))
                 .into(),
         ));
+
         let loaded = eventually(LONG, async || {
             Some(load(&data)).filter(|keys| !keys.is_empty())
         })
         .await;
         assert_eq!(loaded.unwrap().keys().collect::<Vec<_>>(), ["http://a"]);
+
         trigger.drain(LONG).await;
         task.await.unwrap();
         std::fs::write(data.file(FILE), "{").unwrap();

@@ -51,8 +51,8 @@ pub(crate) enum PeerRole {
 impl LoadState {
     /// Forgets a replica, unless a later stream has replaced the `last` demand of this one.
     ///
-    /// Until its proxies report to other replicas, the demand of the cluster does not fall. Adding its last demand instead would count
-    /// them twice.
+    /// Until its proxies report to other replicas, the demand of the cluster does not fall. Adding
+    /// its last demand instead would count them twice.
     pub(crate) fn disconnect(&mut self, peer: &str, last: &Arc<Demands>, now: Instant) {
         if self
             .peers
@@ -69,17 +69,21 @@ impl LoadState {
             .take_if(|rooms| now.duration_since(rooms.received_at) >= ROOM_LIFETIME);
         self.before_disconnect
             .take_if(|(_, at)| now.duration_since(*at) >= FAILOVER_TIME);
+
         let total = self
             .own
             .iter()
             .map(|(id, own)| (id.clone(), self.cluster_demand(id, *own)))
             .collect();
+
         self.total = reuse(Some(&self.total), total);
+
         let load = |(id, demand): (&ServiceId, &Rate)| {
             let room = self
                 .rooms
                 .as_ref()
                 .and_then(|received| received.rooms.get(id));
+
             (
                 id.clone(),
                 ClientLoad {
@@ -88,6 +92,7 @@ impl LoadState {
                 },
             )
         };
+
         let loads = self
             .total
             .iter()
@@ -107,10 +112,12 @@ impl LoadState {
         if let Some(of_cluster) = from(PeerRole::Leader).next() {
             return of_cluster;
         }
+
         let before = self
             .before_disconnect
             .as_ref()
             .and_then(|(demand, _)| demand.get(id).copied());
+
         from(PeerRole::Follower)
             .chain([own])
             .sum::<Rate>()

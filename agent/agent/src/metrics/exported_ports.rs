@@ -1,5 +1,5 @@
-//! `isthmus_agent_exported_ports`: shows whether this cluster's own traffic to its exports fails over to other
-//! clusters.
+//! `isthmus_agent_exported_ports`: shows whether this cluster's own traffic to its exports fails
+//! over to other clusters.
 //!
 //! Computed from the current gateway configuration at each scrape.
 
@@ -59,7 +59,8 @@ impl ServedFrom {
         }
     }
 
-    /// Looks at the first priority only: it receives all traffic as long as one of its targets is reachable.
+    /// Looks at the first priority only: it receives all traffic as long as one of its targets is
+    /// reachable.
     fn classify(priorities: &[Priority], local_cluster: &ClusterId) -> Self {
         let targets = priorities
             .first()
@@ -69,6 +70,7 @@ impl ServedFrom {
             .iter()
             .filter(|target| &target.cluster == local_cluster)
             .count();
+
         match (local, targets.len()) {
             (_, 0) => Self::None,
             (0, _) => Self::Remote,
@@ -89,6 +91,7 @@ fn classify_exports(config: &Clusterset, inputs: &FailoverInputs) -> Vec<ServedF
         .imports
         .iter()
         .filter(|(id, _)| config.exports.contains_key(id));
+
     let classified = exported.map(|(id, port)| {
         match ServedFrom::classify(&port.by_gateway, &config.trust.cluster) {
             ServedFrom::Shared | ServedFrom::Remote
@@ -99,27 +102,29 @@ fn classify_exports(config: &Clusterset, inputs: &FailoverInputs) -> Vec<ServedF
             served_from => served_from,
         }
     });
+
     classified.collect()
 }
 
 impl Collector for ExportedPortCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        let (name, help) = (
-            "isthmus_agent_exported_ports",
-            "Exported ports, by the clusters that serve this cluster's own traffic to them",
-        );
+        let name = "isthmus_agent_exported_ports";
+        let help = "Exported ports, by the clusters that serve this cluster's own traffic to them";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         let Some(current) = self.config.borrow().clone() else {
             return Ok(());
         };
+
         let inputs = Arc::clone(&self.failover_inputs.borrow());
         let ports = classify_exports(&current.ir.clusterset, &inputs);
+
         for served_from in ServedFrom::ALL {
             let count = ports.iter().filter(|port| **port == served_from).count();
             let count = i64::try_from(count).unwrap_or(i64::MAX);
             ConstGauge::new(count)
                 .encode(family.encode_family(&[("answered", served_from.label())])?)?;
         }
+
         Ok(())
     }
 }
@@ -141,6 +146,7 @@ mod tests {
                 Via::Plain,
             )
         };
+
         groups
             .iter()
             .map(|clusters| Priority {
@@ -153,6 +159,7 @@ mod tests {
     fn weighted_policy_is_not_reported_as_failover() {
         let id: ServicePortId = "demo/echo:80".parse().unwrap();
         let east: ClusterId = "east".parse().unwrap();
+
         let policy = |weights: &[&str]| {
             let weights = weights
                 .iter()
@@ -163,11 +170,13 @@ mod tests {
                 ..FailoverPolicy::default()
             }
         };
+
         let inputs = |policy| FailoverInputs {
             policies: [(Scope::All, policy)].into(),
             ..FailoverInputs::default()
         };
         assert!(is_weighted(&inputs(policy(&["east", "west"])), &id, &east));
+
         assert!(!is_weighted(
             &inputs(policy(&["west", "south"])),
             &id,

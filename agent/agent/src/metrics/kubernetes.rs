@@ -20,11 +20,13 @@ impl KubernetesMetrics {
             ports: Family::default(),
             gateways: Family::default(),
         };
+
         registry.register(
             "isthmus_agent_egress_ports",
             "Imported ports, by whether a gateway port is assigned to them",
             metrics.ports.clone(),
         );
+
         registry.register(
             "isthmus_agent_gateways",
             "Local east-west gateways: number of ready gateways, and of addresses for other clusters",

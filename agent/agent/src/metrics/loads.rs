@@ -1,4 +1,5 @@
-//! The load of the local exports with a capacity. Spill-over hides a part of it from their pods, so autoscalers need these metrics.
+//! The load of the local exports with a capacity. Spill-over hides a part of it from their pods, so
+//! autoscalers need these metrics.
 
 use agent_imports::CapacityUse;
 use federation_model::Rate;
@@ -46,8 +47,10 @@ pub(crate) fn remote_ratio(capacity: CapacityUse) -> f64 {
 impl Collector for LoadCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
         let mut services = self.0.services();
+
         // Other clusters choose the names of the other services.
         services.retain(|(_, _, capacity)| capacity.local.is_some());
+
         for (name, help, value) in METRICS {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for (id, demand, capacity) in &services {
@@ -60,6 +63,7 @@ impl Collector for LoadCollector {
                     .encode(family.encode_family(&labels)?)?;
             }
         }
+
         Ok(())
     }
 }

@@ -62,11 +62,13 @@ impl Follower {
                     _ => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 () = follow => {}
                 () = wait_until(&mut roles, |next| *next != role) => {}
                 () = drain.wait() => return,
             }
+
             self.link.send_replace(None);
         }
     }
@@ -78,6 +80,7 @@ impl Follower {
             if self.link.send_replace(None).is_some() {
                 backoff.reset();
             }
+
             // A few attempts fail whenever the leader changes.
             if attempt % 30 == 5 {
                 tracing::warn!(
@@ -87,12 +90,14 @@ impl Follower {
                     "cannot reach the leader, retrying"
                 );
             }
+
             backoff.wait().await;
         }
     }
 
     async fn exchange(&mut self, leader: &Replica) -> Result<Infallible, Status> {
         let ended = || Status::unavailable("the stream has ended");
+
         // The name is neither sent nor verified.
         let name = ServerName::from(std::net::IpAddr::from([127, 0, 0, 1]));
         let mut client = LeaderClient::new(connect_tls_with(
@@ -101,19 +106,20 @@ impl Follower {
             Arc::clone(&self.tls),
             name,
         ));
+
         let (updates, requests) = mpsc::channel(1);
-        let (mut exchange, mut update) = (
-            Exchange::new(self.plane.clone(), leader.name.clone(), PeerRole::Leader),
-            FollowerUpdate::default(),
-        );
+        let mut exchange = Exchange::new(self.plane.clone(), leader.name.clone(), PeerRole::Leader);
+        let mut update = FollowerUpdate::default();
         self.complete(&mut update);
         updates.send(update.clone()).await.map_err(|_| ended())?;
+
         let mut responses = client
             .exchange(ReceiverStream::new(requests))
             .await?
             .into_inner();
         self.link.send_replace(Some(client));
         self.measurements.mark_unchanged();
+
         loop {
             let mut next = FollowerUpdate::default();
             tokio::select! {
@@ -126,6 +132,7 @@ impl Follower {
                 Ok(()) = self.trusted.changed() => {}
                 () = self.plane.gateways.wait_for(|all| connected(all) != update.gateways) => {}
             }
+
             self.complete(&mut next);
             update.gateways.clone_from(&next.gateways);
             updates.send(next).await.map_err(|_| ended())?;
@@ -145,6 +152,7 @@ fn connected(gateways: &BTreeMap<String, GatewayStatus>) -> Vec<ConnectedGateway
     let own = gateways
         .iter()
         .filter(|(_, status)| status.open_watches > status.remote_watches);
+
     own.map(|(name, status)| ConnectedGateway {
         name: name.clone(),
         version: status.program_version.clone(),

@@ -1,4 +1,5 @@
-//! What the leader knows about the other replicas: their proxies, and how far they have applied a CA rotation.
+//! What the leader knows about the other replicas: their proxies, and how far they have applied a
+//! CA rotation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +11,8 @@ use tokio::time::Instant;
 
 use crate::report_limits;
 
-/// The time within which the proxies of a failed replica connect to another one. Their pings fail after 15 s.
+/// The time within which the proxies of a failed replica connect to another one. Their pings fail
+/// after 15 s.
 pub const FAILOVER_TIME: Duration = Duration::from_secs(20);
 
 /// The other replicas, by the number of their stream. Clones share them.
@@ -42,6 +44,7 @@ impl Followers {
     pub(super) fn register(&self, name: String) -> Registration {
         let mut table = self.lock();
         table.last_stream += 1;
+
         let stream = table.last_stream;
         table.streams.insert(
             stream,
@@ -50,14 +53,16 @@ impl Followers {
                 ..Follower::default()
             },
         );
+
         Registration {
             followers: self.clone(),
             stream,
         }
     }
 
-    /// The revision whose trust bundles the gateways and proxies of all followers have applied. `None` while some proxies cannot be
-    /// accounted for: one of the `ready` replicas is not connected, or one has just failed.
+    /// The revision whose trust bundles the gateways and proxies of all followers have applied.
+    /// `None` while some proxies cannot be accounted for: one of the `ready` replicas is not
+    /// connected, or one has just failed.
     pub fn trusted<'a>(&self, mut ready: impl Iterator<Item = &'a str>) -> Option<Revision> {
         let table = self.lock();
         let is_complete = ready
@@ -65,12 +70,26 @@ impl Followers {
             && table
                 .last_disconnect
                 .is_none_or(|at| at.elapsed() >= FAILOVER_TIME);
+
         let lowest = table
             .streams
             .values()
             .map(|follower| follower.trusted)
             .min();
-        is_complete.then(|| lowest.unwrap_or(Revision(u64::MAX)))
+
+        if is_complete {
+            Some(lowest.unwrap_or(Revision(u64::MAX)))
+        } else {
+            None
+        }
+    }
+
+    /// Whether the replica with this name has a stream.
+    pub fn is_connected(&self, name: &str) -> bool {
+        self.lock()
+            .streams
+            .values()
+            .any(|follower| follower.name == name)
     }
 
     /// Adds the replicas and their proxies to the measurements of the leader with this name.
@@ -80,9 +99,11 @@ impl Followers {
             is_leader,
             envoys: of.envoys,
         };
+
         merged
             .agents
             .insert(leader.to_owned(), replica(merged, true));
+
         for Follower {
             name, measurements, ..
         } in self.lock().streams.values().rev()
@@ -93,10 +114,12 @@ impl Followers {
                     .agents
                     .insert(name.clone(), replica(measurements, false));
                 merged.envoys = merged.envoys.saturating_add(measurements.envoys);
+
                 for (kind, causes) in &measurements.failures {
                     let all = merged.failures.entry(*kind).or_default();
                     *all = report_limits::causes(all.iter().chain(causes).cloned());
                 }
+
                 for (pod, proxy) in &measurements.proxies {
                     merged
                         .proxies
@@ -105,6 +128,7 @@ impl Followers {
                 }
             }
         }
+
         merged.proxies = report_limits::proxies(&merged.proxies);
     }
 
@@ -149,15 +173,16 @@ mod tests {
     async fn rotation_waits_for_the_slowest_replica_and_for_the_proxies_of_a_failed_one() {
         let followers = Followers::default();
         assert_eq!(followers.trusted(["a"].into_iter()), None);
-        let (a, b) = (
-            followers.register("a".to_owned()),
-            followers.register("b".to_owned()),
-        );
+
+        let a = followers.register("a".to_owned());
+        let b = followers.register("b".to_owned());
         a.set_trusted(Revision(7));
         b.set_trusted(Revision(5));
         assert_eq!(followers.trusted(["a"].into_iter()), Some(Revision(5)));
+
         drop(b);
         assert_eq!(followers.trusted(["a"].into_iter()), None);
+
         tokio::time::advance(FAILOVER_TIME).await;
         assert_eq!(followers.trusted(["a"].into_iter()), Some(Revision(7)));
     }
@@ -173,17 +198,20 @@ mod tests {
             });
             stream
         });
+
         let mut merged = Measurements {
             envoys: 10,
             ..Measurements::default()
         };
         followers.merge_into("a", &mut merged);
+
         let agents: Vec<_> = merged
             .agents
             .values()
             .map(|agent| (agent.is_leader, agent.envoys))
             .collect();
         assert_eq!((merged.envoys, agents), (13, vec![(true, 10), (false, 3)]));
+
         drop(streams);
     }
 }

@@ -103,17 +103,21 @@ impl FollowerStream {
     fn receive(&mut self, update: FollowerUpdate) {
         self.exchange
             .receive(update.observations.unwrap_or_default());
+
         if update.gateways != self.gateways.0 {
-            // The new watches open before the old ones close, so that no gateway seems to disconnect.
+            // The new watches open before the old ones close, so that no gateway seems to
+            // disconnect.
             let watches = update
                 .gateways
                 .iter()
                 .filter_map(|gateway| self.plane.gateways.open_remote_watch(gateway.clone()));
             self.gateways = (update.gateways.clone(), watches.collect());
         }
+
         self.rejected.set(update.rejected_resources);
         self.registration
             .set_trusted(Revision(update.trusted_revision));
+
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
                 if !self.exchange.load.has_demand() {
@@ -122,11 +126,13 @@ impl FollowerStream {
                         name: &update.name,
                         interval: MEASUREMENT_INTERVAL,
                     };
+
                     self.plane
                         .traffic
                         .demand()
                         .record_traffic(replica, &measurements.traffic);
                 }
+
                 self.plane
                     .traffic
                     .add(&std::mem::take(&mut measurements.traffic));
@@ -154,6 +160,7 @@ impl Leader for LeaderService {
             .message()
             .await?
             .ok_or_else(|| Status::invalid_argument("the stream has no update"))?;
+
         let mut follower = FollowerStream {
             updates,
             exchange: Exchange::new(self.plane.clone(), first.name.clone(), PeerRole::Follower),
@@ -164,6 +171,7 @@ impl Leader for LeaderService {
             role: self.role.clone(),
             drain: self.drain.clone(),
         };
+
         follower.receive(first);
         Ok(Response::new(Box::pin(stream::unfold(
             follower,
@@ -180,6 +188,7 @@ impl Leader for LeaderService {
             .limits
             .as_ref()
             .ok_or_else(|| Status::unimplemented("the leader has no sidecars"))?;
+
         let denied_until_unix_millis = match limits.count_locally(request.into_inner())? {
             Counted::Allowed => None,
             Counted::Refused(until) => Some(until.0),
@@ -189,6 +198,7 @@ impl Leader for LeaderService {
                 ));
             }
         };
+
         Ok(Response::new(CountResponse {
             denied_until_unix_millis,
         }))

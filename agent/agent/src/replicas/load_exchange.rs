@@ -1,4 +1,5 @@
-//! The demand and the rooms on the stream between two replicas, so that all of them spill over alike.
+//! The demand and the rooms on the stream between two replicas, so that all of them spill over
+//! alike.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +66,7 @@ impl LoadExchange {
             PeerRole::Leader => (&state.own, None),
             PeerRole::Follower => (&state.total, state.rooms.as_ref()),
         };
+
         if self
             .sent_demand
             .replace(Arc::clone(demand))
@@ -78,10 +80,13 @@ impl LoadExchange {
                 ..wire::Observations::default()
             });
         }
+
         let received = rooms.filter(|received| self.sent_rooms_of != Some(received.received_at))?;
         self.sent_rooms_of = Some(received.received_at);
+
         let age_millis =
             u32::try_from(received.received_at.elapsed().as_millis()).unwrap_or(u32::MAX);
+
         let rooms = rooms_to_wire(&received.rooms).into_iter();
         let rooms = rooms.map(
             |Room {
@@ -94,10 +99,12 @@ impl LoadExchange {
                 millionths,
             },
         );
+
         let rooms = Some(wire::Rooms {
             rooms: rooms.collect(),
             age_millis,
         });
+
         Some(wire::Observations {
             rooms,
             ..wire::Observations::default()
@@ -120,6 +127,7 @@ impl LoadExchange {
             self.loads
                 .update(|state| drop(state.peers.insert(self.peer.clone(), peer)));
         }
+
         if let Some(wire::Rooms { rooms, age_millis }) = rooms
             && let Some(received_at) =
                 Instant::now().checked_sub(Duration::from_millis(age_millis.into()))
@@ -133,11 +141,13 @@ impl LoadExchange {
                 exporter,
                 millionths,
             };
+
             let rooms = rooms_from_wire(rooms.into_iter().map(room).collect())?;
             let rooms = ReceivedRooms { rooms, received_at };
             self.loads
                 .update(|state| state.rooms = Some(Arc::new(rooms)));
         }
+
         Ok(())
     }
 }
@@ -181,6 +191,7 @@ mod tests {
                 .map(|message| to.receive(message.demand, message.rooms).unwrap())
                 .is_some()
         };
+
         let mut round = || {
             streams
                 .iter_mut()
@@ -202,6 +213,7 @@ mod tests {
             .iter()
             .zip([10, 40, 100])
             .for_each(|(replica, calls)| measure(replica, calls));
+
         let rooms = [(parse("demo/web"), [(parse("west"), Utilization(1))].into())].into();
         leader.update(|state| {
             state.rooms = Some(
@@ -212,10 +224,12 @@ mod tests {
                 .into(),
             )
         });
+
         advance(Duration::from_secs(10)).await;
         let mut streams = [connect(leader, a, "a"), connect(leader, b, "b")];
         settle(&mut streams);
         assert_eq!(replicas.each_ref().map(load), [(150, 1); 3]);
+
         advance(Duration::from_secs(5)).await;
         measure(a, 20);
         settle(&mut streams);
@@ -229,10 +243,12 @@ mod tests {
             replicas.iter().for_each(|replica| measure(replica, 75));
             settle(&mut [connect(leader, follower, "a")]);
             let survivor = &replicas[survivor];
+
             for (own, expected) in [(75, 150), (150, 150), (200, 200), (60, 150)] {
                 measure(survivor, own);
                 assert_eq!(load(survivor), (expected, 0));
             }
+
             advance(FAILOVER_TIME).await;
             measure(survivor, 60);
             assert_eq!(load(survivor), (60, 0));
@@ -244,6 +260,7 @@ mod tests {
         let [leader, follower] = &[(); 2].map(|()| Loads::default());
         measure(leader, 1);
         measure(follower, 50);
+
         let mut streams = vec![
             connect(leader, follower, "a"),
             connect(leader, follower, "a"),

@@ -1,4 +1,5 @@
-//! What every replica needs from the others: probes, so that all fail over alike, the load, and the clusters that workloads use.
+//! What every replica needs from the others: probes, so that all fail over alike, the load, and the
+//! clusters that workloads use.
 
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ impl Exchange {
         let load = LoadExchange::new(plane.loads.clone(), peer.clone(), role);
         let mut probes = plane.probes.subscribe();
         probes.mark_changed();
+
         Self {
             plane,
             peer,
@@ -71,9 +73,11 @@ impl Exchange {
             .map(|report| report.received_at)
             .max()
             .max(since);
+
         let new = reports.iter().filter(|(_, report)| {
             Some(report.received_at) > since && report.replica.as_ref() != Some(&self.peer)
         });
+
         new.map(|(gateway, report)| ProbedRequest {
             gateway: gateway.clone(),
             clusters: report.message.clone(),
@@ -86,6 +90,7 @@ impl Exchange {
         if let Err(error) = self.load.receive(observations.demand, observations.rooms) {
             tracing::warn!(%error, replica = self.peer, "ignoring an invalid load");
         }
+
         for ProbedRequest { gateway, clusters } in observations.probes {
             if let Err(error) = self
                 .plane
@@ -95,6 +100,7 @@ impl Exchange {
                 tracing::warn!(%error, replica = self.peer, "ignoring invalid probes");
             }
         }
+
         for wire::UsedClusters { workload, clusters } in observations.used_clusters {
             self.plane.used.learn(&workload, &clusters);
         }
@@ -121,16 +127,21 @@ mod tests {
             assert!(exchange.next().now_or_never().unwrap().demand.is_some());
             exchange
         };
-        let (mut at_a, mut to_a) = (exchange(&a, "leader"), exchange(&leader, "a"));
-        let (mut at_b, mut to_b) = (exchange(&b, "leader"), exchange(&leader, "b"));
+
+        let mut at_a = exchange(&a, "leader");
+        let mut to_a = exchange(&leader, "a");
+        let mut at_b = exchange(&b, "leader");
+        let mut to_b = exchange(&leader, "b");
         let west = ProbedCluster {
             cluster: "west".to_owned(),
             ..ProbedCluster::default()
         };
+
         a.probes.record("gateway", vec![west], None).unwrap();
         to_a.receive(at_a.next().await);
         at_b.receive(to_b.next().await);
         assert!(b.probes.subscribe().borrow().contains_key("gateway"));
+
         for exchange in [&mut at_a, &mut to_a, &mut at_b, &mut to_b] {
             assert_eq!(exchange.next().now_or_never(), None);
         }

@@ -1,8 +1,8 @@
-//! Copies the last valid state from the leader's data directory to Secrets, so that a new pod serves without federation servers and
-//! without the issuers of JWTs.
+//! Copies the last valid state from the leader's data directory to Secrets, so that a new pod
+//! serves without federation servers and without the issuers of JWTs.
 //!
-//! There are two generations, because a large archive needs several Secrets and their writes are not atomic. The checksum of the
-//! archive shows an incomplete generation.
+//! There are two generations, because a large archive needs several Secrets and their writes are
+//! not atomic. The checksum of the archive shows an incomplete generation.
 
 mod archive;
 
@@ -29,7 +29,8 @@ const PART_BYTES: usize = MAX_SECRET - 1_024;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause after a write.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Larger archives are written less often, because etcd keeps each version until its next compaction.
+/// Larger archives are written less often, because etcd keeps each version until its next
+/// compaction.
 const BYTES_PER_SECOND: usize = 20_000;
 /// The version of [`Manifest`] and of the archive.
 const VERSION: u32 = 1;
@@ -91,6 +92,7 @@ impl StateBackup {
         if self.data.file(VIEW).exists() {
             return Ok(());
         }
+
         for (
             Manifest {
                 generation, parts, ..
@@ -109,6 +111,7 @@ impl StateBackup {
                         .flat_map(|data| data.iter()),
                 );
             }
+
             match archive::unpack(&archive, &self.data) {
                 Ok(()) => {
                     tracing::info!(
@@ -123,23 +126,29 @@ impl StateBackup {
                 }
             }
         }
+
         Ok(())
     }
 
     /// Stores each change, forever.
     pub async fn run(self) {
         let mut backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(60));
-        let (mut stored, mut last) = (None, None);
+        let mut stored = None;
+        let mut last = None;
+
         loop {
             let modified = self.modified();
+
             // Without a view there is nothing that a new pod could serve.
             if stored == Some(modified) || !self.data.file(VIEW).exists() {
                 sleep(CHECK_INTERVAL).await;
                 continue;
             }
+
             let result = self.store(&mut last).await;
             self.problem
                 .send_replace(result.as_ref().err().map(|error| chain(error).to_string()));
+
             match result {
                 Ok(bytes) => {
                     stored = Some(modified);
@@ -174,31 +183,37 @@ impl StateBackup {
                 .first()
                 .map_or(0, |(newest, _)| newest.generation.saturating_add(1)),
         };
+
         let data = Arc::clone(&self.data);
         let archive = spawn_blocking(move || archive::pack(&data))
             .await
             .map_err(|error| ArchiveError::Io(error.into()))??;
         let [even, odd] = &self.slots;
-        let (slot, parts) = (
-            if generation % 2 == 0 { even } else { odd },
-            archive.chunks(PART_BYTES),
-        );
+        let slot = if generation % 2 == 0 { even } else { odd };
+
+        let parts = archive.chunks(PART_BYTES);
         if parts.len() > slot.len() {
             return Err(BackupError::TooLarge(archive.len()));
         }
+
         let manifest = Manifest {
             version: VERSION,
             instance: self.data.instance().clone(),
             generation,
             parts: parts.len(),
         };
+
         let manifest =
             serde_json::to_vec(&manifest).map_err(|error| ArchiveError::Io(error.into()))?;
+
         for (index, (secret, part)) in slot.iter().zip(parts).enumerate().rev() {
             let mut entries = Entries::from([("data".to_owned(), part.to_vec().into())]);
-            entries.extend((index == 0).then(|| ("manifest".to_owned(), manifest.clone().into())));
+            if index == 0 {
+                entries.insert("manifest".to_owned(), manifest.clone().into());
+            }
             secret.save(&entries).await?;
         }
+
         *last = Some(generation);
         Ok(archive.len())
     }
@@ -215,6 +230,7 @@ impl StateBackup {
                 manifest.filter(|it| it.version == VERSION && it.instance == *self.data.instance());
             found.extend(manifest.map(|manifest| (manifest, slot)));
         }
+
         found.sort_by_key(|(manifest, _)| std::cmp::Reverse(manifest.generation));
         Ok(found)
     }

@@ -1,7 +1,8 @@
-//! Removes agents and east-west gateways from their Services when their node fails. Kubernetes takes about 50 s for that, and sends
-//! connections and DNS queries to them meanwhile.
+//! Removes agents and east-west gateways from their Services when their node fails. Kubernetes
+//! takes about 50 s for that, and sends connections and DNS queries to them meanwhile.
 //!
-//! Every replica does this, because the leader can be on that node. A running kubelet makes its pod ready again.
+//! Every replica does this, because the leader can be on that node. A running kubelet makes its pod
+//! ready again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,12 +20,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Consecutive failures after which a pod is unresponsive.
 const FAILURES: u32 = 4;
 
-/// The consecutive failures of the pods that have responded before. Others may be hidden by a NetworkPolicy.
+/// The consecutive failures of the pods that have responded before. Others may be hidden by a
+/// NetworkPolicy.
 #[derive(Debug, Default)]
 struct Failures(BTreeMap<String, u32>);
 
 impl Failures {
-    /// Records whether each ready pod responded. Returns the unresponsive ones whose traffic another pod can take.
+    /// Records whether each ready pod responded. Returns the unresponsive ones whose traffic
+    /// another pod can take.
     fn record<'a>(&mut self, round: &[(&'a SystemPod, bool)]) -> Vec<&'a str> {
         let count = |(pod, responds): &(&SystemPod, bool)| {
             let failures = if *responds {
@@ -34,17 +37,20 @@ impl Failures {
             };
             Some((pod.name.clone(), failures))
         };
+
         self.0 = round.iter().filter_map(count).collect();
         let has_spare = |pod: &SystemPod| {
             round
                 .iter()
                 .any(|(other, responds)| *responds && other.component == pod.component)
         };
+
         let is_down = |pod: &SystemPod| {
             self.0
                 .get(&pod.name)
                 .is_some_and(|failures| *failures >= FAILURES)
         };
+
         round
             .iter()
             .filter(|(pod, _)| is_down(pod) && has_spare(pod))
@@ -68,11 +74,15 @@ pub async fn run(
         .tls_certs_only([])
         .timeout(INTERVAL)
         .build()?;
-    let (mut failures, mut ticks) = (Failures::default(), interval(INTERVAL));
+
+    let mut failures = Failures::default();
+    let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     let check = async {
         loop {
             ticks.tick().await;
+
             let pods = pods.borrow().clone().unwrap_or_default();
             let ready = pods
                 .iter()
@@ -82,6 +92,7 @@ pub async fn run(
             let round =
                 join_all(requests.map(async |(pod, request)| (pod, request.send().await.is_ok())))
                     .await;
+
             for pod in failures.record(&round) {
                 let message = format!("no response to {own} for {FAILURES} s");
                 match system_pods::mark_not_ready(&client, &namespace, pod, &message).await {
@@ -96,10 +107,12 @@ pub async fn run(
             }
         }
     };
+
     tokio::select! {
         () = check => {}
         () = drain.wait() => {}
     }
+
     Ok(())
 }
 
@@ -116,9 +129,12 @@ mod tests {
             is_ready: true,
             admin: None,
         };
+
         let gateways = ["failing", "hidden", "spare"].map(|name| pod(name, Component::Gateway));
-        let ([failing, hidden, spare], last_agent) = (&gateways, pod("agent", Component::Replica));
+        let [failing, hidden, spare] = &gateways;
+        let last_agent = pod("agent", Component::Replica);
         let mut failures = Failures::default();
+
         let mut round = |healthy| {
             failures
                 .record(&[
@@ -129,6 +145,7 @@ mod tests {
                 ])
                 .join(",")
         };
+
         let removed = [true, false, false, false, true, false, false, false, false].map(&mut round);
         assert_eq!(removed, ["", "", "", "", "", "", "", "", "failing"]);
     }

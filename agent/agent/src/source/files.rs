@@ -1,13 +1,14 @@
 //! The `files` source: watches a directory of Kubernetes YAML.
 //!
-//! Reads `*.yaml`, `*.yml` and `*.json` of one directory (symbolic links are followed, subdirectories are not): the
-//! kinds of `agent_objects`, and Lists of them. A change is read when its writer has closed the file or renamed it into
-//! place. If a file is invalid, its last valid version stays in use, also after a restart (`last_valid`). A deleted
-//! file takes its objects with it; a missing directory does not, because it may only be unmounted.
+//! Reads `*.yaml`, `*.yml` and `*.json` of one directory (symbolic links are followed,
+//! subdirectories are not): the kinds of `agent_objects`, and Lists of them. A change is read when
+//! its writer has closed the file or renamed it into place. If a file is invalid, its last valid
+//! version stays in use, also after a restart (`last_valid`). A deleted file takes its objects with
+//! it; a missing directory does not, because it may only be unmounted.
 //!
-//! Reading order: [`limits`] → `watcher` and `marks` (when to read) → `reader` (what to read) → `agent_manifests` (bytes to
-//! objects).
-//! Tests: beside each module, and with a real directory and inotify in `tests`.
+//! Reading order: [`limits`] → `watcher` and `marks` (when to read) → `reader` (what to read) →
+//! `agent_manifests` (bytes to objects). Tests: beside each module, and with a real directory and
+//! inotify in `tests`.
 
 mod last_valid;
 pub mod limits;
@@ -36,8 +37,8 @@ pub struct FilesSource {
 }
 
 impl FilesSource {
-    /// A source for `directory`, which need not exist yet. The directory `copies` gets a copy of the last valid version
-    /// of each file.
+    /// A source for `directory`, which need not exist yet. The directory `copies` gets a copy of
+    /// the last valid version of each file.
     ///
     /// # Errors
     /// When `directory` is relative and the current directory is unknown.
@@ -51,6 +52,7 @@ impl FilesSource {
         let wake = Arc::new(Notify::new());
         let watcher = Watcher::new(&directory, Arc::clone(&marks), Arc::clone(&wake));
         let (state, states) = watch::channel(Arc::default());
+
         Ok((
             Self {
                 reader: Reader::new(directory, marks, watcher, LastValid::new(copies)),
@@ -61,14 +63,17 @@ impl FilesSource {
         ))
     }
 
-    /// Reads the directory at once and after every change, until the drain. Events during a scan cause one more scan.
+    /// Reads the directory at once and after every change, until the drain. Events during a scan
+    /// cause one more scan.
     pub async fn run(mut self, drain: DrainWatcher) {
         loop {
             let Some((reader, scan)) = scan(self.reader).await else {
                 return;
             };
+
             self.reader = reader;
             publish(&self.state, scan.state);
+
             tokio::select! {
                 () = self.wake.notified() => {}
                 () = tokio::time::sleep(scan.next_scan_in) => {}
@@ -84,6 +89,7 @@ async fn scan(mut reader: Reader) -> Option<(Reader, Scan)> {
         let scan = reader.scan();
         (reader, scan)
     });
+
     match scanning.await {
         Ok(done) => Some(done),
         Err(failed) if failed.is_panic() => std::panic::resume_unwind(failed.into_panic()),
@@ -96,6 +102,7 @@ fn publish(states: &watch::Sender<Arc<SourceState>>, state: SourceState) {
         if **last == state {
             return false;
         }
+
         for problem in state
             .problems
             .iter()
@@ -108,6 +115,7 @@ fn publish(states: &watch::Sender<Arc<SourceState>>, state: SourceState) {
                 Severity::Warning => tracing::warn!(%problem, "ignored"),
             }
         }
+
         *last = Arc::new(state);
         true
     });

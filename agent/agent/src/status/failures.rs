@@ -1,4 +1,5 @@
-//! The failures that the agent reports to the federation servers, where they become problems of `isthmus check`.
+//! The failures that the agent reports to the federation servers, where they become problems of
+//! `isthmus check`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use super::kubernetes::KubernetesStatus;
 use crate::control::nodes::self_test_failures;
 use crate::report_limits;
 
-/// A failure that ends sooner is not reported. Retries resolve those of a start, or of a restarted API server.
+/// A failure that ends sooner is not reported. Retries resolve those of a start, or of a restarted
+/// API server.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// Since when each kind of failure has lasted.
@@ -46,13 +48,9 @@ impl StatusPage {
             .as_ref()
             .and_then(|replica| replica.backup_problem.borrow().clone());
         let backup = backup.map(|error| format!("Secrets with the last valid state: {error}"));
-        let watches = kubernetes
-            .into_iter()
-            .flat_map(|status| status.watches.watches());
-        let watches =
-            watches.filter_map(|watch| Some(format!("{}: {}", watch.kind, watch.problem?)));
+
         LocalFailures::from([
-            (FailureKind::WatchesFailing, watches.collect()),
+            (FailureKind::WatchesFailing, self.failed_reads()),
             (
                 FailureKind::WritesRejected,
                 kubernetes
@@ -63,6 +61,10 @@ impl StatusPage {
             ),
             (FailureKind::DnsNotForwarded, Vec::from_iter(dns)),
             (FailureKind::NodeSelfTestFailed, self.failed_nodes()),
+            (
+                FailureKind::EnvoyUntested,
+                agent_xds::release::untested(&self.xds.nodes()),
+            ),
             (FailureKind::ImportsIncomplete, self.missing_imports()),
             (FailureKind::ExportsUnavailable, self.missing_exports()),
             (
@@ -75,6 +77,28 @@ impl StatusPage {
                     .collect(),
             ),
         ])
+    }
+
+    fn failed_reads(&self) -> Vec<String> {
+        let Some(KubernetesStatus {
+            watches: source, ..
+        }) = &self.kubernetes
+        else {
+            return Vec::new();
+        };
+
+        let agent = self
+            .replica
+            .as_ref()
+            .map_or("the agent", |replica| &replica.name);
+
+        let stale = source
+            .heartbeat_problem()
+            .map(|problem| format!("the view of {agent} may be stale: {problem}"));
+        let watches = source.watches().into_iter();
+        let watches =
+            watches.filter_map(|watch| Some(format!("{}: {}", watch.kind, watch.problem?)));
+        stale.into_iter().chain(watches).collect()
     }
 
     fn failed_nodes(&self) -> Vec<String> {
@@ -98,17 +122,20 @@ impl StatusPage {
         let left_out = over_budget(&view, &self.plan.cluster).into_iter().map(|(cluster, service)| {
             format!("{service} of {cluster} is ignored, because the exports of that cluster exceed their budget; remove some")
         });
+
         let connected = self
             .gateways
             .all()
             .into_iter()
             .filter(|(_, gateway)| gateway.open_watches > 0);
+
         let of_gateways = connected.flat_map(|(name, gateway)| {
             gateway
                 .problems
                 .into_iter()
                 .map(move |problem| format!("east-west gateway {name}: {problem}"))
         });
+
         ports
             .into_iter()
             .chain(of_gateways)
@@ -120,6 +147,7 @@ impl StatusPage {
         let has_exports = !self.local.borrow().exports.is_empty();
         let own = self.view.borrow().clusters.get(&self.plan.cluster).cloned();
         let mut causes = Vec::new();
+
         if has_exports
             && own.is_some_and(|own| !own.has_no_inbound() && own.gateway_host_ports().is_empty())
         {
@@ -129,6 +157,7 @@ impl StatusPage {
                     .and_then(|status| status.gateways.borrow().problem.clone()),
             );
         }
+
         if let Some(client) = self.client.get() {
             for (service, state) in client.publish.borrow().exports.iter() {
                 if let ItemState::Refused { message, .. } = state {
@@ -136,6 +165,7 @@ impl StatusPage {
                 }
             }
         }
+
         causes
     }
 }
@@ -145,6 +175,7 @@ fn failed_writes(status: &KubernetesStatus) -> Vec<String> {
         .controller
         .as_ref()
         .map(|controller| failed_imports(&controller.borrow()));
+
     of_imports
         .into_iter()
         .flatten()
@@ -162,6 +193,7 @@ fn failed_imports(status: &ApplyStatus) -> Vec<String> {
         .write_conflicts
         .iter()
         .map(|object| format!("{object}: another controller keeps changing it"));
+
     // Some platforms publish the ClusterProperties themselves, and no traffic depends on them.
     let foreign = status
         .unmanaged
@@ -170,6 +202,7 @@ fn failed_imports(status: &ApplyStatus) -> Vec<String> {
     let foreign = foreign.map(|object| {
         format!("{object}: it belongs to another controller, so the import has no address")
     });
+
     paused
         .chain(failing)
         .chain(reverted)
@@ -185,7 +218,9 @@ mod tests {
 
     #[test]
     fn failure_is_reported_while_it_lasts_longer_than_the_grace_period() {
-        let (mut lasting, start) = (LastingFailures::default(), Instant::now());
+        let mut lasting = LastingFailures::default();
+        let start = Instant::now();
+
         let failures = |count: usize| -> LocalFailures {
             [(
                 FailureKind::WritesRejected,
@@ -193,12 +228,14 @@ mod tests {
             )]
             .into()
         };
+
         assert!(lasting.update(failures(1), start).is_empty());
         assert_eq!(lasting.update(failures(1), start + GRACE), failures(1));
         assert_eq!(
             lasting.update(failures(500), start + GRACE)[&FailureKind::WritesRejected].len(),
             MAX_CAUSES
         );
+
         assert!(lasting.update(failures(0), start + 2 * GRACE).is_empty());
         assert!(
             lasting.update(failures(1), start + 3 * GRACE).is_empty(),

@@ -44,13 +44,16 @@ impl KubernetesStatus {
             .external
             .iter()
             .map(|gateway| gateway.address.to_string());
+
         let named = gateways
             .named
             .iter()
             .map(|gateway| format!("{}:{}", gateway.host, gateway.port));
         let external: Vec<String> = external.chain(named).collect();
+
         json!({
             "watches": self.watches.watches(),
+            "heartbeat": {"problem": self.watches.heartbeat_problem()},
             "controller": controller,
             "write_errors": self.write_errors.list(),
             "gateways": {"ready": gateways.ready, "external": external, "problem": gateways.problem},

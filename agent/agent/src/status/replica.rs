@@ -11,7 +11,6 @@ use crate::replicas::LeaderLink;
 pub struct ReplicaStatus {
     /// The name of this replica.
     pub name: String,
-    /// Its role.
     pub role: watch::Receiver<Role>,
     /// Its connection to the leader.
     pub link: LeaderLink,
@@ -27,6 +26,7 @@ impl ReplicaStatus {
             Role::Follower(leader) => leader.as_ref().map(|leader| &leader.name),
             Role::Leader | Role::UnconfirmedLeader => Some(&self.name),
         };
+
         json!({
             "name": self.name,
             "role": role.name(),

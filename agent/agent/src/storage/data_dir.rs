@@ -42,7 +42,8 @@ pub struct DataDir {
 struct DirectoryLock(File);
 
 impl Drop for DirectoryLock {
-    /// Closing the file is not enough: a child process that was just forked has a copy of it until it runs its program.
+    /// Closing the file is not enough: a child process that was just forked has a copy of it until
+    /// it runs its program.
     fn drop(&mut self) {
         let _ = self.0.unlock();
     }
@@ -70,8 +71,8 @@ impl DataDir {
     /// Creates or opens the directory of this cluster and locks it. Blocking.
     ///
     /// # Errors
-    /// If the directory belongs to another cluster, is in use, or was written by a newer version. It is not changed
-    /// then.
+    /// If the directory belongs to another cluster, is in use, or was written by a newer version.
+    /// It is not changed then.
     pub fn open(
         path: &Path,
         clusterset: &TrustDomain,
@@ -82,8 +83,9 @@ impl DataDir {
 
     /// Restores identity files from `copy`, then opens the directory like [`DataDir::open`].
     ///
-    /// A copy of another installation replaces all identity files. A copy of the same installation overwrites the
-    /// files that it contains and keeps the others, which may be newer than the copy.
+    /// A copy of another installation replaces all identity files. A copy of the same installation
+    /// overwrites the files that it contains and keeps the others, which may be newer than the
+    /// copy.
     ///
     /// # Errors
     /// See [`DataDir::open`]; the copy must fulfil the same conditions.
@@ -94,7 +96,9 @@ impl DataDir {
         copy: Option<&IdentityFiles>,
     ) -> Result<Self, DataDirError> {
         files::create_private_dir(path)?;
+
         let lock = lock(&path.join("lock"), path)?;
+
         let mut owner = read_owner(path)?;
         if let Some(Owner {
             clusterset: found,
@@ -103,13 +107,15 @@ impl DataDir {
         }) = &owner
             && (found != clusterset || name != cluster)
         {
-            let (clusterset, cluster) = (found.clone(), name.clone());
+            let clusterset = found.clone();
+            let cluster = name.clone();
             return Err(DataDirError::OtherCluster {
                 path: path.to_owned(),
                 clusterset,
                 cluster,
             });
         }
+
         if let Some(copy) = copy
             && let Some(copied) = owner_of(copy)?
         {
@@ -119,11 +125,13 @@ impl DataDir {
                     cluster,
                     ..
                 } = copied;
+
                 return Err(DataDirError::CopyOfOtherCluster {
                     clusterset,
                     cluster,
                 });
             }
+
             restore(
                 path,
                 copy,
@@ -131,11 +139,14 @@ impl DataDir {
             )?;
             owner = Some(copied);
         }
+
         let owner = match owner {
             Some(owner) => owner,
             None => {
-                let (clusterset, cluster, instance) =
-                    (clusterset.clone(), cluster.clone(), new_instance());
+                let clusterset = clusterset.clone();
+                let cluster = cluster.clone();
+                let instance = new_instance();
+
                 let owner = Owner {
                     version: VERSION,
                     clusterset,
@@ -143,10 +154,12 @@ impl DataDir {
                     instance,
                     cluster_ips: true,
                 };
+
                 write_json(&path.join(OWNER), &owner)?;
                 owner
             }
         };
+
         Ok(Self {
             path: path.to_owned(),
             instance: owner.instance,
@@ -184,7 +197,8 @@ impl DataDir {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes over the files in which `copy` differs from its earlier version `base`, and returns all files. Blocking.
+    /// Takes over the files in which `copy` differs from its earlier version `base`, and returns
+    /// all files. Blocking.
     ///
     /// # Errors
     /// If a file cannot be read or written.
@@ -197,6 +211,7 @@ impl DataDir {
         let own = self.identity_files()?;
         let is_newer =
             |name: &&str| copy.get(*name) != base.get(*name) && copy.get(*name) != own.get(*name);
+
         for name in NAMES.into_iter().filter(is_newer) {
             let path = self.file(name);
             match copy.get(name) {
@@ -206,6 +221,7 @@ impl DataDir {
             }
             self.identity_restores.send_replace(());
         }
+
         self.identity_files()
     }
 
@@ -239,7 +255,8 @@ impl DataDir {
         &self.instance
     }
 
-    /// Whether imports get cluster IPs unless the configuration decides. An upgrade does not change it.
+    /// Whether imports get cluster IPs unless the configuration decides. An upgrade does not change
+    /// it.
     pub fn defaults_to_cluster_ips(&self) -> bool {
         self.defaults_to_cluster_ips
     }
@@ -255,12 +272,14 @@ fn lock(path: &Path, directory: &Path) -> Result<DirectoryLock, DataDirError> {
         path: path.to_owned(),
         source,
     };
+
     let file = File::options()
         .create(true)
         .truncate(false)
         .write(true)
         .open(path)
         .map_err(failed)?;
+
     match file.try_lock() {
         Ok(()) => Ok(DirectoryLock(file)),
         Err(std::fs::TryLockError::WouldBlock) => Err(DataDirError::InUse(directory.to_owned())),
@@ -287,18 +306,21 @@ fn owner_of(copy: &IdentityFiles) -> Result<Option<Owner>, DataDirError> {
         name: OWNER,
         source,
     };
+
     let Some(bytes) = copy.get(OWNER) else {
         return Ok(None);
     };
+
     let Versioned { version } = serde_json::from_slice(bytes).map_err(damaged)?;
     if version > VERSION {
         return Err(DataDirError::NewerCopy { found: version });
     }
+
     serde_json::from_slice(bytes).map(Some).map_err(damaged)
 }
 
-/// Writes the copy into the directory. `agent.json` is removed first and written last: after a crash in between, no
-/// installation owns the files of another one.
+/// Writes the copy into the directory. `agent.json` is removed first and written last: after a
+/// crash in between, no installation owns the files of another one.
 fn restore(path: &Path, copy: &IdentityFiles, same_installation: bool) -> Result<(), DataDirError> {
     let others = NAMES.iter().filter(|name| **name != OWNER);
     if !same_installation {
@@ -307,11 +329,13 @@ fn restore(path: &Path, copy: &IdentityFiles, same_installation: bool) -> Result
             remove_if_present(&path).map_err(|source| DataDirError::Remove { path, source })?;
         }
     }
+
     for name in others.chain([&OWNER]) {
         if let Some(bytes) = copy.get(*name) {
             files::write_atomic(&path.join(name), bytes, 0o600)?;
         }
     }
+
     Ok(())
 }
 
@@ -362,7 +386,8 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Data
     Ok(files::write_atomic(path, &bytes, 0o600)?)
 }
 
-/// Replaces a JSON file in the background. A failure is only logged, because the agent works without the file.
+/// Replaces a JSON file in the background. A failure is only logged, because the agent works
+/// without the file.
 pub(crate) async fn save_json(
     path: PathBuf,
     value: impl Serialize + Send + 'static,

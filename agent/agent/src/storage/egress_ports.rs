@@ -1,4 +1,5 @@
-//! Saves the ports on which gateways listen for imported ports, in `egress-ports.json` of the data directory.
+//! Saves the ports on which gateways listen for imported ports, in `egress-ports.json` of the data
+//! directory.
 //!
 //! If the file is missing or damaged, the agent takes the ports from the cluster's EndpointSlices.
 
@@ -25,8 +26,8 @@ pub fn load(data: &DataDir, range: PortRange) -> Option<EgressPorts> {
     }
 }
 
-/// Writes every change to disk until the drain, then the last one. Gateways do not wait for the disk: after a crash,
-/// the agent finds an unsaved port again by its hash or in the EndpointSlices.
+/// Writes every change to disk until the drain, then the last one. Gateways do not wait for the
+/// disk: after a crash, the agent finds an unsaved port again by its hash or in the EndpointSlices.
 pub async fn save_changes(
     data: Arc<DataDir>,
     mut changes: watch::Receiver<Option<SavedPorts>>,
@@ -37,15 +38,18 @@ pub async fn save_changes(
             changed = changes.changed() => changed.is_err(),
             () = drain.wait() => true,
         };
+
         // Cloned, because a borrow during the write would block the planner.
         let saved = if changes.has_changed().unwrap_or(true) || !draining {
             changes.borrow_and_update().clone()
         } else {
             None
         };
+
         if let Some(saved) = saved {
             save_json(data.file(FILE), saved, "egress ports").await;
         }
+
         if draining {
             return;
         }
@@ -55,7 +59,7 @@ pub async fn save_changes(
 #[cfg(test)]
 mod tests {
     use federation_kit::drain::channel;
-    use federation_kit::testing::eventually;
+    use federation_testkit::eventually;
 
     use super::*;
 

@@ -1,9 +1,9 @@
-//! The files that identify this agent installation: its instance id, the CA of the cluster and its membership of the
-//! federation.
+//! The files that identify this agent installation: its instance id, the CA of the cluster and its
+//! membership of the federation.
 //!
-//! They must survive the loss of the data directory, for example when a pod is replaced. On Kubernetes, a Secret
-//! holds a copy. The copy replaces the files at start; afterwards [`identity_mirror`](super::identity_mirror) copies
-//! every change in both directions.
+//! They must survive the loss of the data directory, for example when a pod is replaced. On
+//! Kubernetes, a Secret holds a copy. The copy replaces the files at start; afterwards
+//! [`identity_mirror`](super::identity_mirror) copies every change in both directions.
 
 use std::collections::BTreeMap;
 use std::fmt;

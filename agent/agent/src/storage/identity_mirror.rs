@@ -1,4 +1,5 @@
-//! Keeps the [identity files](super::identity_files) equal to their copy in a store that outlives the data directory.
+//! Keeps the [identity files](super::identity_files) equal to their copy in a store that outlives
+//! the data directory.
 //!
 //! All replicas share the copy. If a file has changed on both sides, the copy wins.
 
@@ -24,8 +25,8 @@ use super::identity_files::{
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Copies the identity files after every change. Failures are reported and retried; the agent continues with the
-/// files on disk. Clones share the state.
+/// Copies the identity files after every change. Failures are reported and retried; the agent
+/// continues with the files on disk. Clones share the state.
 #[derive(Debug, Clone)]
 pub struct IdentityMirror {
     data: Arc<DataDir>,
@@ -60,8 +61,8 @@ pub enum MirrorError {
     /// The store did not respond in time.
     #[error("no response within {} s", ATTEMPT_TIMEOUT.as_secs())]
     TimedOut,
-    /// The store contains another installation. The agent does not overwrite it, because clusters may trust its CA.
-    /// The process ends, and the next start restores the copy.
+    /// The store contains another installation. The agent does not overwrite it, because clusters
+    /// may trust its CA. The process ends, and the next start restores the copy.
     #[error(
         "the stored identity files belong to another installation of this agent; the next start restores them"
     )]
@@ -88,6 +89,7 @@ impl IdentityMirror {
                 is_assumed: true,
             },
         };
+
         let base = Arc::new(Mutex::new(base));
         Ok(Self {
             data,
@@ -136,23 +138,28 @@ impl IdentityMirror {
             if !self.data.is_owner_of(&copy.entries) {
                 return Err(MirrorError::OtherInstallation);
             }
+
             // Neither a file that was never copied nor a deleted copy removes a local file.
             if base.is_assumed || copy.entries.is_empty() {
                 base.files.retain(|name, _| copy.entries.contains_key(name));
             }
+
             // The files are small and rarely written.
             let files = self.data.merge_identity(&base.files, &copy.entries)?;
             *base = Base {
                 files: copy.entries.clone(),
                 is_assumed: false,
             };
+
             if files == copy.entries {
                 return Ok(());
             }
+
             match self.store.replace(&copy, &files).await {
                 Err(IdentityStoreError::Conflict) => continue,
                 result => result?,
             }
+
             tracing::info!(files = files.len(), "copied the agent's identity files");
             base.files = files;
             return Ok(());
@@ -169,12 +176,14 @@ impl IdentityMirror {
         drain: DrainWatcher,
     ) -> Result<(), MirrorError> {
         let mut changes = self.data.identity_changes();
+
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
         loop {
             let result = tokio::select! {
                 result = self.sync() => result,
                 () = drain.wait() => return Ok(()),
             };
+
             let failed = match result {
                 Ok(()) => {
                     backoff.reset();
@@ -186,6 +195,7 @@ impl IdentityMirror {
                     true
                 }
             };
+
             tokio::select! {
                 () = backoff.wait(), if failed => {}
                 Some(()) = OptionFuture::from(of_copy.as_mut().map(Changes::next)) => {}

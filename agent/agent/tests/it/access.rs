@@ -1,7 +1,9 @@
-//! Policies about access: AuthorizationPolicies at the sidecar of the called pod here, the others in modules.
+//! Policies about access: AuthorizationPolicies at the sidecar of the called pod here, the others
+//! in modules.
 //!
-//! No connection is redirected, so that the application of the pod is the sidecar itself: an allowed request arrives a second time,
-//! from 127.0.0.1, and a policy refuses that. The response then has a header that only forwarded ones have.
+//! No connection is redirected, so that the application of the pod is the sidecar itself: an
+//! allowed request arrives a second time, from 127.0.0.1, and a policy refuses that. The response
+//! then has a header that only forwarded ones have.
 
 mod authorizer;
 mod evaluator;
@@ -20,8 +22,8 @@ use std::sync::Arc;
 
 use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
-use federation_kit::testing::eventually;
 use federation_model::ExportScope;
+use federation_testkit::eventually;
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -33,7 +35,8 @@ use tokio_rustls::TlsConnector;
 use crate::support::resources::service;
 use crate::support::routes_page::RoutesPage;
 use crate::support::sidecar::Sidecar;
-use crate::support::{Ca, DEADLINE, bundles, port, unused_address};
+use crate::support::{Ca, DEADLINE, bundles, port};
+use federation_testkit::addresses::unused_address;
 
 /// The port for redirected connections.
 const INBOUND: u16 = 15_006;
@@ -62,11 +65,13 @@ async fn respond(
     request: &str,
 ) -> io::Result<String> {
     stream.write_all(request.as_bytes()).await?;
+
     let mut response = Vec::new();
     loop {
         if stream.read_buf(&mut response).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         let text = String::from_utf8(response.clone()).unwrap();
         if let Some((headers, body)) = text.split_once("\r\n\r\n") {
             let length = headers
@@ -101,10 +106,12 @@ impl Target {
             .gateways
             .exports
             .insert(port("demo/web", 80), exported);
+
         let endpoint = SocketAddr::new(sidecar.pod, INBOUND);
         sidecar
             .cluster
             .extend(service("web", "10.96.0.1", ("undeclared", 80), &[endpoint]));
+
         Self {
             sidecar,
             client: unused_address(),
@@ -126,12 +133,14 @@ impl Target {
         // The address alone would also deny clients of other clusters, whose addresses are unknown.
         let source = json!({ "ipBlocks": ["127.0.0.1"], "notPrincipals": ["west.lab/*"] });
         let second = json!({ "action": "DENY", "rules": [{ "from": [{ "source": source }] }] });
+
         let document = |(index, spec): (usize, &Value)| {
             json!({
                 "apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy",
                 "metadata": { "name": format!("p{index}") }, "spec": spec,
             })
         };
+
         let policies = [&second].into_iter().chain(specs).enumerate().map(document);
         let documents: Vec<Value> = policies.chain(others.iter().cloned()).collect();
         self.sidecar.apply(&documents).await;
@@ -155,6 +164,7 @@ impl Target {
             ("header", "host: Web.demo:80"),
             ("header", "x-user: ana"),
         ];
+
         let (_, text) = page.send_to("access/demo/web", &parameters).await;
         serde_json::from_str::<Value>(&text).expect(&text)["ports"][0]["decisions"][0]["verdict"]
             .take()
@@ -175,16 +185,19 @@ impl Target {
     async fn try_send(&self, caller: Caller<'_>, request: &str) -> io::Result<String> {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(SocketAddr::new(self.client, 0)).unwrap();
+
         let stream = socket
             .connect(SocketAddr::new(self.sidecar.pod, INBOUND))
             .await
             .unwrap();
+
         let request = format!("{request} HTTP/1.1\r\nhost: Web.demo:80\r\nx-user: ana\r\n\r\n");
         let identity = match caller {
             Caller::Plain => return respond(stream, &request).await,
             Caller::Workload(ca, id) => Some(SharedIdentity::new(ca.identity(id))),
             Caller::Anonymous => None,
         };
+
         let tls = client_config(ClientTls {
             identity,
             server: ServerAuth::Bundles {
@@ -195,6 +208,7 @@ impl Target {
                 .map(|name| name.as_bytes().to_vec())
                 .into(),
         });
+
         let connector = TlsConnector::from(tls.unwrap());
         respond(
             connector.connect(SNI.try_into().unwrap(), stream).await?,
@@ -207,7 +221,8 @@ impl Target {
 #[tokio::test(flavor = "multi_thread")]
 async fn authorization_policies_decide_who_may_call_a_pod() {
     let mut target = Target::start().await;
-    let (east, west) = (target.east(), Ca(Arc::clone(&target.sidecar.west.0)));
+    let east = target.east();
+    let west = Ca(Arc::clone(&target.sidecar.west.0));
     let plain = Caller::Plain;
     let [web, other] = [
         "spiffe://east.lab/ns/shop/sa/web",
@@ -224,7 +239,8 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
     let allow = |rule: Value| json!({ "rules": [rule] });
     let deny = |rule: Value| json!({ "action": "DENY", "rules": [rule] });
     let here = format!("{}/32", target.client);
-    // The policy, a request, and which callers are allowed: without mTLS, `web`, `other` and the same `web` of another cluster.
+    // The policy, a request, and which callers are allowed: without mTLS, `web`, `other` and the
+    // same `web` of another cluster.
     let cases = [
         (json!({}), "GET /", [false; 4]),
         (allow(json!({})), "GET /", [true; 4]),
@@ -372,7 +388,9 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
         for (allowed, caller) in allowed.iter_mut().zip([plain, web, other, remote]) {
             *allowed = target.allows(caller, request).await;
         }
+
         assert_eq!(allowed, expected, "{request} with {policy}");
+
         for (caller, expected) in [plain, web, other, remote].into_iter().zip(expected) {
             let expected = if expected { "allowed" } else { "refused" };
             assert_eq!(
@@ -392,6 +410,7 @@ async fn audited_requests_are_logged_with_their_client() {
     target
         .apply(&[json!({ "action": "AUDIT", "rules": [rule] })])
         .await;
+
     let web = "spiffe://east.lab/ns/shop/sa/web";
     for path in ["/", "/admin?a=%22"] {
         assert!(
@@ -400,16 +419,19 @@ async fn audited_requests_are_logged_with_their_client() {
                 .await
         );
     }
+
     let envoy = &target.sidecar.envoy;
     let logged = eventually(DEADLINE, async || {
         Some(envoy.requests()).filter(|lines| lines.len() >= 2)
     });
+
     // It arrives twice, from the client and from the sidecar.
     let lines = logged.await.unwrap();
     let lines: Vec<_> = lines
         .iter()
         .map(|line| (&line["client"], &line["path"], &line["method"]))
         .collect();
+
     assert!(
         lines.contains(&(&json!(web), &json!("/admin?a=%22"), &json!("GET"))),
         "{lines:?}"
@@ -430,10 +452,12 @@ async fn pod_whose_policies_are_unknown_accepts_nothing() {
         target.allows(Caller::Plain, "GET /").await,
         "the policy is for other pods"
     );
+
     target
         .sidecar
         .cluster
         .retain(|resource| resource["kind"] != "Pod");
+
     target.apply(&[policy]).await;
     assert!(target.try_send(Caller::Plain, "GET /").await.is_err());
     assert!(
@@ -450,6 +474,7 @@ async fn pod_whose_policies_are_unknown_accepts_nothing() {
 async fn agent_knows_clients_that_send_plain_text() {
     let mut target = Target::start().await;
     target.apply(&[]).await;
+
     let east = target.east();
     assert!(
         target
@@ -459,8 +484,10 @@ async fn agent_knows_clients_that_send_plain_text() {
             )
             .await
     );
+
     let other = std::mem::replace(&mut target.client, unused_address());
     assert!(target.allows(Caller::Plain, "GET /").await);
+
     let clients = &target.sidecar.plain_text;
     let has_plain = async || {
         clients
@@ -469,6 +496,7 @@ async fn agent_knows_clients_that_send_plain_text() {
             .any(|(client, ..)| *client == target.client)
     };
     assert!(eventually(DEADLINE, has_plain).await.is_ok());
+
     let clients = clients.list();
     let pod = SocketAddr::new(target.sidecar.pod, INBOUND);
     assert!(
@@ -476,5 +504,38 @@ async fn agent_knows_clients_that_send_plain_text() {
             .iter()
             .all(|(client, to, _)| *client != other && *to == pod),
         "{clients:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sidecar_admits_another_cluster_only_to_the_exported_port() {
+    let mut target = Target::start().await;
+    let east = target.east();
+    let west = Ca(Arc::clone(&target.sidecar.west.0));
+    let remote = Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web");
+    target.apply(&[]).await;
+    assert!(target.allows(remote, "GET /").await);
+
+    let other_port = SocketAddr::new(target.sidecar.pod, 8080);
+    target
+        .sidecar
+        .cluster
+        .retain(|object| object["kind"] != "Service" && object["kind"] != "EndpointSlice");
+    target.sidecar.cluster.extend(service(
+        "web",
+        "10.96.0.1",
+        ("undeclared", 80),
+        &[other_port],
+    ));
+    target.apply(&[]).await;
+
+    assert!(target.try_send(remote, "GET /").await.is_err());
+    assert!(
+        target
+            .allows(
+                Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
+                "GET /"
+            )
+            .await
     );
 }

@@ -1,5 +1,5 @@
-//! A whole agent with the `kubernetes` source, a fake API server, and federation servers in this process. Tests with a
-//! real API server are in `multi-cluster-e2e`.
+//! A whole agent with the `kubernetes` source, a fake API server, and federation servers in this
+//! process. Tests with a real API server are in `multi-cluster-e2e`.
 
 use std::fs;
 use std::path::Path;
@@ -7,15 +7,15 @@ use std::path::Path;
 use agent_agent::app::Agent;
 use agent_agent::config::Config;
 use federation_kit::daemon::Process;
-use federation_kit::testing::eventually;
 use federation_model::{Item, VipRanges};
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 
-use crate::fake_api::{FakeApi, SERVICES, SLICES, kubeconfig};
-use crate::fake_federation::{FakeServer, Federation};
 use crate::support::DEADLINE;
 use crate::support::agent::{RunningAgent, agent_config, export_state, write_token};
 use crate::support::peers::closed_address;
+use agent_testkit::fake_api::{FakeApi, SERVICES, SLICES, kubeconfig};
+use federation_testkit::fake_federation::{FakeServer, Federation};
 
 fn config(root: &Path, server: &FakeServer) -> Config {
     config_with(root, server, "")
@@ -35,17 +35,20 @@ control.listen = '127.0.0.1:0'
 
 /// Creates the Service of the gateways, and its EndpointSlice with these addresses.
 fn create_gateways(api: &FakeApi, addresses: &[&str]) {
-    let (namespace, name) = ("isthmus-system", "isthmus-gateway");
+    let namespace = "isthmus-system";
+    let name = "isthmus-gateway";
     api.put(
         SERVICES,
         json!({"metadata": {"namespace": namespace, "name": name},
                "spec": {"type": "ClusterIP", "clusterIP": "10.96.0.10",
                         "ports": [{"name": "mtls", "port": 15443, "protocol": "TCP"}]}}),
     );
+
     let endpoints: Vec<Value> = addresses
         .iter()
         .map(|address| json!({"addresses": [address], "conditions": {"ready": true}}))
         .collect();
+
     api.put(
         SLICES,
         json!({"metadata": {"namespace": namespace, "name": "isthmus-gateway-1",
@@ -149,26 +152,31 @@ async fn agent_in_a_pod_waits_for_its_join_token() {
     let root = tempfile::tempdir().unwrap();
     let api = FakeApi::start().await;
     api.kubeconfig(root.path());
+
     let (trigger, process) = Process::new("agent");
     let agent = Agent::bind(config(root.path(), &server), &process)
         .await
         .unwrap();
     let status = agent.status();
+
     let reports_missing_token = async || {
         let page = status.render();
         page["upstream"]["problem"]
             .as_str()
             .is_some_and(|problem| problem.starts_with("join token: "))
     };
+
     let provide_token = async {
         eventually(DEADLINE, reports_missing_token).await.unwrap();
         write_token(&root.path().join("token"), &federation, "east");
         std::future::pending::<()>().await;
     };
+
     tokio::select! {
         result = agent.run(&process) => result.unwrap(),
         () = provide_token => {}
     }
+
     let tasks = process.tasks.clone();
     drop(process);
     trigger.drain(DEADLINE).await;
@@ -178,13 +186,16 @@ async fn agent_in_a_pod_waits_for_its_join_token() {
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_of_istio_gets_envoys() {
     const GATEWAYS: &str = "/apis/networking.istio.io/v1/gateways";
+
     let federation = Federation::new();
     let server = federation.start(1).await;
     let root = tempfile::tempdir().unwrap();
     write_token(&root.path().join("token"), &federation, "east");
+
     let api = FakeApi::start().await;
     api.kubeconfig(root.path());
     api.set(|shared| shared.served.extend([GATEWAYS, "/api/v1/pods"]));
+
     let server_without_certificate = json!({
         "port": { "number": 443, "protocol": "HTTPS" }, "hosts": ["*"],
         "tls": { "mode": "SIMPLE", "credentialName": "missing" },
@@ -194,10 +205,12 @@ async fn gateway_of_istio_gets_envoys() {
         GATEWAYS,
         json!({ "metadata": { "namespace": "demo", "name": "public" }, "spec": spec }),
     );
+
     let sidecars = "sidecars = { proxy_image = 'envoy', webhook = '127.0.0.1:0', ingress = {} }";
     let agent = RunningAgent::start(config_with(root.path(), &server, sidecars))
         .await
         .unwrap();
+
     agent
         .wait_status("the missing Secret", |page| {
             let problems = page["source"]["problems"].as_array().unwrap();
@@ -207,6 +220,7 @@ async fn gateway_of_istio_gets_envoys() {
             })
         })
         .await;
+
     let is_created =
         async || api.count("/isthmus-system/serviceaccounts/istio-ingressgateway?fieldManager") > 0;
     eventually(DEADLINE, is_created).await.unwrap();

@@ -7,13 +7,13 @@ use std::path::Path;
 
 use agent_agent::config::Config;
 use federation_kit::exit::Exit;
-use federation_kit::testing::eventually;
 use federation_model::{Item, VipRanges};
+use federation_testkit::eventually;
 use tempfile::TempDir;
 
-use crate::fake_federation::{FakeServer, Federation};
 use crate::support::DEADLINE;
 use crate::support::agent::{RunningAgent, agent_config, export_state, write_token};
+use federation_testkit::fake_federation::{FakeServer, Federation};
 
 const ECHO: &str = "
 apiVersion: v1
@@ -134,18 +134,22 @@ async fn agent_withdraws_removed_export() {
     let root = create_root(&federation);
     fs::write(root.path().join("objects/echo.yaml"), ECHO).unwrap();
     fs::write(root.path().join("objects/export.yaml"), EXPORT).unwrap();
+
     let agent = RunningAgent::start(config(root.path(), &server))
         .await
         .unwrap();
+
     agent
         .wait_status("export committed", |page| {
             export_state(page) == Some("committed")
         })
         .await;
+
     fs::remove_file(root.path().join("objects/export.yaml")).unwrap();
     agent
         .wait_status("export withdrawn", |page| export_state(page).is_none())
         .await;
+
     let is_exported = federation
         .catalog
         .borrow()
@@ -153,6 +157,7 @@ async fn agent_withdraws_removed_export() {
         .values()
         .any(|(_, item)| matches!(item, Item::Export(_)));
     assert!(!is_exported);
+
     agent.stop().await;
 }
 

@@ -1,4 +1,5 @@
-//! From resources to the configuration of a node proxy, and its decisions. `multi-cluster-e2e/pods/ambient` tests real pods.
+//! From resources to the configuration of a node proxy, and its decisions.
+//! `multi-cluster-e2e/pods/ambient` tests real pods.
 
 mod control;
 mod istio;
@@ -41,6 +42,7 @@ impl Cluster {
             condition: Some(true),
             ..PodNetwork::default()
         };
+
         Self {
             mode: Some("ambient"),
             network,
@@ -65,6 +67,7 @@ impl Cluster {
             ("kube-system", "proxy-a", "isthmus-node", "a"),
             ("kube-system", "proxy-b", "isthmus-node", "b"),
         ];
+
         let pods = pods
             .into_iter()
             .zip(1..)
@@ -79,11 +82,14 @@ impl Cluster {
                         json!({})
                     },
                 );
-                (pod["metadata"]["namespace"], pod["spec"]["nodeName"]) =
-                    (namespace.into(), node.into());
+
+                pod["metadata"]["namespace"] = namespace.into();
+                pod["spec"]["nodeName"] = node.into();
                 pod
             });
+
         let mut all = Resources::decode(&pods.chain(self.resources.clone()).collect::<Vec<_>>());
+
         for (key, pod) in std::mem::take(&mut all.mesh.pods) {
             let network = Some(
                 PodNetwork {
@@ -92,6 +98,7 @@ impl Cluster {
                 }
                 .into(),
             );
+
             all.mesh.pods_without_sidecar.insert(
                 key,
                 MeshPod {
@@ -101,12 +108,14 @@ impl Cluster {
                 .into(),
             );
         }
+
         all.mesh.namespaces.extend(self.mode.map(|mode| {
             (
                 parse("demo"),
                 Arc::new([(MODE_LABEL.into(), mode.into())].into()),
             )
         }));
+
         all.mesh = AmbientSettings {
             system: parse("isthmus-system"),
             nodes: parse("kube-system"),
@@ -114,6 +123,7 @@ impl Cluster {
             has_machines: true,
         }
         .enroll(&all.mesh, &all.objects.workload_entries);
+
         all.translate(
             &mut Translator::new(MeshSettings {
                 semantics: self.semantics,
@@ -134,18 +144,23 @@ impl Cluster {
 fn only_pods_of_the_node_namespace_are_node_proxies() {
     let pods = ["kube-system", "nodes"].map(|namespace| {
         let mut pod = pod(namespace, "isthmus-node", "10.0.0.1".to_owned(), json!({}));
-        (pod["metadata"]["namespace"], pod["spec"]["nodeName"]) = (namespace.into(), "a".into());
+        pod["metadata"]["namespace"] = namespace.into();
+        pod["spec"]["nodeName"] = "a".into();
         pod
     });
+
     let mut all = Resources::decode(&pods);
     all.mesh.pods_without_sidecar = std::mem::take(&mut all.mesh.pods);
-    let (system, nodes) = (parse("isthmus-system"), parse("nodes"));
+
+    let system = parse("isthmus-system");
+    let nodes = parse("nodes");
     let ambient = Some(AmbientSettings {
         system,
         nodes,
         reads_istio_label: false,
         has_machines: false,
     });
+
     let mut translator = Translator::new(MeshSettings {
         ambient,
         ..settings()
@@ -173,6 +188,7 @@ fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
         service: Some(parse("demo/web:80")),
         hop: Hop::Direct,
     };
+
     config.pods["web"]
         .member
         .as_ref()
@@ -194,6 +210,7 @@ fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
         condition,
         ..PodNetwork::default()
     };
+
     let cases = [
         ("joining", Some("ambient"), redirected(None), (true, false)),
         (
@@ -242,6 +259,7 @@ fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
             (false, false),
         ),
     ];
+
     for (name, mode, network, expected) in cases {
         let config = Cluster {
             mode,
@@ -249,6 +267,7 @@ fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
             ..Cluster::new([])
         }
         .config();
+
         assert_eq!(
             (
                 config.pods["web"].member.is_some(),
@@ -276,17 +295,20 @@ fn changes_lead_to_the_same_configuration_as_a_new_stream() {
         },
         Cluster::new([policy("DENY", json!({}))]),
     ];
+
     assert!(
         clusters[0]
             .config()
             .route("demo/web", parse("10.96.0.1:80"))
             .is_some()
     );
+
     for from in &clusters {
         assert_eq!(
             Changes::between(Some(&from.translate()), &from.translate(), "proxy-a"),
             Some(Changes::default())
         );
+
         for (to, last) in clusters
             .iter()
             .flat_map(|to| [(to, None), (to, Some(from.translate()))])
@@ -301,6 +323,7 @@ fn changes_lead_to_the_same_configuration_as_a_new_stream() {
 #[test]
 fn node_proxy_denies_what_it_cannot_check() {
     let get = json!({"to": [{"operation": {"methods": ["GET"]}}]});
+
     let tokens = json!({"jwtRules": [{"issuer": "a", "jwksUri": "https://issuer.test/keys"}]});
     for policy in [
         policy("ALLOW", get.clone()),
@@ -324,6 +347,7 @@ fn node_proxy_requires_mtls_and_an_export_to_the_cluster_of_the_client() {
         json!({"mtls": {"mode": "STRICT"}}),
     )])
     .config();
+
     let federation = Arc::make_mut(config.federation.as_mut().unwrap());
     Arc::make_mut(&mut federation.trust).cluster_domains = ["west", "south"]
         .map(|name| (parse(&format!("{name}.lab")), parse(name)))
@@ -332,9 +356,11 @@ fn node_proxy_requires_mtls_and_an_export_to_the_cluster_of_the_client() {
         parse("demo/web:80"),
         ExportScope::Clusters([parse("west")].into()),
     );
+
     for allowed in ["east.lab/ns/demo/sa/db", "west.lab/ns/demo/sa/db"] {
         assert_eq!(authorize(&config, Some(allowed)), Ok(()));
     }
+
     for denied in [
         None,
         Some("east.lab/isthmus/gateway"),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use agent_ir::Clusterset;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
-use federation_kit::testing::eventually;
 use federation_model::AppProtocol;
+use federation_testkit::eventually;
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -19,8 +19,9 @@ use crate::support::peers::{
 };
 use crate::support::{
     Ca, DEADLINE, LocalApiServer, bundles, config, egress, gateway_target, plain_target, port,
-    trust_domain, unused_address, within_deadline, workload,
+    trust_domain, within_deadline, workload,
 };
+use federation_testkit::addresses::unused_address;
 
 const ALL_TYPES: [&str; 5] = ["cds", "eds", "lds", "rds", "sds"];
 
@@ -42,6 +43,7 @@ async fn wait_served_by(proxy: SocketAddr, host: &str, name: &str) {
             .await
             .is_ok_and(|response| response == ok(name))
     };
+
     let served = eventually(DEADLINE, is_served).await;
     assert!(
         served.is_ok(),
@@ -55,7 +57,8 @@ fn ok(body: &str) -> (u16, String) {
 }
 
 async fn envoy_routes_traffic_and_accepts_changes(protocol: XdsProtocol) {
-    let (east, west) = (Ca::new("east"), Ca::new("west"));
+    let east = Ca::new("east");
+    let west = Ca::new("west");
     let agent = LocalApiServer::start(&east).await;
     let trusted = bundles([&east, &west]);
     let gateway_id = infra::gateway_id(&trust_domain("west"));
@@ -140,8 +143,9 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: XdsProtocol) {
     // A TCP service is reachable at its VIP, once Envoy has ejected the first target.
     wait_served_by(SocketAddr::new(address, 5432), "db", "east").await;
 
-    // Add a service whose first target is down: Envoy retries the request at the second one. Also replace the mTLS
-    // target of `echo` by a plain one: Envoy replaces the cluster, and needs its endpoints again.
+    // Add a service whose first target is down: Envoy retries the request at the second one. Also
+    // replace the mTLS target of `echo` by a plain one: Envoy replaces the cluster, and needs its
+    // endpoints again.
     let added = port("demo/added", 80);
     let added_host = "added.demo.svc.clusterset.local";
     let groups = [
@@ -197,7 +201,8 @@ async fn envoy_routes_traffic_and_accepts_changes_with_sotw_xds() {
 }
 
 async fn envoy_keeps_serving_while_the_agent_restarts(protocol: XdsProtocol) {
-    let (east, west) = (Ca::new("east"), Ca::new("west"));
+    let east = Ca::new("east");
+    let west = Ca::new("west");
     let agent = LocalApiServer::start(&east).await;
     let gateway_id = infra::gateway_id(&trust_domain("west"));
     let (remote, _) = remote_gateway(&west, &gateway_id, bundles([&east, &west]), "west").await;
@@ -239,7 +244,8 @@ async fn envoy_keeps_serving_while_the_agent_restarts(protocol: XdsProtocol) {
     apply(&agent, &envoy, config.clone()).await;
     envoy.wait_stat("cluster_manager.active_clusters", 3).await;
 
-    // The cluster changes while the agent restarts. Its endpoints are the same, but Envoy needs them again.
+    // The cluster changes while the agent restarts. Its endpoints are the same, but Envoy needs
+    // them again.
     let agent = agent.restart(&east).await;
     Arc::make_mut(config.imports.get_mut(&port("demo/added", 80)).unwrap())
         .port
@@ -266,10 +272,12 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
     let agent = LocalApiServer::start(&east).await;
     let unreached = b"HTTP/1.1 503 Service Unavailable\r\nisthmus-unreached: unreachable\r\n\
         content-length: 0\r\nconnection: close\r\n\r\n";
+
     // SETTINGS, and a GOAWAY with the last stream id 0: the server processed no request.
     let go_away = &[
         0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
     ];
+
     let mut config = config([("east", &east)]);
     let groups = [
         vec![plain_target(raw_server(unreached).await)],
@@ -279,6 +287,7 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
         port("demo/echo", 80),
         egress("240.240.0.1", AppProtocol::Http, groups),
     );
+
     let groups = [
         vec![plain_target(raw_server(go_away).await)],
         vec![plain_target(raw_server(go_away).await)],
@@ -288,6 +297,7 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
         egress("240.240.0.2", AppProtocol::Http2, groups),
     );
     agent.config.set(config);
+
     let proxy = SocketAddr::new(unused_address(), 15001);
     let meta = NodeMeta {
         outbound: Some(proxy),
@@ -295,33 +305,39 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
     };
     let envoy = Envoy::start(&agent, "client", XdsProtocol::Delta, meta, &ALL_TYPES[..4]).await;
     envoy.wait_ready(1).await;
+
     for _ in 0..10 {
         assert_eq!(
             get(proxy, "echo.demo.svc.clusterset.local").await,
             ok("south")
         );
     }
+
     // Requests that are not idempotent are retried as well, because no workload has received them.
     let mut stream = TcpStream::connect(proxy).await.unwrap();
     let request = "POST / HTTP/1.1\r\nhost: echo.demo.svc.clusterset.local\r\ncontent-length: 3\r\nconnection: close\r\n\r\nabc";
     stream.write_all(request.as_bytes()).await.unwrap();
+
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
     assert!(
         response.starts_with("HTTP/1.1 200 ") && response.ends_with("south"),
         "{response}"
     );
+
     assert_eq!(get(proxy, "grpc.demo.svc.clusterset.local").await.0, 503);
     assert_eq!(
         envoy.stat("cluster.demo/grpc_80.upstream_rq_retry").await,
         Some(2)
     );
+
     envoy.assert_no_rejections().await;
 }
 
 #[tokio::test]
 async fn envoy_rejects_gateways_with_an_unexpected_identity() {
-    let (east, west) = (Ca::new("east"), Ca::new("west"));
+    let east = Ca::new("east");
+    let west = Ca::new("west");
     let agent = LocalApiServer::start(&east).await;
     let trusted = bundles([&east, &west]);
     let workload_id = "spiffe://west.lab/ns/demo/sa/other".parse().unwrap();
@@ -330,9 +346,10 @@ async fn envoy_rejects_gateways_with_an_unexpected_identity() {
     let east_id = infra::gateway_id(&trust_domain("east"));
     let (east_gateway, _) = remote_gateway(&east, &east_id, trusted, "east").await;
 
-    // Each service expects the gateway of `west`. One target is a workload of `west`; the other has a certificate of
-    // another trust domain.
-    let (workload_port, east_port) = (port("demo/workload", 80), port("demo/east", 80));
+    // Each service expects the gateway of `west`. One target is a workload of `west`; the other has
+    // a certificate of another trust domain.
+    let workload_port = port("demo/workload", 80);
+    let east_port = port("demo/east", 80);
     let mut config = config([("east", &east), ("west", &west)]);
     let groups = [vec![gateway_target(
         workload_server,
@@ -358,6 +375,7 @@ async fn envoy_rejects_gateways_with_an_unexpected_identity() {
     for service in ["workload", "east"] {
         let (status, body) = get(proxy, &format!("{service}.demo.svc.clusterset.local")).await;
         assert_eq!(status, 503, "{service}: {body}");
+
         let errors = envoy
             .stats(&format!("^cluster.demo/{service}_80.ssl.fail_verify"))
             .await;

@@ -8,8 +8,8 @@ use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{ExportedPort, ServicePortId};
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
-use federation_kit::testing::eventually;
 use federation_model::{ExportScope, Revoked};
+use federation_testkit::eventually;
 use federation_trust::Identity;
 use rustls_pki_types::UnixTime;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,9 +19,9 @@ use crate::support::backend::Backend;
 use crate::support::envoy::Envoy;
 use crate::support::peers::{get_on, mtls_connect, mtls_get, start_backend};
 use crate::support::{
-    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, unused_address,
-    within_deadline, workload,
+    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, within_deadline, workload,
 };
+use federation_testkit::addresses::unused_address;
 
 fn ok(body: &str) -> (u16, String) {
     (200, body.to_owned())
@@ -53,7 +53,9 @@ fn inbound(service: &str, listen: SocketAddr, backend: SocketAddr) -> Inbound {
 
 #[tokio::test]
 async fn end_to_end_mode_allows_only_clients_in_scope() {
-    let (east, west, south) = (Ca::new("east"), Ca::new("west"), Ca::new("south"));
+    let east = Ca::new("east");
+    let west = Ca::new("west");
+    let south = Ca::new("south");
     let other_west = Ca::new("west");
     let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east), ("west", &west), ("south", &south)]);
@@ -62,10 +64,8 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     agent.config.set(config.clone());
     let backend = start_backend("shop").await;
     let address = unused_address();
-    let (shop, not_exported) = (
-        SocketAddr::new(address, 15006),
-        SocketAddr::new(address, 15007),
-    );
+    let shop = SocketAddr::new(address, 15006);
+    let not_exported = SocketAddr::new(address, 15007);
     let inbound = vec![
         inbound("shop", shop, backend),
         inbound("secret", not_exported, backend),
@@ -131,8 +131,8 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
         .unwrap();
     assert_eq!(call(&other).await.unwrap(), ok("shop"));
 
-    // Istio's proxies expect a peer that selects `istio-peer-exchange` to send metadata first. Session tickets would let
-    // a client with an expired certificate connect again.
+    // Istio's proxies expect a peer that selects `istio-peer-exchange` to send metadata first.
+    // Session tickets would let a client with an expired certificate connect again.
     let stream = mtls_connect(shop, &sni, Some(other), trusted.clone())
         .await
         .unwrap();
@@ -144,19 +144,20 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
 #[tokio::test]
 async fn workload_can_have_thousands_of_connections() {
     const COUNT: usize = 1_200;
+
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east)]);
     config.exports = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
     agent.config.set(config);
-    let (listen, backend) = (
-        SocketAddr::new(unused_address(), 15006),
-        Backend::start("shop").await,
-    );
+
+    let listen = SocketAddr::new(unused_address(), 15006);
+    let backend = Backend::start("shop").await;
     let meta = NodeMeta {
         inbound: vec![inbound("shop", listen, backend.address())],
         ..workload()
     };
+
     let envoy = Envoy::start(
         &agent,
         "server",
@@ -165,12 +166,12 @@ async fn workload_can_have_thousands_of_connections() {
         &["cds", "lds", "sds"],
     )
     .await;
+
     envoy.wait_ready(1).await;
-    let (identity, trusted) = (
-        east.identity("spiffe://east.lab/ns/demo/sa/client"),
-        bundles([&east]),
-    );
+    let identity = east.identity("spiffe://east.lab/ns/demo/sa/client");
+    let trusted = bundles([&east]);
     let mut open = Vec::new();
+
     for _ in 0..COUNT {
         let sni = port("demo/shop", 80).sni();
         let mut stream = mtls_connect(listen, &sni, Some(identity.clone()), trusted.clone())
@@ -180,6 +181,7 @@ async fn workload_can_have_thousands_of_connections() {
         stream.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
         open.push(stream);
     }
+
     eventually(DEADLINE, async || backend.connections() == COUNT)
         .await
         .unwrap();
@@ -193,17 +195,20 @@ async fn revoked_client_receives_no_greeting_without_runtime_values() {
         ["client", "revoked"].map(|account| format!("spiffe://east.lab/ns/demo/sa/{account}"));
     let mut config = config([("east", &east)]);
     config.exports = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
+
     Arc::make_mut(&mut config.trust)
         .bundles
         .get_mut(&trust_domain("east"))
         .unwrap()
         .revoked = [Revoked::Identity(ids[1].parse().unwrap())].into();
+
     agent.config.set(config);
     let listen = SocketAddr::new(unused_address(), 15006);
     let meta = NodeMeta {
         inbound: vec![inbound("shop", listen, greeting_server().await)],
         ..workload()
     };
+
     let envoy = Envoy::start_without(
         &["layered_runtime"],
         &agent,
@@ -213,7 +218,9 @@ async fn revoked_client_receives_no_greeting_without_runtime_values() {
         &["lds", "sds"],
     )
     .await;
+
     envoy.wait_ready(1).await;
+
     for (id, is_greeted) in ids.iter().zip([true, false]) {
         let mut stream = mtls_connect(listen, "shop", Some(east.identity(id)), bundles([&east]))
             .await

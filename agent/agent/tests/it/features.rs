@@ -13,6 +13,7 @@ fn gateway(name: &str, class: &str, port: u16, protocol: &str) -> [Value; 2] {
         name,
         json!({"gatewayClassName": class, "listeners": [listener]}),
     );
+
     gateway["apiVersion"] = "gateway.networking.k8s.io/v1".into();
     [
         gateway,
@@ -33,10 +34,12 @@ fn agent_with_only_waypoints_runs_no_ingress_gateway() {
         "old",
         json!({"selector": {"istio": "edge"}, "servers": [server]}),
     );
+
     of_istio["apiVersion"] = "networking.istio.io/v1".into();
     let mut resources = vec![of_istio];
     resources.extend(gateway("public", "isthmus", 80, "HTTP"));
     resources.extend(gateway("way", "isthmus-waypoint", 15_008, "HBONE"));
+
     for (has_ingress, classes, gateways) in [
         (
             true,
@@ -46,8 +49,10 @@ fn agent_with_only_waypoints_runs_no_ingress_gateway() {
         (false, vec!["isthmus-waypoint"], vec!["way"]),
     ] {
         let mut settings = settings();
-        (settings.ingress.enabled, settings.ingress.waypoints) = (has_ingress, true);
+        settings.ingress.enabled = has_ingress;
+        settings.ingress.waypoints = true;
         assert_eq!(settings.ingress.classes(), classes);
+
         let federation = config([("east", &Ca::new("east"))]);
         let translation =
             Resources::decode(&resources).translate(&mut Translator::new(settings), federation);
@@ -57,6 +62,7 @@ fn agent_with_only_waypoints_runs_no_ingress_gateway() {
             .keys()
             .map(|key| &*key.name)
             .collect();
+
         assert_eq!(planned, gateways);
     }
 }
@@ -67,6 +73,7 @@ fn agent_reads_the_secret_of_a_destination_rule_only_if_a_setting_allows_it() {
         "host": "db", "workloadSelector": {"matchLabels": {"app": "client"}},
         "trafficPolicy": {"tls": {"mode": "MUTUAL", "credentialName": "db-client"}},
     });
+
     let mut resources = service("db", "10.96.0.1", ("tcp", 5_432), &[]);
     resources.push(pod(
         "client",
@@ -74,15 +81,19 @@ fn agent_reads_the_secret_of_a_destination_rule_only_if_a_setting_allows_it() {
         "10.0.0.1",
         json!({"app": "client"}),
     ));
+
     resources.push(resource("DestinationRule", "db", rule));
+
     for (has_ingress, read_secrets, is_read) in [
         (true, false, true),
         (false, true, true),
         (false, false, false),
     ] {
         let mut settings = settings();
-        (settings.ingress.enabled, settings.read_secrets) = (has_ingress, read_secrets);
+        settings.ingress.enabled = has_ingress;
+        settings.read_secrets = read_secrets;
         settings.semantics = agent_policy::Semantics::Istio;
+
         let federation = config([("east", &Ca::new("east"))]);
         let translation =
             Resources::decode(&resources).translate(&mut Translator::new(settings), federation);

@@ -27,12 +27,14 @@ async fn gateway_gets_certificate_for_its_key() {
     let agent = LocalApiServer::start(&east).await;
     let key = PrivateKey::generate().unwrap();
     let csr = key.csr().unwrap().0;
+
     let chain = client(&agent)
         .issue(IssueRequest { csr })
         .await
         .unwrap()
         .into_inner()
         .chain;
+
     let identity = Identity::new(chain.into_iter().map(Into::into).collect(), &key).unwrap();
     assert_eq!(
         identity.id().to_string(),
@@ -49,6 +51,7 @@ async fn invalid_certificate_requests_are_rejected() {
     let mut forged = key.csr().unwrap().0;
     let last = forged.len() - 1;
     forged[last] ^= 1;
+
     for csr in [Vec::new(), vec![0x30; 100], vec![0; 20_000], forged] {
         let status = client(&agent)
             .issue(IssueRequest { csr })
@@ -63,7 +66,8 @@ type Change<'a> = &'a dyn Fn(&mut Clusterset);
 
 #[tokio::test]
 async fn patches_lead_to_the_same_configuration_and_version() {
-    let (east, west) = (Ca::new("east"), Ca::new("west"));
+    let east = Ca::new("east");
+    let west = Ca::new("west");
     let agent = LocalApiServer::start(&east).await;
     let mut expected = config([("east", &east), ("west", &west)]);
     agent.config.set(expected.clone());
@@ -76,11 +80,10 @@ async fn patches_lead_to_the_same_configuration_and_version() {
         let mut stream = client(&agent).watch(request).await.unwrap().into_inner();
         (stream.message().await.unwrap().unwrap(), stream)
     };
-    let ((_, mut old), (first, mut new)) = (watch("old", false).await, watch("new", true).await);
-    let (mut version, mut patched) = (
-        first.version.clone(),
-        GatewayConfig::try_from(first).unwrap(),
-    );
+    let (_, mut old) = watch("old", false).await;
+    let (first, mut new) = watch("new", true).await;
+    let mut version = first.version.clone();
+    let mut patched = GatewayConfig::try_from(first).unwrap();
 
     let set = |config: &mut Clusterset, service: &str, gateway: &str| {
         let port = port(service, 80);
@@ -89,6 +92,7 @@ async fn patches_lead_to_the_same_configuration_and_version() {
             "west",
             &port,
         )]];
+
         config
             .imports
             .insert(port, egress("240.240.0.1", AppProtocol::Http, groups));
@@ -108,14 +112,17 @@ async fn patches_lead_to_the_same_configuration_and_version() {
     for (change, is_patch) in changes {
         change(&mut expected);
         agent.config.set(expected.clone());
+
         let whole = within_deadline(old.message()).await.unwrap().unwrap();
         let message = within_deadline(new.message()).await.unwrap().unwrap();
         assert_eq!(
             (&message.version, whole.base_version.as_str()),
             (&whole.version, "")
         );
+
         let base_version = std::mem::replace(&mut version, whole.version);
         assert_ne!(version, base_version);
+
         patched = if is_patch {
             assert_eq!(
                 (&message.base_version, message.egress.len()),
@@ -125,13 +132,15 @@ async fn patches_lead_to_the_same_configuration_and_version() {
         } else {
             message.try_into().unwrap()
         };
+
         assert_eq!(patched, GatewayEncoder::default().encode(&expected));
     }
 }
 
 #[tokio::test]
 async fn watch_sends_configuration_and_changes() {
-    let (east, west) = (Ca::new("east"), Ca::new("west"));
+    let east = Ca::new("east");
+    let west = Ca::new("west");
     let agent = LocalApiServer::start(&east).await;
     let mut client = client(&agent);
     let watching = tokio::spawn({
@@ -211,7 +220,8 @@ async fn watch_sends_configuration_and_changes() {
         "x".repeat(512),
     ];
     let ca = Some(CaId([7; 32]));
-    let (version, applied_sequence) = (Some(version), 2);
+    let version = Some(version);
+    let applied_sequence = 2;
     let status = GatewayStatus {
         version,
         problems,
@@ -235,6 +245,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     let mut client = client(&agent);
+
     for gateway in [String::new(), "x".repeat(300)] {
         let report = ReportRequest {
             gateway: gateway.clone(),
@@ -244,6 +255,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
             client.report(report).await.unwrap_err().code(),
             Code::InvalidArgument
         );
+
         assert_eq!(
             client
                 .watch(WatchRequest {
@@ -256,6 +268,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
             Code::InvalidArgument
         );
     }
+
     // Above the limit, a new gateway replaces the oldest one without a watch.
     for n in 0..65 {
         client
@@ -266,6 +279,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
             .await
             .unwrap();
     }
+
     let gateways = agent.gateways.all();
     assert_eq!(
         (
@@ -275,8 +289,10 @@ async fn number_and_length_of_gateway_names_are_limited() {
         ),
         (64, false, true)
     );
+
     // Gateways with a watch are not replaced.
     agent.config.set(config([("east", &east)]));
+
     let mut watches = Vec::new();
     for n in 0..64 {
         let gateway = format!("watcher-{n}");
@@ -290,6 +306,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
                 .unwrap(),
         );
     }
+
     let report = ReportRequest {
         gateway: "one-more".to_owned(),
         ..ReportRequest::default()

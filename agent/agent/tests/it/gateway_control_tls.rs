@@ -3,7 +3,7 @@
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
 use federation_kit::grpc::AUTHENTICATION_TIMEOUT;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use federation_trust::{Identity, PrivateKey};
 use futures::FutureExt;
 use prometheus_client::encoding::text::encode;
@@ -91,6 +91,7 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
     let client = client(&agent, &east);
     let missing = rejection(client.clone().watch(watch()).map(|r| r.map(drop))).await;
     assert_eq!(missing.code(), Code::Unauthenticated);
+
     let cases = [
         ("Bearer expired", Code::Unauthenticated),
         ("Basic gateway", Code::Unauthenticated),
@@ -98,11 +99,16 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
         ("Bearer workload", Code::PermissionDenied),
         ("Bearer unreviewed", Code::Unavailable),
     ];
+
     for (authorization, code) in cases {
         // The token is checked for every method, and before the size of the request.
         let csr = IssueRequest {
             csr: vec![0; 4 * 1024 * 1024],
         };
+
+        // That request uses up what the agent reads from an unauthenticated connection.
+        let mut spent = self::client(&agent, &east);
+
         let rejections = [
             rejection(
                 client
@@ -111,13 +117,7 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
                     .map(|r| r.map(drop)),
             )
             .await,
-            rejection(
-                client
-                    .clone()
-                    .issue(with(authorization, csr))
-                    .map(|r| r.map(drop)),
-            )
-            .await,
+            rejection(spent.issue(with(authorization, csr)).map(|r| r.map(drop))).await,
             rejection(
                 client
                     .clone()
@@ -126,6 +126,7 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
             )
             .await,
         ];
+
         for status in rejections {
             assert_eq!(status.code(), code, "{authorization}: {status}");
             for secret in ["isthmus-gateway", "demo", "echo", "expired", "API server"] {
@@ -133,8 +134,10 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
             }
         }
     }
+
     let mut text = String::new();
     encode(&mut text, &agent.registry).unwrap();
+
     for line in [
         "isthmus_agent_control_gateway_calls_refused_total{reason=\"no_token\"} 7",
         "isthmus_agent_control_gateway_calls_refused_total{reason=\"bad_token\"} 3",
@@ -143,6 +146,7 @@ async fn calls_without_a_valid_gateway_token_are_rejected() {
     ] {
         assert!(text.contains(line), "no {line} in:\n{text}");
     }
+
     assert!(agent.api.gateways.all().is_empty());
 }
 
@@ -160,7 +164,8 @@ async fn large_requests_are_rejected() {
 
 #[tokio::test]
 async fn gateway_rejects_agent_with_a_certificate_of_another_ca() {
-    let (east, other) = (Ca::new("east"), Ca::new("east"));
+    let other = Ca::new("east");
+    let east = Ca::new("east");
     let agent = start(&other, ANY).await;
     let mut client = client(&agent, &east);
     let status = client

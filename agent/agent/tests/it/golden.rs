@@ -1,7 +1,9 @@
-//! Golden files: from the resources of two clusters to everything that the agent of one derives from them.
+//! Golden files: from the resources of two clusters to everything that the agent of one derives
+//! from them.
 //!
-//! Each YAML file in `tests/golden` is added to the `base.yaml` files above it. Its snapshot has the outputs that it changes, and then
-//! those that differ with Istio's semantics. `INSTA_UPDATE=always` records the snapshots again.
+//! Each YAML file in `tests/golden` is added to the `base.yaml` files above it. Its snapshot has
+//! the outputs that it changes, and then those that differ with Istio's semantics.
+//! `INSTA_UPDATE=always` records the snapshots again.
 
 mod acceptance;
 mod agent;
@@ -49,6 +51,7 @@ fn read_cases(directory: &Path) -> BTreeMap<String, Vec<Value>> {
             cases.insert(name.to_owned(), parse(&fs::read_to_string(&path).unwrap()));
         }
     }
+
     cases
 }
 
@@ -77,6 +80,7 @@ async fn translation_matches_golden_files() {
     for case in CASES.keys() {
         all.insert(case, outputs(case, Semantics::Isthmus).await);
     }
+
     for (case, own) in &all {
         let base = base_of(case).map_or_else(Outputs::new, |base| all[&base].clone());
         let mut text = print_changes(&base, own);
@@ -84,6 +88,7 @@ async fn translation_matches_golden_files() {
         if !istio.is_empty() {
             text = format!("{text}\n# With Istio's semantics\n{istio}");
         }
+
         let (directory, name) = case.split_once('/').unwrap_or(("", case));
         let directory = Path::new(DIRECTORY).join(directory);
         insta::with_settings!({ snapshot_path => directory, prepend_module_to_snapshot => false, omit_expression => true }, {

@@ -19,6 +19,7 @@ use crate::support::ingress::{Gateway, hosts, to};
 async fn host_of_a_request_selects_its_rules() {
     let (mut gateway, port) = Gateway::start_http().await;
     gateway.add_service("stopped", &[]).await;
+
     let redirect =
         |filter| json!([{"filters": [{"type": "RequestRedirect", "requestRedirect": filter}]}]);
     let rules = hosts(&[
@@ -32,7 +33,9 @@ async fn host_of_a_request_selects_its_rules() {
             redirect(json!({"hostname": "new.example.com"})),
         ),
     ]);
+
     gateway.apply_http(port, rules).await;
+
     for (host, expected) in [
         ("www.example.com", "web"),
         ("a.b.example.com", "other"),
@@ -47,6 +50,7 @@ async fn host_of_a_request_selects_its_rules() {
             "{host}"
         );
     }
+
     for (host, location) in [
         (
             "secure.example.com",
@@ -62,10 +66,12 @@ async fn host_of_a_request_selects_its_rules() {
             location
         );
     }
+
     gateway.envoy.assert_no_rejections().await;
 }
 
-/// Clients lose no request while a new service gets more and more of them, and each step is one message to Envoy.
+/// Clients lose no request while a new service gets more and more of them, and each step is one
+/// message to Envoy.
 #[tokio::test]
 async fn changed_weights_cost_no_request_and_no_listener() {
     let (mut gateway, port) = Gateway::start_http().await;
@@ -73,27 +79,33 @@ async fn changed_weights_cost_no_request_and_no_listener() {
     gateway
         .apply_http(port, hosts(&[("*", to(&[("web", 1)]))]))
         .await;
+
     let listeners = gateway
         .envoy
         .stats("^listener_manager.lds.update_success$")
         .await;
-    let (address, stop) = (gateway.at(port), CancellationToken::new());
+    let address = gateway.at(port);
+    let stop = CancellationToken::new();
     let clients: Vec<_> = (0..8)
         .map(|_| tokio::spawn(call_until(address, stop.clone())))
         .collect();
+
     for first in [90, 70, 50, 20, 0] {
         gateway.apply_http(port, split(first)).await;
         count(address, 200).await;
     }
+
     assert_eq!(
         count(address, 20).await,
         BTreeMap::from([("other".to_owned(), 20)])
     );
+
     stop.cancel();
     for client in clients {
         let statuses = client.await.unwrap();
         assert!(statuses.keys().eq([&200]), "{statuses:?}");
     }
+
     assert_eq!(
         gateway
             .envoy
@@ -101,6 +113,7 @@ async fn changed_weights_cost_no_request_and_no_listener() {
             .await,
         listeners
     );
+
     gateway.apply_http(port, split(75)).await;
     assert_share(0.75, async || count(address, SAMPLE).await["web"]).await;
 }
@@ -108,6 +121,7 @@ async fn changed_weights_cost_no_request_and_no_listener() {
 /// How many of `total` requests each pod answers.
 async fn count(address: SocketAddr, total: usize) -> BTreeMap<String, usize> {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
+
     let mut counts = BTreeMap::new();
     for _ in 0..total {
         let response = client
@@ -115,10 +129,12 @@ async fn count(address: SocketAddr, total: usize) -> BTreeMap<String, usize> {
             .send()
             .await
             .unwrap();
+
         let request: serde_json::Value = response.json().await.unwrap();
         *counts
             .entry(request["pod"].as_str().unwrap().to_owned())
             .or_default() += 1;
     }
+
     counts
 }

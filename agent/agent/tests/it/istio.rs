@@ -29,7 +29,8 @@ use crate::support::within_deadline;
 /// An address that belongs to no Service and to no range of pods.
 const OUTSIDE: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 7, 7));
 
-/// Resources from a YAML map with the entries `Kind namespace/name: spec`. `$0`, `$1` and so on stand for the values.
+/// Resources from a YAML map with the entries `Kind namespace/name: spec`. `$0`, `$1` and so on
+/// stand for the values.
 fn yaml(text: &str, values: &[&dyn Display]) -> Vec<Value> {
     let text = values
         .iter()
@@ -37,12 +38,14 @@ fn yaml(text: &str, values: &[&dyn Display]) -> Vec<Value> {
         .fold(text.to_owned(), |text, (value, index)| {
             text.replace(&format!("${index}"), &value.to_string())
         });
+
     let resource = |(title, spec): (&String, &Value)| {
         let (kind, name) = title.split_once(' ').unwrap();
         let (namespace, name) = name.split_once('/').unwrap_or(("demo", name));
         let version = spec.get("servers").map(|_| "networking.istio.io/v1");
         json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec})
     };
+
     parse(&text)[0]
         .as_object()
         .unwrap()
@@ -79,6 +82,7 @@ async fn apply(sidecar: &mut Sidecar, resources: &[Value]) {
         .envoy
         .wait_stat("cluster_manager.warming_clusters", 0)
         .await;
+
     sidecar
         .envoy
         .wait_stat("listener_manager.total_listeners_warming", 0)
@@ -86,7 +90,8 @@ async fn apply(sidecar: &mut Sidecar, resources: &[Value]) {
     exchange(sidecar.address("idle"), "", "/", "").await;
 }
 
-/// The pods or statuses that answer some requests, at most three. The load balancer selects at random.
+/// The pods or statuses that answer some requests, at most three. The load balancer selects at
+/// random.
 async fn pods(sidecar: &Sidecar, service: &str, headers: &[(&str, &str)]) -> String {
     let mut pods = BTreeSet::new();
     for sent in 0..60 {

@@ -1,7 +1,9 @@
-//! Istio's behavior, from resources through real Envoys. The cases are in `tests/istio`, and are read at run time. Each case also
-//! checks the verdict of `isthmus migrate` for its resources. `ISTHMUS_CASE` selects the cases whose name contains its value.
+//! Istio's behavior, from resources through real Envoys. The cases are in `tests/istio`, and are
+//! read at run time. Each case also checks the verdict of `isthmus migrate` for its resources.
+//! `ISTHMUS_CASE` selects the cases whose name contains its value.
 //!
-//! Reading order: [`case`] → [`topology`] → [`cluster`] → [`server`] → [`client`] → [`expectations`].
+//! Reading order: [`case`] → [`topology`] → [`cluster`] → [`server`] → [`client`] →
+//! [`expectations`].
 
 mod case;
 mod client;
@@ -22,7 +24,7 @@ use serde_json::Value;
 use self::case::Case;
 use self::cluster::Cluster;
 use self::topology::Topology;
-use crate::support::network::in_network_namespace;
+use federation_testkit::namespace::in_network_namespace;
 
 /// A test for each file.
 macro_rules! files {
@@ -77,18 +79,18 @@ fn document(name: &str) -> Node {
 
 fn run_file(name: &str) {
     in_network_namespace(async {
-        let (cases, selected) = (
-            document(name),
-            std::env::var("ISTHMUS_CASE").unwrap_or_default(),
-        );
+        let cases = document(name);
+        let selected = std::env::var("ISTHMUS_CASE").unwrap_or_default();
         let mut cluster = Cluster::start(Topology::parse(&document("topology"))).await;
         let mut failed = 0;
+
         for node in cases.items().unwrap() {
             let title = node.get("name").and_then(Node::text).unwrap();
             if title.contains(&selected) {
                 let failures = run_case(&mut cluster, node)
                     .await
                     .unwrap_or_else(|error| vec![format!("{error:#}")]);
+
                 if !failures.is_empty() {
                     eprintln!(
                         "FAILED {}: {title}\n    {}",
@@ -99,6 +101,7 @@ fn run_file(name: &str) {
                 }
             }
         }
+
         assert_eq!(failed, 0, "cases have failed");
     });
 }
@@ -108,11 +111,14 @@ async fn run_case(cluster: &mut Cluster, node: &Node) -> Result<Vec<String>> {
     let case = Case::parse(node)?;
     let resources = cluster.topology.resources_with(&case.resources);
     let settings = cluster.topology.settings_with(case.settings.as_ref())?;
+
     let mut failures = Vec::new();
     if let Err(error) = check_verdict(&case, &resources, settings.clone()) {
         failures.push(format!("verdict: {error}"));
     }
+
     cluster.apply(&case, &resources, settings).await?;
+
     for (index, request) in case.requests.iter().enumerate() {
         if let Err(error) = expectations::check(cluster, &resources, request).await {
             failures.push(format!(
@@ -123,6 +129,7 @@ async fn run_case(cluster: &mut Cluster, node: &Node) -> Result<Vec<String>> {
             ));
         }
     }
+
     Ok(failures)
 }
 
@@ -142,12 +149,14 @@ fn check_verdict(case: &Case, resources: &[Value], settings: MeshSettings) -> Re
             )
         })
         .collect();
+
     if let Some(part) = &case.reported {
         ensure!(
             reports.iter().any(|report| report.contains(part)),
             "no {part:?} in {reports:?}"
         );
     }
+
     match (&case.differs, &case.general) {
         (Some(_), Some(quote)) => {
             let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -166,5 +175,6 @@ fn check_verdict(case: &Case, resources: &[Value], settings: MeshSettings) -> Re
             );
         }
     }
+
     Ok(())
 }

@@ -32,12 +32,14 @@ async fn server(texts: Arc<Mutex<BTreeMap<String, String>>>) -> String {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     let requests = Arc::new(AtomicUsize::new(0));
+
     let handler = async move |uri: Uri| match texts.lock().unwrap().get(uri.path()) {
         Some(text) if requests.fetch_add(1, Ordering::Relaxed) > 0 => {
             (StatusCode::OK, text.clone())
         }
         _ => (StatusCode::SERVICE_UNAVAILABLE, String::new()),
     };
+
     tokio::spawn(async move {
         axum::serve(listener, Router::new().fallback(handler))
             .await
@@ -52,18 +54,21 @@ async fn keys_are_fetched_until_no_policy_needs_them() {
         "/keys".to_owned(),
         KEYS.to_owned(),
     )])));
+
     let server = server(Arc::clone(&texts)).await;
     let configuration = json!({ "jwks_uri": format!("{server}/keys") }).to_string();
     texts.lock().unwrap().insert(
         "/.well-known/openid-configuration".to_owned(),
         configuration,
     );
+
     let rules =
         json!([{ "issuer": "a", "jwksUri": format!("{server}/keys") }, { "issuer": server }]);
     let document = json!({
         "apiVersion": "security.istio.io/v1", "kind": "RequestAuthentication",
         "metadata": { "name": "a" }, "spec": { "jwtRules": rules },
     });
+
     let (source, source_seen) = watch::channel(state(&[document]));
     let (keys, mut keys_seen) = watch::channel(JwksByUrl::default());
     let (trigger, watcher) = drain::channel();
@@ -72,6 +77,7 @@ async fn keys_are_fetched_until_no_policy_needs_them() {
     within_deadline(keys_seen.wait_for(have_keys))
         .await
         .unwrap();
+
     source.send_replace(state(&[]));
     within_deadline(keys_seen.wait_for(|keys| keys.is_empty()))
         .await
@@ -87,6 +93,7 @@ async fn other_answers_are_no_keys() {
         ("/empty", "{\"keys\":[]}".to_owned()),
         ("/large", " ".repeat(300_000)),
     ];
+
     let texts = texts.map(|(path, text)| (path.to_owned(), text));
     let server = server(Arc::new(Mutex::new(texts.into()))).await;
     let fetcher = Fetcher::new().unwrap();
@@ -98,11 +105,13 @@ async fn other_answers_are_no_keys() {
     assert!(matches!(fetch("/page").await, FetchError::NotKeys));
     assert!(matches!(fetch("/empty").await, FetchError::NotKeys));
     assert!(matches!(fetch("/large").await, FetchError::TooLarge));
+
     let closed = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
         .await
         .unwrap()
         .local_addr()
         .unwrap();
+
     assert!(matches!(
         fetcher.fetch(&format!("http://{closed}/")).await,
         Err(FetchError::Unreachable(_))

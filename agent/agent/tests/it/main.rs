@@ -6,9 +6,8 @@
     reason = "a failed helper is a failed test"
 )]
 #![allow(
-    dead_code,
     unreachable_pub,
-    reason = "other crates' tests use the rest of the shared fakes"
+    reason = "nothing is reachable from outside a test binary"
 )]
 
 mod access;
@@ -18,10 +17,7 @@ mod ambient;
 mod envoy;
 mod envoy_connections;
 mod envoy_inbound;
-#[path = "../../../kubernetes/tests/it/fake_api.rs"]
-mod fake_api;
-#[path = "../../../../federation/client/tests/support/fake_federation.rs"]
-mod fake_federation;
+mod envoy_trust;
 mod features;
 mod gateway_control;
 mod gateway_control_tls;

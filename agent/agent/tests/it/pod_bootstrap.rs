@@ -9,7 +9,7 @@ use agent_inject::bootstrap::{
     DIRECTORY, METRICS_PORT, Pod, READY_PORT, STATUS_PORT, TOKEN_HEADER, render, secret_files,
 };
 use agent_xds::bootstrap::XdsProtocol;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::bundle_set::bundle_to_pem;
@@ -24,7 +24,8 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::support::envoy::Envoy;
 use crate::support::peers::http_get;
-use crate::support::{Ca, DEADLINE, bundles, unused_address, within_deadline, workload};
+use crate::support::{Ca, DEADLINE, bundles, within_deadline, workload};
+use federation_testkit::addresses::unused_address;
 
 /// Replaces all files at once, as a kubelet does.
 fn project(volume: &Path, token: &str, ca: &Ca) {
@@ -32,6 +33,7 @@ fn project(volume: &Path, token: &str, ca: &Ca) {
         .map(|(name, text)| (name, text.replace(DIRECTORY, volume.to_str().unwrap())));
     let version = volume.join(format!("..{token}"));
     std::fs::create_dir(&version).unwrap();
+
     for (name, text) in [
         ("token", token.to_owned()),
         ("ca.pem", bundle_to_pem(&ca.bundle())),
@@ -44,6 +46,7 @@ fn project(volume: &Path, token: &str, ca: &Ca) {
             symlink(Path::new("..data").join(name), volume.join(name)).unwrap();
         }
     }
+
     symlink(version, volume.join("..data_tmp")).unwrap();
     std::fs::rename(volume.join("..data_tmp"), volume.join("..data")).unwrap();
 }
@@ -57,11 +60,14 @@ async fn await_token(agent: &TcpListener, ca: &Ca, token: &str) {
         authorize: Arc::new(AllowAll),
         alpn: vec![b"h2".to_vec()],
     });
+
     let acceptor = TlsAcceptor::from(tls.unwrap());
+
     loop {
         let Ok(stream) = acceptor.accept(agent.accept().await.unwrap().0).await else {
             continue;
         };
+
         let (sender, mut tokens) = mpsc::unbounded_channel();
         let service = service_fn(|request: hyper::Request<_>| {
             sender
@@ -69,6 +75,7 @@ async fn await_token(agent: &TcpListener, ca: &Ca, token: &str) {
                 .unwrap();
             std::future::pending::<std::io::Result<hyper::Response<String>>>()
         });
+
         tokio::select! {
             _ = http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service) => {}
             Some(sent) = tokens.recv() => if sent == token { return },
@@ -77,9 +84,11 @@ async fn await_token(agent: &TcpListener, ca: &Ca, token: &str) {
 }
 
 async fn check(pod: Pod) {
-    let (directory, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let volume = tempfile::tempdir().unwrap();
     // Each test has its own addresses.
-    let (pod_ip, loopback) = (unused_address(), unused_address());
+    let pod_ip = unused_address();
+    let loopback = unused_address();
     let agent = TcpListener::bind((pod_ip, 0)).await.unwrap();
     let settings = json!({
         "cluster": "east", "trust_domain": "east.lab", "agent": agent.local_addr().unwrap(), "ca_config_map": "",
@@ -97,7 +106,8 @@ async fn check(pod: Pod) {
             .unwrap()
             .retain(|name, _| name == "ads_config");
     };
-    let (old, new) = (Ca::new("east"), Ca::new("east"));
+    let old = Ca::new("east");
+    let new = Ca::new("east");
     project(volume.path(), "first", &old);
     let envoy = Envoy::spawn(edit, &directory, "pod", XdsProtocol::Delta, workload()).await;
     within_deadline(await_token(&agent, &old, "first")).await;
@@ -108,7 +118,12 @@ async fn check(pod: Pod) {
 
     for address in [pod_ip, loopback] {
         // The status port of a sidecar's address responds only if the rules of its pod redirect it.
-        let status = (pod.is_gateway || address == loopback).then_some(200);
+        let status = if pod.is_gateway || address == loopback {
+            Some(200)
+        } else {
+            None
+        };
+
         for (port, path, expected) in [
             (READY_PORT, "/ready", Some(200)),
             (READY_PORT, "/healthz/ready", Some(200)),
@@ -130,6 +145,7 @@ async fn check(pod: Pod) {
                     .map(|(status, _)| status)
                     == expected
             };
+
             assert!(
                 eventually(DEADLINE, responds).await.is_ok(),
                 "{address}{path}"

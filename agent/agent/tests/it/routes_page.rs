@@ -28,8 +28,11 @@ fn documents() -> [Value; 2] {
         {"match": [{"uri": {"prefix": "/cart"}, "sourceLabels": {"app": "client"}}], "route": [to("v1", 75), to("v3", 25)]},
         {"match": [{"queryParams": {"id": {"exact": "1"}}, "method": {"exact": "POST"}}], "directResponse": {"status": 418}},
     ]);
-    let (virtual_service, destination_rule) = ("VirtualService", "DestinationRule");
+
+    let virtual_service = "VirtualService";
+    let destination_rule = "DestinationRule";
     let document = |kind: &str, spec: Value| json!({"apiVersion": "networking.istio.io/v1", "kind": kind, "metadata": {"name": "web"}, "spec": spec});
+
     [
         document(virtual_service, json!({"hosts": ["web"], "http": rules})),
         document(
@@ -75,21 +78,25 @@ async fn page_lists_endpoints_and_rules_of_each_port() {
         (&http["host"], &http["port"]),
         (&json!("web.demo.svc.cluster.local"), &json!(80))
     );
+
     assert_eq!(
         addresses(&http["targets"]),
         ["10.0.1.1:8080", "10.0.1.2:8080"]
     );
     assert_eq!(http["request"], Value::Null);
+
     let rule = json!({
         "source": "VirtualService demo/web, rule 2",
         "clients": "all clients",
         "conditions": "client with label app=client, path starts with /cart",
         "action": "75 % web.demo subset v1, 25 % subset v3",
     });
+
     assert_eq!(
         (http["rules"].as_array().unwrap().len(), &http["rules"][1]),
         (3, &rule)
     );
+
     assert_eq!(
         (&ports[1]["port"], &ports[1]["rules"]),
         (&json!(5432), &json!([])),
@@ -157,6 +164,7 @@ async fn page_shows_no_mtls_where_a_destination_rule_disables_it() {
         "apiVersion": "networking.istio.io/v1", "kind": "DestinationRule", "metadata": {"name": "web"},
         "spec": {"host": "web", "trafficPolicy": {"tls": {"mode": "DISABLE"}}},
     });
+
     for (rules, has_mtls) in [(&[][..], true), (&[rule], false)] {
         let page = page(rules).await;
         assert_eq!(
@@ -169,6 +177,7 @@ async fn page_shows_no_mtls_where_a_destination_rule_disables_it() {
 #[tokio::test]
 async fn page_rejects_invalid_parameters() {
     let page = page(&[]).await;
+
     for (name, value) in [
         ("path", "cart"),
         ("header", "x"),
@@ -194,6 +203,7 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
         {"match": [{"uri": {"prefix": "/web"}}], "route": [{"destination": {"host": "web"}}]},
         {"route": [{"destination": {"host": "api.example.com"}}]},
     ]);
+
     let rules = json!({"hosts": ["api.example.com"], "http": rules});
     let documents = [
         object("ServiceEntry", entry),
@@ -203,6 +213,7 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
     let id = agent_translate::routing::service_entries::host_id("api.example.com")
         .unwrap()
         .to_string();
+
     for (path, expected) in [
         ("/", &["api.example.com:443"][..]),
         ("/web", &["10.0.1.1:8080", "10.0.1.2:8080"]),
@@ -212,6 +223,7 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
             (&ports[0]["host"], &ports[0]["port"]),
             (&json!("api.example.com"), &json!(80))
         );
+
         let destination = &ports[0]["request"]["destinations"][0];
         assert_eq!(
             (
@@ -241,7 +253,9 @@ fn clients_prefer_the_service_entry_of_their_namespace() {
         entry["metadata"]["namespace"] = namespace.into();
         entry
     });
+
     let ir = publish(&MeshSender::default(), &entries, federation()).ir;
+
     for (client, owner) in [
         ("private", "private"),
         ("shop", "shop"),
@@ -253,12 +267,14 @@ fn clients_prefer_the_service_entry_of_their_namespace() {
             namespace: Some(&client),
             ..Client::UNKNOWN
         });
+
         let scope = view.egress_scope();
         let port = &view.external_ports()[scope.external[0]];
         assert_eq!(
             (scope.external.len(), port.host.namespace.as_str()),
             (1, owner)
         );
+
         assert_eq!(
             view.external_port(&port.id.port),
             Some(port),
@@ -275,6 +291,7 @@ fn servers_get_the_first_rules_for_the_clusterset() {
             egress("127.240.0.1", AppProtocol::Http, []),
         )
     };
+
     let egress = (1..=100).map(listener).collect();
     let translation = publish(
         &MeshSender::default(),
@@ -284,6 +301,7 @@ fn servers_get_the_first_rules_for_the_clusterset() {
             ..federation()
         },
     );
+
     let reported = diagnostics::reported(&translation.ir);
     let first = reported.values().next().unwrap();
     assert_eq!(first[1].action, "75 % web.demo subset v1, 25 % subset v3");
@@ -348,14 +366,18 @@ async fn page_says_who_may_call_a_service() {
             }],
         },
     });
+
     let mut imports = federation();
     imports.exports.insert(port("demo/web", 80), exported());
+
     let page = RoutesPage::for_resources(&cluster(&[policy]), imports).await;
     let check = async |parameters: &[(&str, &str)]| {
         let (status, text) = page.send_to("access/demo/web", parameters).await;
         assert_eq!(status, 200, "{text}");
+
         let check: Value = serde_json::from_str(&text).unwrap();
         let decisions = check["ports"][0]["decisions"].as_array().unwrap().clone();
+
         let decision = |decision: &Value| {
             format!(
                 "{}: {}",
@@ -363,15 +385,18 @@ async fn page_says_who_may_call_a_service() {
                 decision["verdict"].as_str().unwrap()
             )
         };
+
         let mut decisions: Vec<String> = decisions.iter().map(decision).collect();
         decisions.sort();
         decisions
     };
+
     let west = ("client", "west/shop/web");
     assert_eq!(
         check(&[west]).await,
         ["10.0.1.1:8080: depends", "10.0.1.2:8080: allowed"]
     );
+
     let paid = [west, ("path", "/pay")];
     assert_eq!(
         check(&paid).await,
@@ -381,10 +406,12 @@ async fn page_says_who_may_call_a_service() {
         check(&[("client", "none")]).await,
         ["10.0.1.1:8080: refused", "10.0.1.2:8080: allowed"]
     );
+
     let (status, text) = page
         .send_to("access/demo/web", &[("client", "north/a/b")])
         .await;
     assert_eq!((status, text.as_str()), (400, "there is no cluster north"));
+
     let (_, matrix) = page.send_to("access", &[]).await;
     let matrix: Value = serde_json::from_str(&matrix).unwrap();
     assert_eq!(
@@ -407,21 +434,25 @@ fn rules_about_exported_services_are_reported() {
             }],
         },
     });
+
     let resources = cluster(&[policy]);
     let reported = |config: &Clusterset| {
         diagnostics::reported_access(
             &publish(&MeshSender::default(), &resources, config.clone()).ir,
         )
     };
+
     let mut config = federation();
     assert_eq!(
         reported(&config),
         BTreeMap::new(),
         "the service is not exported"
     );
+
     config.exports.insert(port("demo/web", 80), exported());
     let reported = reported(&config);
     let rules = &reported[&"demo/web".parse().unwrap()];
+
     let expected = json!([{
         "source": "AuthorizationPolicy demo/web",
         "clients": "client service account demo/a or service account demo/b, address not 10.0.0.0/8",

@@ -54,6 +54,7 @@ async fn requests_follow_the_rules_of_a_virtual_service() {
         sidecar.get("web", "/").await.pod().starts_with("web-"),
         "without rules"
     );
+
     matches(&mut sidecar).await;
     changes(&mut sidecar).await;
     answers(&mut sidecar).await;
@@ -61,16 +62,20 @@ async fn requests_follow_the_rules_of_a_virtual_service() {
     faults_and_timeouts(&mut sidecar).await;
     mirrors(&mut sidecar).await;
     sidecar.apply(&[]).await;
+
     assert!(
         sidecar.get("web", "/a").await.pod().starts_with("web-"),
         "the rules are gone"
     );
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
-/// Each condition sends a matching request to the service `other`, and no other one. The agent's page says the same.
+/// Each condition sends a matching request to the service `other`, and no other one. The agent's
+/// page says the same.
 async fn matches(sidecar: &mut Sidecar) {
     type Headers = &'static [(&'static str, &'static str)];
+
     let cases: [(Value, &str, Headers, &str, Headers); 13] = [
         (json!({"uri": {"exact": "/a"}}), "/a?x=1", &[], "/a/b", &[]),
         (json!({"uri": {"prefix": "/a"}}), "/ab", &[], "/b", &[]),
@@ -146,7 +151,9 @@ async fn matches(sidecar: &mut Sidecar) {
             &[],
         ),
     ];
+
     let page = sidecar.routes_page().await;
+
     for (condition, path, headers, other_path, other_headers) in cases {
         let rules = json!([{"match": [condition], "route": to("other")}, {"route": to("web")}]);
         sidecar.apply(&[web(rules)]).await;
@@ -154,6 +161,7 @@ async fn matches(sidecar: &mut Sidecar) {
         let others = sidecar.send("GET", "web", other_path, other_headers).await;
         assert_eq!(matching.pod(), "other", "{condition}");
         assert!(others.pod().starts_with("web-"), "{condition}: {others:?}");
+
         for (path, headers, expected) in [
             (path, headers, "other.demo"),
             (other_path, other_headers, "web.demo"),
@@ -162,12 +170,14 @@ async fn matches(sidecar: &mut Sidecar) {
                 .iter()
                 .map(|(name, value)| format!("{name}: {value}"))
                 .collect();
+
             let headers = headers.iter().map(|header| ("header", header.as_str()));
             let pod = sidecar.pod.to_string();
             let parameters: Vec<_> = [("path", path), ("pod", pod.as_str())]
                 .into_iter()
                 .chain(headers)
                 .collect();
+
             let explained = page.get("demo/web", &parameters).await;
             assert_eq!(
                 explained[0]["request"]["action"], expected,
@@ -175,22 +185,26 @@ async fn matches(sidecar: &mut Sidecar) {
             );
         }
     }
+
     let routes = sidecar.envoy.config_dump("dynamic_route_configs").await;
     assert!(
         routes.contains("VirtualService demo/web, rule 2"),
         "{routes}"
     );
+
     let others = json!([{"match": [{"sourceLabels": {"app": "another"}}], "route": to("other")}]);
     sidecar.apply(&[web(others)]).await;
     assert!(
         sidecar.get("web", "/").await.pod().starts_with("web-"),
         "no rule applies to this client"
     );
+
     sidecar
         .apply(&[web(
             json!([{"match": [{"uri": {"exact": "/a"}}], "route": to("other")}]),
         )])
         .await;
+
     assert_eq!(
         sidecar
             .send("GET", "web", "/b", &[("host", "web")])
@@ -216,6 +230,7 @@ async fn changes(sidecar: &mut Sidecar) {
             "{prefix} to {new}"
         );
     }
+
     let rule = json!([{
         "rewrite": {"authority": "web.example", "uriRegexRewrite": {"match": "^/u/([0-9]+)$", "rewrite": r"/users/\1"}},
         "headers": {
@@ -224,6 +239,7 @@ async fn changes(sidecar: &mut Sidecar) {
         },
         "route": [{"destination": {"host": "web"}, "headers": {"request": {"set": {"x-to": "web"}}}}],
     }]);
+
     sidecar.apply(&[web(rule)]).await;
     let answer = sidecar
         .send(
@@ -233,8 +249,10 @@ async fn changes(sidecar: &mut Sidecar) {
             &[("x-set", "1"), ("x-add", "1"), ("x-remove", "1")],
         )
         .await;
+
     let request = answer.request();
     assert_eq!(request["path"], "/users/7");
+
     for (name, expected) in [
         ("host", json!("web.example")),
         ("x-set", json!("100%")),
@@ -243,6 +261,7 @@ async fn changes(sidecar: &mut Sidecar) {
     ] {
         assert_eq!(request["headers"][name], expected, "{name}: {request}");
     }
+
     assert_eq!(answer.headers["x-answer"], "yes");
     assert_eq!(request["headers"]["x-isthmus-destination"], Value::Null);
 }
@@ -255,18 +274,21 @@ async fn answers(sidecar: &mut Sidecar) {
         {"match": [{"uri": {"prefix": "/missing"}}], "route": to("missing")},
         {"corsPolicy": cors, "route": to("web")},
     ]);
+
     sidecar.apply(&[web(rules)]).await;
     let redirect = sidecar.get("web", "/old").await;
     assert_eq!(
         (redirect.status, redirect.headers["location"].as_str()),
         (308, "http://shop.example/new")
     );
+
     let tea = sidecar.get("web", "/tea").await;
     assert_eq!(
         (tea.status, tea.body.as_str()),
         (418, "short and stout, 100%")
     );
     assert_eq!(sidecar.get("web", "/missing").await.status, 503);
+
     let preflight = [
         ("origin", "https://shop.example"),
         ("access-control-request-method", "POST"),
@@ -276,6 +298,7 @@ async fn answers(sidecar: &mut Sidecar) {
         preflight.headers["access-control-allow-methods"], "POST",
         "{preflight:?}"
     );
+
     let body = "x".repeat(65_536);
     sidecar
         .apply(&[web(
@@ -293,12 +316,14 @@ async fn subsets_select_clusters_and_pods_of_other_clusters() {
     let subset =
         |name: &str, label: &str, value: &str| json!({"name": name, "labels": {label: value}});
     let cluster = "topology.istio.io/cluster";
+
     let subsets = [
         subset("east", cluster, "east"),
         subset("west", cluster, "west"),
         subset("v2", "version", "v2"),
     ];
     let rule = destination_rule(host, json!({"subsets": subsets}));
+
     // Pods in other clusters have labels that only their own cluster knows.
     for (subset, expected, sni) in [
         ("east", "here", None),
@@ -310,16 +335,19 @@ async fn subsets_select_clusters_and_pods_of_other_clusters() {
         sidecar
             .apply(&[rule.clone(), virtual_service(host, route)])
             .await;
+
         for _ in 0..5 {
             let answer = sidecar.get("remote", "/").await;
             assert!(answer.body.contains(expected), "{subset}: {answer:?}");
         }
+
         let requested: BTreeSet<String> = calls
             .lock()
             .unwrap()
             .iter()
             .map(|call| call.sni.clone())
             .collect();
+
         let expected = sni.map(|subset| format!("outbound_.15001_.{subset}_.{host}"));
         assert_eq!(requested, expected.into_iter().collect(), "{subset}");
     }
@@ -334,15 +362,18 @@ async fn tcp_connections_follow_the_rules_of_a_virtual_service() {
         .await;
     let subset = |version: &str| json!({"name": version, "labels": {"version": version}});
     let rule = destination_rule("db", json!({"subsets": [subset("v1"), subset("v2")]}));
+
     for (first, second, expected) in [(1, 0, 40..=40), (0, 1, 0..=0), (3, 1, 28..=32)] {
         let route = |subset: &str, weight: u32| json!({"destination": {"host": "db", "subset": subset}, "weight": weight});
         let mut service = virtual_service("db", json!([]));
         service["spec"]["tcp"] = json!([{"match": [{"port": 15001}], "route": [route("v1", first), route("v2", second)]}]);
         sidecar.apply(&[rule.clone(), service]).await;
+
         let mut count = 0;
         for _ in 0..40 {
             count += u32::from(sidecar.get_on_new_connection("db").await == "db-1");
         }
+
         assert!(
             expected.contains(&count),
             "{count} of 40, expected {expected:?}"
@@ -354,27 +385,33 @@ async fn tcp_connections_follow_the_rules_of_a_virtual_service() {
 #[tokio::test]
 async fn canary_release_loses_no_request() {
     let mut sidecar = start().await;
-    let (address, stop) = (sidecar.address("web"), CancellationToken::new());
+    let address = sidecar.address("web");
+    let stop = CancellationToken::new();
     let clients: Vec<_> = (0..8)
         .map(|_| tokio::spawn(call_until(address, stop.clone())))
         .collect();
+
     for first in [90, 70, 50, 20, 0] {
         sidecar.apply(&split(first)).await;
         // Envoy connects to a subset when it gets its first request.
         count(&sidecar, 50).await;
     }
+
     assert_eq!(
         count(&sidecar, 20).await,
         BTreeMap::from([("web-2".to_owned(), 20)])
     );
+
     sidecar.apply(&[]).await;
     stop.cancel();
+
     let mut statuses: BTreeMap<u16, usize> = BTreeMap::new();
     for client in clients {
         for (status, count) in client.await.unwrap() {
             *statuses.entry(status).or_default() += count;
         }
     }
+
     assert!(statuses.keys().eq([&200]), "{statuses:?}");
 }
 
@@ -414,12 +451,13 @@ async fn count(sidecar: &Sidecar, total: usize) -> BTreeMap<String, usize> {
 /// Number of requests of a sample.
 pub const SAMPLE: usize = 2_000;
 
-/// Checks that a count is within the 99 % interval of the binomial distribution. One of 100 samples is outside of it by chance,
-/// so another one is taken then.
+/// Checks that a count is within the 99 % interval of the binomial distribution. One of 100 samples
+/// is outside of it by chance, so another one is taken then.
 pub async fn assert_share(share: f64, mut sample: impl AsyncFnMut() -> usize) {
     let total = SAMPLE as f64;
     let tolerance = 2.58 * (total * share * (1.0 - share)).sqrt();
     let mut counts = Vec::new();
+
     while counts.len() < 3 {
         let count = sample().await;
         if (count as f64 - total * share).abs() <= tolerance {
@@ -427,12 +465,14 @@ pub async fn assert_share(share: f64, mut sample: impl AsyncFnMut() -> usize) {
         }
         counts.push(count);
     }
+
     panic!("{counts:?} of {SAMPLE}, expected a share of {share}");
 }
 
 async fn subsets_and_weights(sidecar: &mut Sidecar) {
     sidecar.apply(&split(75)).await;
     assert_share(0.75, async || count(sidecar, SAMPLE).await["web-1"]).await;
+
     for (first, expected) in [(100, "web-1"), (0, "web-2")] {
         sidecar.apply(&split(first)).await;
         assert_eq!(
@@ -440,12 +480,15 @@ async fn subsets_and_weights(sidecar: &mut Sidecar) {
             BTreeMap::from([(expected.to_owned(), 20)])
         );
     }
+
     // Requests with the same key go to the same pod, without a VirtualService.
     let hash = json!({"trafficPolicy": {"loadBalancer": {"consistentHash": {"httpHeaderName": "x-user"}}}});
     sidecar.apply(&[destination_rule("web", hash)]).await;
+
     let mut pods = BTreeMap::new();
     for user in 0..20 {
         let user = user.to_string();
+
         for _ in 0..3 {
             let pod = sidecar
                 .send("GET", "web", "/", &[("x-user", &user)])
@@ -457,6 +500,7 @@ async fn subsets_and_weights(sidecar: &mut Sidecar) {
             );
         }
     }
+
     assert!(
         pods.values().any(|pod| pod == "web-1") && pods.values().any(|pod| pod == "web-2"),
         "{pods:?}"
@@ -505,10 +549,12 @@ async fn mirrors(sidecar: &mut Sidecar) {
     let mirror = json!({"host": "other"});
     let rule = json!([{"route": to("web"), "mirror": mirror, "mirrorPercentage": {"value": 50}}]);
     sidecar.apply(&[web(rule)]).await;
+
     let copies = async || {
         while sidecar.received.try_recv().is_ok() {}
         let counts = count(sidecar, SAMPLE).await;
         assert!(!counts.contains_key("other"), "{counts:?}");
+
         // Copies can arrive after the response.
         sidecar
             .envoy
@@ -516,5 +562,6 @@ async fn mirrors(sidecar: &mut Sidecar) {
             .await;
         std::iter::from_fn(|| sidecar.received.try_recv().ok()).count() - SAMPLE
     };
+
     assert_share(0.5, copies).await;
 }

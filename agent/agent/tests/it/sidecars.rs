@@ -6,7 +6,7 @@ use agent_envoy_api::envoy::service::discovery::v3::{
 };
 use agent_xds::ResourceType;
 use agent_xds::used_clusters::MAX_PRELOADED;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -30,22 +30,26 @@ impl Sidecar {
             ("service_account", text("admin")),
             ("pod_ips", text("10.0.0.1")),
         ];
+
         let first = DeltaDiscoveryRequest {
             node: Some(node_with("web-1", claims)),
             ..request(ResourceType::Cluster, &[])
         };
         let (requests, receiver) = mpsc::channel(16);
         requests.send(first).await.unwrap();
+
         let mut request = Request::new(ReceiverStream::new(receiver));
         for token in tokens {
             request
                 .metadata_mut()
                 .append("isthmus-token", token.parse().unwrap());
         }
+
         let mut client = AggregatedDiscoveryServiceClient::new(agent.connect(ca));
         let responses = within_deadline(client.delta_aggregated_resources(request))
             .await?
             .into_inner();
+
         Ok(Self {
             requests,
             responses,
@@ -63,11 +67,13 @@ impl Sidecar {
             .await
             .unwrap()
             .unwrap();
+
         let DeltaDiscoveryResponse {
             type_url,
             nonce: response_nonce,
             ..
         } = response.clone();
+
         self.requests
             .send(DeltaDiscoveryRequest {
                 type_url,
@@ -76,10 +82,12 @@ impl Sidecar {
             })
             .await
             .unwrap();
+
         let missing = response
             .removed_resources
             .iter()
             .map(|name| format!("-{name}"));
+
         response
             .resources
             .into_iter()
@@ -104,6 +112,7 @@ async fn sidecar_gets_only_the_identity_of_its_token() {
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
     publish(&agent.mesh, &[], config([("east", &east)]));
+
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
         .await
         .unwrap();
@@ -111,16 +120,16 @@ async fn sidecar_gets_only_the_identity_of_its_token() {
         sidecar.next().await,
         ["application", "linger_timer", "passthrough"]
     );
-    let (own, claimed) = (
-        "spiffe://east.lab/ns/demo/sa/echo",
-        "spiffe://east.lab/ns/prod/sa/admin",
-    );
+
+    let own = "spiffe://east.lab/ns/demo/sa/echo";
+    let claimed = "spiffe://east.lab/ns/prod/sa/admin";
     assert_eq!(
         sidecar
             .subscribe(ResourceType::Secret, &[own, claimed])
             .await,
         [own, &format!("-{claimed}")]
     );
+
     // The namespace keeps pods from hiding the status of others.
     assert_eq!(
         agent.api.status.nodes().into_keys().collect::<Vec<_>>(),
@@ -132,13 +141,16 @@ async fn sidecar_gets_only_the_identity_of_its_token() {
 async fn sidecars_without_a_valid_token_are_rejected() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
-    // Expired tokens, those of other clusters and those for other audiences are unknown to the API server.
+
+    // Expired tokens, those of other clusters and those for other audiences are unknown to the API
+    // server.
     let cases: [(&[&str], Code); 4] = [
         (&[], Code::Unauthenticated),
         (&["expired"], Code::Unauthenticated),
         (&["workload", "gateway"], Code::Unauthenticated),
         (&["unreviewed"], Code::Unavailable),
     ];
+
     for (tokens, expected) in cases {
         let status = Sidecar::connect(&agent, &east, tokens)
             .await
@@ -173,7 +185,9 @@ async fn clusters_that_were_sent_ahead_stay_up_to_date_in_a_larger_mesh() {
             config([("east", &east)]),
         )
     };
+
     apply(&[]);
+
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
         .await
         .unwrap();
@@ -186,6 +200,7 @@ async fn clusters_that_were_sent_ahead_stay_up_to_date_in_a_larger_mesh() {
             .count(),
         MAX_PRELOADED
     );
+
     let rule = json!({"host": "s7", "trafficPolicy": {"loadBalancer": {"simple": "RANDOM"}}});
     apply(
         &[
@@ -201,22 +216,26 @@ async fn clusters_that_were_sent_ahead_stay_up_to_date_in_a_larger_mesh() {
 async fn sidecars_get_the_clusters_that_their_workload_has_used() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
+
     let resources = [
         service("web", "10.96.0.1", ("http", 80), &[]),
         many_services(),
     ]
     .concat();
+
     publish(&agent.mesh, &resources, config([("east", &east)]));
     let connect = async |token| {
         let mut sidecar = Sidecar::connect(&agent, &east, &[token]).await.unwrap();
         let has_web = sidecar.next().await.contains(&"10.96.0.1:80".to_owned());
         (sidecar, has_web)
     };
-    let ((mut first, _), (mut running, had_web)) =
-        (connect("workload").await, connect("workload").await);
+
+    let (mut first, _) = connect("workload").await;
+    let (mut running, had_web) = connect("workload").await;
     first
         .subscribe(ResourceType::Cluster, &["10.96.0.1:80"])
         .await;
+
     assert_eq!(
         (had_web, running.next().await),
         (false, vec!["10.96.0.1:80".to_owned()])
@@ -247,7 +266,8 @@ async fn sidecar_gets_clusters_when_it_needs_them() {
             config([("east", &east)]),
         )
     };
-    // A response before the Services are known would delete what the sidecar uses. The agent lists a stream before it could respond.
+    // A response before the Services are known would delete what the sidecar uses. The agent lists
+    // a stream before it could respond.
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
         .await
         .unwrap();
@@ -292,7 +312,8 @@ async fn sidecar_gets_clusters_when_it_needs_them() {
         ["outbound/default"]
     );
 
-    // A changed endpoint is one small update. A new Service is sent only to those that asked for it.
+    // A changed endpoint is one small update. A new Service is sent only to those that asked for
+    // it.
     apply(&web("10.1.0.2:8080"));
     assert_eq!(sidecar.next().await, ["10.96.0.1:80"]);
     let new = |name, address| service(name, address, ("http", 80), &[]);
@@ -312,6 +333,7 @@ async fn connections_to_addresses_of_pods_use_mtls() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
+
     let labels = json!({"app": "web"});
     let plaintext = json!({"selector": {"matchLabels": labels}, "portLevelMtls": {"9090": {"mode": "DISABLE"}}});
     let resources = [
@@ -319,10 +341,12 @@ async fn connections_to_addresses_of_pods_use_mtls() {
         resource("PeerAuthentication", "web", plaintext),
     ];
     publish(&agent.mesh, &resources, config([("east", &east)]));
+
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
         .await
         .unwrap();
     sidecar.next().await;
+
     // Another pod of the same node may have no sidecar. Addresses elsewhere do not belong to pods.
     let names = [
         "10.1.0.1:8080",
@@ -330,6 +354,7 @@ async fn connections_to_addresses_of_pods_use_mtls() {
         "10.1.0.7:80",
         "10.2.0.1:80",
     ];
+
     let found = sidecar.subscribe(ResourceType::Cluster, &names).await;
     assert_eq!(
         found,
@@ -340,15 +365,18 @@ async fn connections_to_addresses_of_pods_use_mtls() {
             "-10.2.0.1:80"
         ]
     );
+
     sidecar
         .requests
         .send(request(ResourceType::Endpoint, &names[..3]))
         .await
         .unwrap();
+
     let endpoints = within_deadline(sidecar.responses.message())
         .await
         .unwrap()
         .unwrap();
+
     let modes = endpoints.resources.iter().map(|resource| {
         let body = &resource.resource.as_ref().unwrap().value;
         if String::from_utf8_lossy(body).contains("mtls:east.lab") {
@@ -374,11 +402,13 @@ async fn sidecars_get_the_pods_of_headless_services_ahead() {
         let resources = [headless, vec![pod("db", "db", address, json!({}))]].concat();
         publish(&agent.mesh, &resources, config([("east", &east)]));
     };
+
     apply("10.1.0.1");
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
         .await
         .unwrap();
     assert!(sidecar.next().await.contains(&"10.1.0.1:5432".to_owned()));
+
     apply("10.1.0.2");
     assert_eq!(sidecar.next().await, ["10.1.0.2:5432"]);
     assert_eq!(sidecar.next().await, ["-10.1.0.1:5432"]);
@@ -388,6 +418,7 @@ async fn sidecars_get_the_pods_of_headless_services_ahead() {
 async fn changed_routes_reach_all_sidecars_and_are_timed() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
+
     // Enough virtual hosts for streams to share their encoding.
     let apply = |timeout: &str| {
         let resources = (1..=100).flat_map(|number| {
@@ -395,18 +426,22 @@ let name = format!("s{number}");
 let route = json!({"hosts": [name], "http": [{"timeout": timeout, "route": [{"destination": {"host": name}}]}]});
 [service(&name, &format!("10.96.0.{number}"), ("http", 80), &[]), vec![resource("VirtualService", &name, route)]].concat()
 });
+
         publish(
             &agent.mesh,
             &resources.collect::<Vec<_>>(),
             config([("east", &east)]),
         );
     };
+
     apply("1s");
+
     let mut sidecars = Vec::new();
     for _ in 0..2 {
         let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
             .await
             .unwrap();
+
         sidecar.next().await;
         assert_eq!(
             sidecar
@@ -415,12 +450,15 @@ let route = json!({"hosts": [name], "http": [{"timeout": timeout, "route": [{"de
                 .len(),
             101
         );
+
         sidecars.push(sidecar);
     }
+
     apply("2s");
     for sidecar in &mut sidecars {
         assert_eq!(sidecar.next().await.len(), 100);
     }
+
     let is_timed = async || {
         let mut metrics = String::new();
         prometheus_client::encoding::text::encode(&mut metrics, &agent.registry).unwrap();
@@ -435,11 +473,13 @@ async fn stream_ends_when_its_token_becomes_invalid() {
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
     publish(&agent.mesh, &[], config([("east", &east)]));
+
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"])
         .await
         .unwrap();
     sidecar.next().await;
     agent.reviewer.0.lock().unwrap().clear();
+
     let ended = eventually(DEADLINE * 60, async || {
         matches!(sidecar.responses.message().await, Ok(None))
     });

@@ -7,7 +7,6 @@ pub mod certificates;
 pub mod envoy;
 pub mod ingress;
 pub mod mesh;
-pub mod network;
 pub mod peers;
 pub mod resources;
 pub mod routes_page;
@@ -16,9 +15,8 @@ pub mod sidecar;
 pub mod tls_api;
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_agent::control::{Gateways, LocalApi};
@@ -38,23 +36,6 @@ use tokio_util::sync::CancellationToken;
 /// Limits how long a broken test hangs.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
-
-/// A loopback address that no other test uses, so that its ports are free.
-pub fn unused_address() -> IpAddr {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    let next = NEXT.fetch_add(1, Ordering::Relaxed);
-    assert!(next < 1_000, "the tests use more than 1,000 addresses");
-    // Four blocks of 250. The other bits keep processes apart.
-    let [block, index] = [next / 250, next % 250].map(|part| u8::try_from(part).unwrap());
-    Ipv4Addr::new(
-        127,
-        index + 2,
-        (block << 6) | (high & 63),
-        low.clamp(1, 254),
-    )
-    .into()
-}
 
 pub fn trust_domain(cluster: &str) -> TrustDomain {
     format!("{cluster}.lab").parse().unwrap()
@@ -128,6 +109,7 @@ pub fn plain_target(address: SocketAddr) -> Endpoint {
         cluster: "east".parse().unwrap(),
         via: Via::Plain,
         remote: None,
+        revoked: [].into(),
         zone: None,
         workload: None,
     }
@@ -140,12 +122,14 @@ pub fn gateway_target(address: SocketAddr, cluster: &str, id: &ServicePortId) ->
         trust_domain: trust_domain(cluster),
         expect: ExpectedPeer::OneOf(BTreeSet::from([infra::gateway_id(&trust_domain(cluster))])),
     };
+
     Endpoint {
         address,
         weight: 1,
         cluster: cluster.parse().unwrap(),
         via,
         remote: None,
+        revoked: [].into(),
         zone: None,
         workload: None,
     }
@@ -163,6 +147,7 @@ pub fn egress(
             .map(|endpoints| Priority { endpoints })
             .collect(),
     );
+
     ImportedPort::new(PortEndpoints {
         vip: vec![vip.parse().unwrap()],
         priorities,
@@ -214,15 +199,19 @@ impl LocalApiServer {
         )
         .await
         .unwrap();
+
         Self::run(api, config, dir)
     }
 
     /// Runs an API that is bound to the [`socket`] in `dir`.
     pub fn run(api: LocalApi, config: ConfigSender, dir: TempDir) -> Self {
-        let (status, gateways, traffic) = (api.xds_status(), api.gateways(), api.traffic());
+        let status = api.xds_status();
+        let gateways = api.gateways();
+        let traffic = api.traffic();
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let task = tokio::spawn(async move { api.run(stopped).await.unwrap() });
+
         Self {
             address: socket(&dir),
             config,

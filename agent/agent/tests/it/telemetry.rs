@@ -5,7 +5,7 @@ mod collectors;
 mod edges;
 mod metrics;
 
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 
 use crate::support::DEADLINE;
@@ -57,11 +57,13 @@ async fn wait_sum(sidecar: &Sidecar, metric: &str, labels: &[&str], expected: u6
         Page::scrape(sidecar.pod).await.sum(metric, labels) == expected
     })
     .await;
+
     let page = Page::scrape(sidecar.pod).await;
     assert!(
         reached.is_ok(),
         "{metric} {labels:?} is not {expected}: {:#?}",
         page.series(metric, &[]).collect::<Vec<_>>()
     );
+
     page
 }

@@ -61,7 +61,6 @@ fn node(id: &str) -> Node {
     )
 }
 
-/// A delta stream.
 struct DeltaStream {
     requests: mpsc::Sender<DeltaDiscoveryRequest>,
     responses: Streaming<DeltaDiscoveryResponse>,
@@ -71,10 +70,12 @@ impl DeltaStream {
     async fn open(agent: &LocalApiServer, first: DeltaDiscoveryRequest) -> Self {
         let (requests, receiver) = mpsc::channel(16);
         requests.send(first).await.unwrap();
+
         let responses = client(agent)
             .delta_aggregated_resources(ReceiverStream::new(receiver))
             .await
             .unwrap();
+
         Self {
             requests,
             responses: responses.into_inner(),
@@ -127,6 +128,7 @@ fn config_with(services: &[&str], ca: &Ca) -> Clusterset {
             egress("240.240.0.1", AppProtocol::Tcp, [vec![target]]),
         );
     }
+
     config
 }
 
@@ -135,20 +137,24 @@ async fn server_sends_nothing_before_the_first_configuration() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     let mut client = client(&agent);
+
     let first_response = tokio::spawn(async move {
         let (requests, receiver) = mpsc::channel(1);
         requests
             .send(subscribe_all(Some(node("a")), ResourceType::Cluster))
             .await
             .unwrap();
+
         let responses = client
             .delta_aggregated_resources(ReceiverStream::new(receiver))
             .await
             .unwrap();
         responses.into_inner().message().await.unwrap().unwrap()
     });
+
     let nodes = within_deadline(agent.status.wait_for(|nodes| nodes.contains_key("a"))).await;
     assert!(nodes["a"].acked.is_empty() && !first_response.is_finished());
+
     agent.config.set(config_with(&["demo/echo"], &east));
     let response = within_deadline(first_response).await.unwrap();
     assert_eq!(
@@ -222,6 +228,7 @@ async fn certificate_is_not_sent_again_after_other_changes() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     agent.config.set(config_with(&[], &east));
+
     let mut first = subscribe_all(Some(node("a")), ResourceType::Secret);
     let id = "spiffe://east.lab/ns/demo/sa/client";
     first.resource_names_subscribe = [
@@ -234,6 +241,7 @@ async fn certificate_is_not_sent_again_after_other_changes() {
     ]
     .map(str::to_owned)
     .into();
+
     let mut stream = DeltaStream::open(&agent, first).await;
     let response = stream.next().await.unwrap().unwrap();
     assert_eq!(
@@ -241,7 +249,9 @@ async fn certificate_is_not_sent_again_after_other_changes() {
         ["ALL", "ROOTCA", "default", "spiffe://east.lab", id]
     );
     assert_eq!(response.removed_resources, ["missing"]);
+
     stream.acknowledge(&response, None).await;
+
     // A new service changes no secret. A new trust domain changes only `ALL`.
     let mut config = config_with(&["demo/a"], &east);
     agent.config.set(config.clone());
@@ -249,6 +259,7 @@ async fn certificate_is_not_sent_again_after_other_changes() {
         .bundles
         .insert(trust_domain("west"), Ca::new("west").bundle());
     agent.config.set(config);
+
     let response = stream.next().await.unwrap().unwrap();
     assert_eq!(names(&response), ["ALL"]);
 }
@@ -258,11 +269,13 @@ async fn invalid_nodes_are_rejected_with_the_cause() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     agent.config.set(config_with(&[], &east));
+
     let cases = [
         (None, "must carry a node"),
         (Some(node_with("a", [("outbond", text("x"))])), "outbond"),
         (Some(node(&"x".repeat(1_000))), "1000 bytes"),
     ];
+
     for (node, cause) in cases {
         let mut stream =
             DeltaStream::open(&agent, subscribe_all(node, ResourceType::Cluster)).await;
@@ -270,6 +283,7 @@ async fn invalid_nodes_are_rejected_with_the_cause() {
         assert_eq!(status.code(), Code::InvalidArgument);
         assert!(status.message().contains(cause), "{status}");
     }
+
     assert!(agent.status.nodes().is_empty());
 }
 
@@ -278,18 +292,22 @@ async fn streams_end_when_the_agent_stops() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     agent.config.set(config_with(&[], &east));
+
     let mut delta = DeltaStream::open(
         &agent,
         subscribe_all(Some(node("a")), ResourceType::Cluster),
     )
     .await;
+
     delta.next().await.unwrap().unwrap();
     let (requests, receiver) = mpsc::channel(1);
+
     let request = DiscoveryRequest {
         node: Some(node("b")),
         type_url: ResourceType::Cluster.type_url(),
         ..DiscoveryRequest::default()
     };
+
     requests.send(request).await.unwrap();
     let responses = client(&agent)
         .stream_aggregated_resources(ReceiverStream::new(receiver))
@@ -297,8 +315,10 @@ async fn streams_end_when_the_agent_stops() {
         .unwrap();
     let mut sotw = responses.into_inner();
     assert!(sotw.message().await.unwrap().is_some());
+
     agent.stop.cancel();
     assert!(delta.next().await.unwrap().is_none());
     assert!(within_deadline(sotw.message()).await.unwrap().is_none());
+
     within_deadline(agent.task).await.unwrap();
 }

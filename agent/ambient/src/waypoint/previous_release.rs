@@ -6,10 +6,12 @@ use super::*;
 
 #[test]
 fn node_proxy_parses_the_client_in_the_alpn_names() {
-    // `agent-xds` writes this fixture. Envoy replaces the command operators, and splits the list at the commas.
+    // `agent-xds` writes this fixture. Envoy replaces the command operators, and splits the list at
+    // the commas.
     let format =
         include_str!("../../../../federation/api/fixtures/ba4e20ca/waypoint-alpn.txt").trim_end();
     let client = "spiffe://east.lab/ns/demo/sa/client";
+
     let waypoint = PodWaypoint {
         name: "way".into(),
         id: Some(parse("spiffe://east.lab/ns/demo/sa/way-isthmus")),
@@ -20,6 +22,7 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
         rules: Authorization::default(),
         equals: Vec::new(),
     };
+
     for address in ["10.0.0.7", "fd00::7"] {
         let names = format
             .replace("%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", address)
@@ -28,6 +31,7 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
             .split(',')
             .map(|name| name.as_bytes().into())
             .collect();
+
         let mut inbound = Inbound {
             client: waypoint.id.clone(),
             routed_for: None,
@@ -37,6 +41,7 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
             service: None,
             hop: Hop::ToWaypoint,
         };
+
         inbound.resolve_client(Some(&waypoint), &names).unwrap();
         assert_eq!(
             (inbound.source, inbound.client),

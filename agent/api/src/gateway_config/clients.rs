@@ -26,6 +26,7 @@ fn identity(from: wire::ClientIdentity) -> Result<ClientIdentity, ConvertError> 
         Glob::try_from(text)
             .map_err(|_| ConvertError::new(field, Problem::Contradiction("has a second *")))
     };
+
     match from.identity {
         Some(Identity::Principal(text)) => Ok(ClientIdentity::Principal(glob("principal", text)?)),
         Some(Identity::Namespace(text)) => Ok(ClientIdentity::Namespace(glob("namespace", text)?)),
@@ -46,10 +47,12 @@ pub(super) fn rules(rules: &[ClientRule]) -> Vec<wire::ClientRule> {
                 Identity::Account(wire::ServiceAccount { namespace, name })
             }
         };
+
         wire::ClientIdentity {
             identity: Some(identity),
         }
     };
+
     let condition = |condition: &ClientCondition| wire::ClientCondition {
         clients: condition.clients.iter().map(identity).collect(),
         negated: condition.is_negated,

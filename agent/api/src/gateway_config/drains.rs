@@ -29,6 +29,7 @@ pub(super) fn from_wire(
                 let problem = Problem::Contradiction("must be empty unless the scope is a zone");
                 return Err(ConvertError::new("endpoints", problem));
             }
+
             Ok((
                 scope,
                 CompletedDrain {

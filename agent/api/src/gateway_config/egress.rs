@@ -26,15 +26,19 @@ impl TryFrom<wire::EgressListener> for (ServicePortId, EgressListener) {
             wire::AppProtocol::Tcp if from.undeclared => AppProtocol::Undeclared,
             wire::AppProtocol::Tcp | wire::AppProtocol::Unspecified => AppProtocol::Tcp,
         };
+
         let vip = field::list("vip", from.vip, MAX_VIP_ADDRESSES, |text| {
             field::ip("", &text)
         })?;
+
         let groups: Vec<_> = field::list("groups", from.groups, usize::MAX, group)?;
         let listen_port = match from.listen_port {
             0 => None,
             given => Some(field::port("listen_port", given)?),
         };
-        let (connect_timeout, sticky) = (DEFAULT_CONNECT_TIMEOUT, from.sticky);
+        let connect_timeout = DEFAULT_CONNECT_TIMEOUT;
+        let sticky = from.sticky;
+
         Ok((
             id,
             EgressListener {
@@ -74,6 +78,7 @@ fn via_mtls(from: wire::Mtls) -> Result<Via, ConvertError> {
     if from.sni.is_empty() {
         return Err(ConvertError::new("sni", Problem::Missing));
     }
+
     Ok(Via::Mtls {
         sni: field::bounded("sni", from.sni, MAX_SNI)?,
         trust_domain: field::parse("trust_domain", &from.trust_domain)?,
@@ -98,6 +103,7 @@ impl From<(&ServicePortId, &EgressListener)> for wire::EgressListener {
             AppProtocol::Http2 => wire::AppProtocol::Http2,
             AppProtocol::Tcp | AppProtocol::Undeclared => wire::AppProtocol::Tcp,
         };
+
         Self {
             namespace: id.service.namespace.to_string(),
             service: id.service.name.to_string(),

@@ -17,6 +17,7 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
     type Error = ConvertError;
     fn try_from(from: wire::IngressRoute) -> Result<Self, ConvertError> {
         let id = service_port(&from.namespace, &from.service, from.port)?;
+
         let scope = match (from.all_clusters, from.clusters) {
             (true, clusters) if clusters.is_empty() => ExportScope::All,
             (true, _) => {
@@ -27,10 +28,12 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
                 ExportScope::Clusters(field::texts("clusters", clusters, MAX_NAMES)?)
             }
         };
+
         let endpoints: BTreeSet<_> =
             field::list("endpoints", from.endpoints, usize::MAX, |text| {
                 field::socket_address("", &text)
             })?;
+
         let subset = |subset: wire::Subset| {
             let endpoints: BTreeSet<_> =
                 field::list("endpoints", subset.endpoints, usize::MAX, |text| {
@@ -38,16 +41,21 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
                 })?;
             Ok((subset.name, endpoints))
         };
+
         let subsets = field::list("subsets", from.subsets, usize::MAX, subset)?;
-        let (end_to_end, sticky) = (from.end_to_end, from.sticky);
+        let end_to_end = from.end_to_end;
+        let sticky = from.sticky;
         let allow =
             |allow: wire::ClientRules| field::list("allow", allow.rules, usize::MAX, clients::rule);
         let clients = ClientRules {
             deny: field::list("deny", from.deny, usize::MAX, clients::rule)?,
             allow: field::list("allow", from.allow, usize::MAX, allow)?,
         };
-        let (endpoints, proxy_protocol) = (Arc::new(endpoints), from.proxy_protocol);
+
+        let endpoints = Arc::new(endpoints);
+        let proxy_protocol = from.proxy_protocol;
         let traits = Arc::new(field::map("traits", from.traits, usize::MAX, traits)?);
+
         Ok((
             id,
             ExportedPort {
@@ -72,6 +80,7 @@ fn traits(from: wire::EndpointTraits) -> Result<(SocketAddr, EndpointTraits), Co
         identity,
         labels,
     } = from;
+
     let labels = labels.into_iter().map(Tag).collect();
     let traits = EndpointTraits {
         id: EndpointId(id),
@@ -90,10 +99,12 @@ impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
                 (false, clusters.iter().map(ToString::to_string).collect())
             }
         };
+
         let subset = |(name, endpoints): (&String, &BTreeSet<SocketAddr>)| wire::Subset {
             name: name.clone(),
             endpoints: endpoints.iter().map(ToString::to_string).collect(),
         };
+
         let traits = route
             .traits
             .iter()
@@ -104,6 +115,7 @@ impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
                 identity: traits.identity.0,
                 labels: traits.labels.iter().map(|tag| tag.0).collect(),
             });
+
         Self {
             namespace: id.service.namespace.to_string(),
             service: id.service.name.to_string(),

@@ -1,5 +1,5 @@
-//! Patches of a gateway's configuration. A patch adds or replaces routes and listeners. All other changes are rare, and
-//! are sent as a whole configuration.
+//! Patches of a gateway's configuration. A patch adds or replaces routes and listeners. All other
+//! changes are rare, and are sent as a whole configuration.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,7 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         let mut ports = next.keys();
         base.keys().all(|port| ports.any(|kept| kept == port))
     }
+
     // Without `..`, so that a new field cannot be forgotten.
     let GatewayConfig {
         trust,
@@ -28,6 +29,7 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         drains,
         withheld_endpoints,
     } = base;
+
     (trust, peers, paths) == (&next.trust, &next.peers, &next.paths)
         && (drains, withheld_endpoints) == (&next.drains, &next.withheld_endpoints)
         && keeps_all(ingress, &next.ingress)
@@ -36,7 +38,8 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         && keeps_all(udp_egress, &next.udp_egress)
 }
 
-/// The routes and listeners of `next` that are missing or different in `base`. Leaves the versions empty.
+/// The routes and listeners of `next` that are missing or different in `base`. Leaves the versions
+/// empty.
 pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfig {
     fn changed<'a, T: PartialEq, W: From<(&'a ServicePortId, &'a T)>>(
         base: &BTreeMap<ServicePortId, T>,
@@ -48,6 +51,7 @@ pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfi
             .map(Into::into)
             .collect()
     }
+
     wire::GatewayConfig {
         ingress: changed(&base.ingress, &next.ingress),
         egress: changed(&base.egress, &next.egress),
@@ -72,18 +76,21 @@ pub fn apply(
         usize::MAX,
         ingress_route,
     )?);
+
     next.egress.extend(field::map(
         "egress",
         patch.egress,
         usize::MAX,
         egress_listener,
     )?);
+
     next.udp_ingress.extend(field::map(
         "udp_ingress",
         patch.udp_ingress,
         usize::MAX,
         ingress_route,
     )?);
+
     next.udp_egress.extend(field::map(
         "udp_egress",
         patch.udp_egress,

@@ -13,6 +13,7 @@ pub(super) fn from_wire(from: wire::Paths) -> Result<GatewayPaths, ConvertError>
             from.is_relayed,
         ))
     };
+
     let mut paths = GatewayPaths {
         internal_addresses: field::list(
             "internal_addresses",
@@ -30,6 +31,7 @@ pub(super) fn from_wire(from: wire::Paths) -> Result<GatewayPaths, ConvertError>
         uses_http_proxy: from.uses_http_proxy,
         ..GatewayPaths::default()
     };
+
     for wire::RelayAddress {
         cluster,
         address,
@@ -44,6 +46,7 @@ pub(super) fn from_wire(from: wire::Paths) -> Result<GatewayPaths, ConvertError>
             .or_default()
             .insert(address, field::parse("relay_addresses.relay", &relay)?);
     }
+
     Ok(paths)
 }
 
@@ -68,7 +71,11 @@ pub(super) fn to_wire(from: &GatewayPaths) -> Option<wire::Paths> {
                     relay: relay.to_string(),
                 })
         });
-    (*from != GatewayPaths::default()).then(|| wire::Paths {
+    if *from == GatewayPaths::default() {
+        return None;
+    }
+
+    Some(wire::Paths {
         internal_addresses: from
             .internal_addresses
             .iter()

@@ -1,4 +1,5 @@
-//! A configuration does not change when it is sent or stored. Invalid ones are rejected with the path of the field.
+//! A configuration does not change when it is sent or stored. Invalid ones are rejected with the
+//! path of the field.
 
 use agent_api::gateway;
 use agent_api::gateway_config::patch;
@@ -6,19 +7,21 @@ use agent_data_plane::GatewayConfig;
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::damage::{damaged, damages, error_after};
 use crate::strategies;
+use federation_testkit::protobuf::damage::{damaged, damages, error_after};
 
 fn check_config(bytes: &[u8]) -> Result<(), TestCaseError> {
     let Ok(message) = gateway::GatewayConfig::decode(bytes) else {
         return Ok(());
     };
+
     if let Ok(config) = GatewayConfig::try_from(message) {
         prop_assert_eq!(
             GatewayConfig::try_from(gateway::GatewayConfig::from(&config)),
             Ok(config)
         );
     }
+
     Ok(())
 }
 
@@ -50,6 +53,7 @@ fn invalid_gateway_configurations_are_rejected_with_the_field() {
             other => panic!("the valid configuration has an mTLS target, not {other:?}"),
         }
     }
+
     let cases: [(Change, &str); 11] = [
         (|_| {}, ""),
         (
@@ -99,6 +103,7 @@ fn invalid_gateway_configurations_are_rejected_with_the_field() {
             "egress[0].vip: has 3 elements, more than 2",
         ),
     ];
+
     for (change, expected) in cases {
         assert_eq!(
             error_after::<_, GatewayConfig>(valid_config(), change),
@@ -118,7 +123,10 @@ fn valid_config() -> gateway::GatewayConfig {
             expect: Some(gateway::mtls::Expect::AnyOfNamespace("demo".to_owned())),
         })),
     };
-    let (namespace, service) = ("demo".to_owned(), "echo".to_owned());
+
+    let namespace = "demo".to_owned();
+    let service = "echo".to_owned();
+
     gateway::GatewayConfig {
         cluster: "east".to_owned(),
         trust_domain: "east.lab".to_owned(),
@@ -157,11 +165,13 @@ fn drain(scope: &str, endpoints: &[&str]) -> gateway::CompletedDrain {
 fn drains_survive_protobuf_and_json_and_are_not_sent_as_a_patch() {
     let base = GatewayConfig::try_from(valid_config()).unwrap();
     assert!(!serde_json::to_string(&base).unwrap().contains("drains"));
+
     let drains = vec![
         drain("*", &[]),
         drain("demo/echo", &[]),
         drain("zone=a", &["10.0.0.1", "fd00::1"]),
     ];
+
     for message in [
         gateway::GatewayConfig {
             drains,

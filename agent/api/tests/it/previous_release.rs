@@ -1,4 +1,5 @@
-//! The gRPC packages of this crate and of `federation-api` are compatible with those of the previous release.
+//! The gRPC packages of this crate and of `federation-api` are compatible with those of the
+//! previous release.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -13,7 +14,9 @@ use proptest::test_runner::TestRunner;
 use prost::Message;
 use prost_types::{DescriptorProto, EnumDescriptorProto};
 
-use crate::{fixtures, model, strategies};
+use crate::strategies;
+use federation_testkit::fixtures;
+use federation_testkit::protobuf::strategies as model;
 
 /// Number of messages in a fixture.
 const SAMPLES: usize = 4;
@@ -27,24 +30,29 @@ fn schema() -> BTreeSet<String> {
             .unwrap()
             .map(|entry| entry.unwrap().path())
     };
+
     // The paths are `isthmus/<package>/<version>/<file>`.
     let packages = roots
         .iter()
         .flat_map(|root| entries(Path::new(root).join("isthmus")));
     let files = packages.flat_map(entries).flat_map(entries);
     let mut lines = BTreeSet::new();
+
     for file in protox::compile(files, roots).unwrap().file {
         let package = file.package();
         describe(package, &file.message_type, &file.enum_type, &mut lines);
+
         for service in &file.service {
             for method in &service.method {
                 let mode = |is_stream| if is_stream { "stream " } else { "" };
                 let input = format!("{}{}", mode(method.client_streaming()), method.input_type());
+
                 let output = format!(
                     "{}{}",
                     mode(method.server_streaming()),
                     method.output_type()
                 );
+
                 lines.insert(format!(
                     "{package}.{}/{}({input}) {output}",
                     service.name(),
@@ -53,6 +61,7 @@ fn schema() -> BTreeSet<String> {
             }
         }
     }
+
     lines
 }
 
@@ -65,18 +74,21 @@ fn describe(
     for message in messages {
         let name = format!("{scope}.{}", message.name());
         describe(&name, &message.nested_type, &message.enum_type, lines);
+
         for field in &message.field {
             let presence = if field.oneof_index.is_some() {
                 " oneof"
             } else {
                 ""
             };
+
             let kind = format!(
                 "{:?} {:?}{}{presence}",
                 field.label(),
                 field.r#type(),
                 field.type_name()
             );
+
             lines.insert(format!(
                 "{name}.{} = {} {kind}",
                 field.name(),
@@ -84,6 +96,7 @@ fn describe(
             ));
         }
     }
+
     for kind in enums {
         lines.extend(kind.value.iter().map(|value| {
             format!(
@@ -96,7 +109,8 @@ fn describe(
     }
 }
 
-/// Converts the recorded messages to the model and back, and returns the values. `strategy` only serves to record them.
+/// Converts the recorded messages to the model and back, and returns the values. `strategy` only
+/// serves to record them.
 fn round_trip<W, M>(name: &str, strategy: impl Strategy<Value = M>) -> Vec<M>
 where
     W: Message + Default + for<'a> From<&'a M>,
@@ -109,6 +123,7 @@ where
             .flat_map(|_| encode(&strategy.new_tree(&mut runner).unwrap().current()))
             .collect()
     });
+
     let mut rest = recorded.as_slice();
     let decode = |_| M::try_from(W::decode_length_delimited(&mut rest).unwrap()).unwrap();
     let values: Vec<M> = (0..SAMPLES).map(decode).collect();
@@ -116,6 +131,7 @@ where
         values.iter().flat_map(encode).eq(recorded),
         "{name} differs from the previous release"
     );
+
     values
 }
 
@@ -128,6 +144,7 @@ fn packages_keep_all_methods_fields_and_values() {
             .flat_map(|line| format!("{line}\n").into_bytes())
             .collect()
     });
+
     let lines = str::from_utf8(&recorded).unwrap().lines();
     let missing: Vec<_> = lines.filter(|line| !current.contains(*line)).collect();
     assert!(missing.is_empty(), "removed or changed: {missing:#?}");
@@ -136,6 +153,7 @@ fn packages_keep_all_methods_fields_and_values() {
 #[test]
 fn catalog_keeps_its_encoding_and_content_hashes() {
     round_trip::<federation::Cluster, _>("grpc-clusters.bin", model::cluster());
+
     let bundles =
         round_trip::<federation::Bundle, _>("grpc-bundles.bin", model::bundle_in_rotation());
     let exports = round_trip::<federation::Export, _>("grpc-exports.bin", model::export());
@@ -143,6 +161,7 @@ fn catalog_keeps_its_encoding_and_content_hashes() {
         .iter()
         .map(ContentHash::of_bundle)
         .chain(exports.iter().map(ContentHash::of_export));
+
     fixtures::assert_unchanged(
         "grpc-content-hashes.bin",
         hashes.flat_map(ContentHash::to_vec).collect::<Vec<_>>(),
@@ -166,8 +185,10 @@ fn traffic_reports_keep_their_encoding() {
         .find(|report| !report.traffic.is_empty())
         .unwrap()
         .traffic;
+
     let request = gateway::CalledRequest::from(traffic);
     fixtures::assert_unchanged("grpc-called.bin", request.encode_to_vec());
+
     let read = TrafficReport::try_from(request).unwrap();
     assert_eq!(
         (&read.imports, &read.edges),

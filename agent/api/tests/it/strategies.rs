@@ -17,7 +17,7 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-use crate::model::{
+use federation_testkit::protobuf::strategies::{
     bundle, ip, label, port, scope, service_id, socket_address, spiffe_id, trust_domain,
 };
 
@@ -34,12 +34,14 @@ fn client_rule() -> impl Strategy<Value = ClientRule> {
             _ => Glob::Any,
         })
     };
+
     let identity = prop_oneof![
         glob().prop_map(ClientIdentity::Principal),
         glob().prop_map(ClientIdentity::Namespace),
         (label(), label())
             .prop_map(|(namespace, name)| ClientIdentity::Account { namespace, name }),
     ];
+
     let condition =
         (vec(identity, 0..3), any::<bool>()).prop_map(|(clients, is_negated)| ClientCondition {
             clients,
@@ -54,6 +56,7 @@ fn ingress_route() -> impl Strategy<Value = ExportedPort> {
         vec(vec(client_rule(), 0..3), 0..3),
     )
         .prop_map(|(deny, allow)| ClientRules { deny, allow });
+
     (
         scope(),
         any::<bool>(),
@@ -92,6 +95,7 @@ fn via() -> impl Strategy<Value = Via> {
         btree_set(spiffe_id(), 0..4).prop_map(ExpectedPeer::OneOf),
         label().prop_map(ExpectedPeer::AnyOfNamespace),
     ];
+
     let mtls = (service_port(), trust_domain(), expect).prop_map(|(port, trust_domain, expect)| {
         Via::Mtls {
             sni: port.sni(),
@@ -120,11 +124,14 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
         Just(AppProtocol::Tcp),
         Just(AppProtocol::Undeclared)
     ];
+
     let group = vec(target(), 1..4).prop_map(|targets| TargetGroup { targets });
     let listen_port = option::of(any::<NonZeroU16>());
+
     (vec(ip(), 0..=2), listen_port, app, vec(group, 0..4)).prop_map(
         |(vip, listen_port, app, groups)| {
-            let (connect_timeout, sticky) = (DEFAULT_CONNECT_TIMEOUT, app == AppProtocol::Http);
+            let connect_timeout = DEFAULT_CONNECT_TIMEOUT;
+            let sticky = app == AppProtocol::Http;
             EgressListener {
                 vip,
                 listen_port,
@@ -138,10 +145,8 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
 }
 
 fn paths() -> GatewayPaths {
-    let ([shop, south], address) = (
-        ["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap()),
-        "192.0.2.2:15443".parse().unwrap(),
-    );
+    let [shop, south] = ["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap());
+    let address = "192.0.2.2:15443".parse().unwrap();
     GatewayPaths {
         internal_addresses: ["10.0.0.1:15444".parse().unwrap()].into(),
         reverse_to: [(south.clone(), [address].into())].into(),
@@ -158,13 +163,16 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
             .map(|b| (b.trust_domain.clone(), b))
             .collect()
     });
+
     let routes = || {
         (
             btree_map(service_port(), ingress_route(), 0..4),
             btree_map(service_port(), egress_listener(), 0..4),
         )
     };
+
     let routes = (routes(), routes());
+
     (
         label(),
         trust_domain(),

@@ -52,6 +52,7 @@ impl TryFrom<String> for Glob {
         } else {
             Self::Exact(text.clone())
         };
+
         match &glob {
             // It would match nothing, and a policy that refuses would then refuse no client.
             Self::Exact(rest) | Self::Prefix(rest) | Self::Suffix(rest) if rest.contains('*') => {
@@ -91,6 +92,7 @@ mod tests {
             assert!(glob.matches(matching) && !glob.matches(other), "{text}");
             assert_eq!(String::from(glob), text);
         }
+
         for text in ["*/ns/shop/*", "a*b", "**"] {
             assert!(Glob::try_from(text.to_owned()).is_err(), "{text}");
         }

@@ -40,6 +40,7 @@ fn table() -> DnsTable {
             port(None, Protocol::Udp, 80),
         ],
     };
+
     let dual = DnsService {
         kind: DnsKind::Vip(vec![
             "240.240.0.2".parse().unwrap(),
@@ -47,6 +48,7 @@ fn table() -> DnsTable {
         ]),
         ports: vec![port(None, Protocol::Tcp, 5432)],
     };
+
     let db = DnsService {
         kind: DnsKind::Headless(BTreeSet::from([
             endpoint("west", "db-0", "10.1.0.1"),
@@ -56,6 +58,7 @@ fn table() -> DnsTable {
         ])),
         ports: vec![port(Some("pg"), Protocol::Tcp, 5432)],
     };
+
     let service = |id: &str, service| (id.parse().unwrap(), Arc::new(service));
     DnsTable {
         services: BTreeMap::from([
@@ -67,7 +70,8 @@ fn table() -> DnsTable {
 }
 
 fn show(record: &Record) -> String {
-    let (owner, kind) = (&record.name, record.record_type());
+    let owner = &record.name;
+    let kind = record.record_type();
     match &record.data {
         RData::TXT(text) => format!("{owner} {kind} {}", text.to_string().trim()),
         data => format!("{owner} {kind} {data}"),
@@ -96,7 +100,9 @@ fn query(table: Option<&DnsTable>, name: &str, kind: RecordType) -> Vec<String> 
 #[test]
 fn answers_match_the_specification() {
     use RecordType::{A, AAAA, MX, PTR, SOA, SRV, TXT};
+
     let table = table();
+
     let cases: &[(&str, RecordType, &[&str])] = &[
         // The zone itself.
         (
@@ -235,6 +241,7 @@ fn answers_match_the_specification() {
             ],
         ),
     ];
+
     for (name, kind, expected) in cases {
         assert_eq!(query(Some(&table), name, *kind), *expected, "{name} {kind}");
     }

@@ -12,11 +12,12 @@ use hickory_proto::rr::{Name, RecordType};
 
 use crate::record;
 
-/// 2^32 divided by the golden ratio. Its multiples are spread evenly, and so is every n-th of them. With round robin, two resolvers
-/// that take turns would each see only one cluster.
+/// 2^32 divided by the golden ratio. Its multiples are spread evenly, and so is every n-th of them.
+/// With round robin, two resolvers that take turns would each see only one cluster.
 const GOLDEN_STEP: u32 = 0x9E37_79B9;
 
-/// The current hosts. Clones share them. Until the first [`HostTable::set`], names in the zone get SERVFAIL.
+/// The current hosts. Clones share them. Until the first [`HostTable::set`], names in the zone get
+/// SERVFAIL.
 #[derive(Debug, Clone, Default)]
 pub struct HostTable(Arc<ArcSwapOption<Hosts>>);
 
@@ -34,7 +35,8 @@ pub(super) struct Host {
     pub(super) is_granted: bool,
     /// The clusters with a share.
     pub(super) targets: Vec<Target>,
-    /// The positions for A, AAAA and other types. They outlive the version, so that frequent updates favor no cluster.
+    /// The positions for A, AAAA and other types. They outlive the version, so that frequent
+    /// updates favor no cluster.
     positions: Arc<[AtomicU32; 3]>,
 }
 
@@ -49,9 +51,11 @@ pub(super) struct Target {
 }
 
 impl HostTable {
-    /// Replaces the hosts. The keys come from `failover::global_hosts`, and the values from `Caller::rank_host`.
+    /// Replaces the hosts. The keys come from `failover::global_hosts`, and the values from
+    /// `Caller::rank_host`.
     pub fn set(&self, ranked: BTreeMap<GlobalHost, Vec<HostTarget>>) {
         let previous = self.load();
+
         let mut hosts = Hosts::default();
         for (name, targets) in ranked {
             let is_granted = targets.iter().any(|target| target.grant.is_some());
@@ -64,11 +68,13 @@ impl HostTable {
                     .ancestors
                     .extend(ancestors.filter_map(|ancestor| ancestor.parse().ok()));
             }
+
             let before = previous.as_ref().and_then(|hosts| hosts.entries.get(&name));
             let positions = before
                 .map(|host| Arc::clone(&host.positions))
                 .unwrap_or_default();
             let targets = targets.into_iter().filter_map(Target::new).collect();
+
             hosts.entries.insert(
                 name,
                 Host {
@@ -78,6 +84,7 @@ impl HostTable {
                 },
             );
         }
+
         self.0.store(Some(Arc::new(hosts)));
     }
 
@@ -99,11 +106,13 @@ impl Host {
             RecordType::AAAA => ipv6,
             _ => other,
         };
+
         let usable = || self.targets.iter().filter(|target| is_usable(target));
         let total = usable().fold(0_u32, |total, target| total.saturating_add(target.share));
         let point = (u64::from(position.fetch_add(GOLDEN_STEP, Ordering::Relaxed))
             * u64::from(total))
             >> 32;
+
         let mut end = 0;
         usable().find(|target| {
             end += u64::from(target.share);
@@ -124,6 +133,7 @@ impl Target {
         if share == 0 {
             return None;
         }
+
         let mut alias = None;
         if ingress.addresses.is_empty() {
             let name = record::name(&format!(
@@ -135,6 +145,7 @@ impl Target {
             }
             alias = Some(name);
         }
+
         Some(Self {
             cluster,
             addresses: ingress.addresses,

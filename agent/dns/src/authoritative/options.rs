@@ -7,7 +7,8 @@ use federation_model::GlobalHost;
 
 /// The default TTL of answers, in seconds.
 pub const DEFAULT_TTL_SECONDS: u32 = 10;
-/// The default rate limit. With the default TTL, one cache needs 77 per second for three types of 256 hosts.
+/// The default rate limit. With the default TTL, one cache needs 77 per second for three types of
+/// 256 hosts.
 pub const DEFAULT_RESPONSES_PER_SECOND: u32 = 1_000;
 const MAX_TTL_SECONDS: u32 = 3_600;
 /// Maximum number of name servers, as in the root zone.
@@ -24,7 +25,8 @@ pub struct AuthoritativeOptions {
     pub name_servers: Vec<GlobalHost>,
     /// The TTL of answers, from 1 to 3,600.
     pub ttl_seconds: u32,
-    /// Maximum number of full UDP responses to each /24 or /56, for each listen address. Zero turns the limit off.
+    /// Maximum number of full UDP responses to each /24 or /56, for each listen address. Zero turns
+    /// the limit off.
     pub responses_per_second: u32,
 }
 
@@ -49,7 +51,6 @@ pub enum AuthoritativeError {
     /// An address cannot be bound.
     #[error("the name server cannot listen on {address}")]
     Bind {
-        /// The address.
         address: SocketAddr,
         /// The reason.
         #[source]
@@ -63,8 +64,8 @@ pub enum AuthoritativeError {
 impl AuthoritativeOptions {
     /// Options with the default TTL and rate limit.
     pub fn new(listen: Vec<SocketAddr>, zone: GlobalHost, name_servers: Vec<GlobalHost>) -> Self {
-        let (ttl_seconds, responses_per_second) =
-            (DEFAULT_TTL_SECONDS, DEFAULT_RESPONSES_PER_SECOND);
+        let ttl_seconds = DEFAULT_TTL_SECONDS;
+        let responses_per_second = DEFAULT_RESPONSES_PER_SECOND;
         Self {
             listen,
             zone,
@@ -89,6 +90,7 @@ impl AuthoritativeOptions {
         if listen.is_empty() {
             return Err(AuthoritativeError::NoAddress);
         }
+
         if let Some(name) = name_servers
             .iter()
             .chain([zone])
@@ -96,15 +98,18 @@ impl AuthoritativeOptions {
         {
             return Err(AuthoritativeError::Wildcard(name.clone()));
         }
+
         if !(1..=MAX_NAME_SERVERS).contains(&name_servers.len()) {
             return Err(AuthoritativeError::NameServerCount(name_servers.len()));
         }
+
         if let Some(name) = name_servers.iter().find(|name| is_in_zone(name, zone)) {
             return Err(AuthoritativeError::NameServerInZone(name.clone()));
         }
         if !(1..=MAX_TTL_SECONDS).contains(ttl_seconds) {
             return Err(AuthoritativeError::Ttl(*ttl_seconds));
         }
+
         Ok(())
     }
 }
@@ -136,6 +141,7 @@ mod tests {
             }
             .validate()
         };
+
         assert!(check("g.test", &["ns.test", "big.test"], 10).is_ok());
         assert!(matches!(
             check("*.g.test", &["ns.test"], 10),
@@ -145,10 +151,12 @@ mod tests {
             check("g.test", &[], 10),
             Err(AuthoritativeError::NameServerCount(0))
         ));
+
         assert!(matches!(
             check("g.test", &["ns.g.test"], 10),
             Err(AuthoritativeError::NameServerInZone(_))
         ));
+
         assert!(matches!(
             check("g.test", &["g.test"], 10),
             Err(AuthoritativeError::NameServerInZone(_))

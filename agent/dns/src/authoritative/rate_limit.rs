@@ -3,14 +3,16 @@
 use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Number of counters; they need 1 MiB. Prefixes with the same hash share a counter, so no query can evict or add one.
+/// Number of counters; they need 1 MiB. Prefixes with the same hash share a counter, so no query
+/// can evict or add one.
 const BUCKETS: usize = 65_536;
-/// Ports of echo, daytime, quote of the day, chargen and time. These services reply to any datagram, so a response would start a loop.
+/// Ports of echo, daytime, quote of the day, chargen and time. These services reply to any
+/// datagram, so a response would start a loop.
 const REPLYING_PORTS: [u16; 5] = [7, 13, 17, 19, 37];
 
 /// What a client gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub enum Verdict {
     /// The full response.
     Respond,
     /// A truncated response without records. A real resolver then asks over TCP.
@@ -23,7 +25,8 @@ pub(super) enum Verdict {
 #[derive(Debug)]
 pub(super) struct RateLimiter {
     per_second: u32,
-    /// Has a random key, so that a client cannot choose a prefix that shares the counter of another one.
+    /// Has a random key, so that a client cannot choose a prefix that shares the counter of another
+    /// one.
     hasher: RandomState,
     buckets: Vec<Bucket>,
 }
@@ -50,6 +53,7 @@ impl RateLimiter {
         if REPLYING_PORTS.contains(&client.port()) {
             return Verdict::Drop;
         }
+
         let index = self.hasher.hash_one(prefix(client.ip())) % BUCKETS as u64;
         let bucket = usize::try_from(index)
             .ok()
@@ -57,9 +61,11 @@ impl RateLimiter {
         let Some(bucket) = bucket else {
             return Verdict::Respond;
         };
+
         if bucket.second != second {
             *bucket = Bucket { second, queries: 0 };
         }
+
         bucket.queries += 1;
         match bucket.queries.saturating_sub(self.per_second.into()) {
             0 => Verdict::Respond,

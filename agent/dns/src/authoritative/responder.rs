@@ -4,26 +4,35 @@ use hickory_proto::op::ResponseCode;
 
 use super::hosts::HostTable;
 use super::metrics::{AuthoritativeMetrics, Outcome};
+use super::options::AuthoritativeOptions;
 use super::rate_limit::Verdict;
 use super::zone::{Answer, Zone};
 use crate::wire::{Flags, InvalidPacket, Question, Sections, Transport};
 
 /// Answers queries about the zone.
 #[derive(Debug)]
-pub(super) struct Responder {
-    pub(super) zone: Zone,
+pub struct Responder {
+    zone: Zone,
     pub(super) table: HostTable,
     pub(super) metrics: AuthoritativeMetrics,
 }
 
 impl Responder {
+    /// Answers for the zone of `options` with the hosts in `table`.
+    pub fn new(
+        options: &AuthoritativeOptions,
+        table: HostTable,
+        metrics: AuthoritativeMetrics,
+    ) -> Self {
+        Self {
+            zone: Zone::new(options),
+            table,
+            metrics,
+        }
+    }
+
     /// Handles one packet, and returns the response if there is one. Any input is safe.
-    pub(super) fn handle(
-        &self,
-        packet: &[u8],
-        transport: Transport,
-        verdict: Verdict,
-    ) -> Option<Vec<u8>> {
+    pub fn handle(&self, packet: &[u8], transport: Transport, verdict: Verdict) -> Option<Vec<u8>> {
         let (outcome, response) = self.respond(packet, transport, verdict);
         self.metrics.count_query(outcome, transport);
         response
@@ -38,12 +47,14 @@ impl Responder {
         if verdict == Verdict::Drop {
             return (Outcome::dropped, None);
         }
+
         let question = match Question::decode(packet, transport) {
             Ok(question) => question,
             Err(InvalidPacket { response: None, .. }) => return (Outcome::ignored, None),
             Err(_) if verdict == Verdict::Slip => return (Outcome::dropped, None),
             Err(InvalidPacket { response, .. }) => return (Outcome::malformed, response),
         };
+
         let (outcome, code, sections) = match question.unsupported() {
             _ if verdict == Verdict::Slip => {
                 (Outcome::slipped, ResponseCode::NoError, Sections::default())
@@ -51,6 +62,7 @@ impl Responder {
             Some(code) => (Outcome::refused, code, Sections::default()),
             None => self.answer(&question),
         };
+
         let flags = Flags {
             authoritative: !matches!(
                 outcome,
@@ -60,15 +72,18 @@ impl Responder {
             truncated: outcome == Outcome::slipped,
             echoes_dnssec_ok: true,
         };
+
         (outcome, Some(question.encode(code, sections, flags)))
     }
 
     fn answer(&self, question: &Question) -> (Outcome, ResponseCode, Sections) {
-        let (hosts, query) = (self.table.load(), question.query());
+        let hosts = self.table.load();
+        let query = question.query();
         let negative = || Sections {
             authorities: vec![self.zone.soa.clone()],
             ..Sections::default()
         };
+
         match self
             .zone
             .look_up(hosts.as_deref(), query.name(), query.query_type())
@@ -77,6 +92,7 @@ impl Responder {
                 if let Some(cluster) = cluster {
                     self.metrics.count_answer(cluster);
                 }
+
                 (
                     Outcome::answered,
                     ResponseCode::NoError,

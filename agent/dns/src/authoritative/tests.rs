@@ -1,5 +1,6 @@
 //! Questions with their answers, and properties of the shares and of arbitrary packets.
 
+mod edns;
 mod sockets;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ fn target(share: u32, addresses: &str) -> HostTarget {
             .map(parse),
         is_ready: true,
     };
+
     let grant = Some(HostGrant::default());
     HostTarget {
         cluster: parse("east"),
@@ -50,6 +52,7 @@ fn hosts() -> BTreeMap<GlobalHost, Vec<HostTarget>> {
             ..target(0, "192.0.2.66")
         }]
     };
+
     let hosts = [
         (
             "www.g.test",
@@ -87,6 +90,7 @@ fn hosts() -> BTreeMap<GlobalHost, Vec<HostTarget>> {
         ("a.b.team.g.test", vec![target(1_000, "192.0.2.9")]),
         ("www.other.test", vec![target(1_000, "192.0.2.10")]),
     ];
+
     hosts
         .into_iter()
         .map(|(host, targets)| (parse(host), targets))
@@ -99,11 +103,7 @@ fn responder(
 ) -> Responder {
     let table = HostTable::default();
     table.set(hosts);
-    Responder {
-        zone: Zone::new(options),
-        table,
-        metrics: AuthoritativeMetrics::default(),
-    }
+    Responder::new(options, table, AuthoritativeMetrics::default())
 }
 
 fn question(name: &str, kind: RecordType) -> Message {
@@ -121,7 +121,8 @@ fn exchange(responder: &Responder, query: &Message, transport: Transport) -> Mes
     Message::from_vec(&response.unwrap()).unwrap()
 }
 
-/// The data of the records, or the kind of a response without records. Checks the flags and the SOA record.
+/// The data of the records, or the kind of a response without records. Checks the flags and the SOA
+/// record.
 fn summary(response: &Message) -> String {
     let is_authoritative = matches!(
         response.response_code,
@@ -131,17 +132,20 @@ fn summary(response: &Message) -> String {
         (response.authoritative, response.recursion_available),
         (is_authoritative, false)
     );
+
     let authorities = Vec::from_iter(
         response
             .authorities
             .iter()
             .map(|it| (it.record_type(), it.ttl)),
     );
+
     let is_negative = is_authoritative && response.answers.is_empty();
     assert_eq!(
         authorities,
         Vec::from_iter(is_negative.then_some((RecordType::SOA, 10)))
     );
+
     match response.response_code {
         ResponseCode::NoError if is_negative => "NoData".to_owned(),
         ResponseCode::NoError => Vec::from_iter(
@@ -162,7 +166,9 @@ fn ask(responder: &Responder, name: &str, kind: RecordType) -> String {
 #[test]
 fn questions_get_their_answers() {
     use RecordType::{A, AAAA, ANY, AXFR, HTTPS, IXFR, NS, SOA, TXT};
+
     let responder = responder(&options(), hosts());
+
     for (name, kind, expected) in [
         (
             "g.test",
@@ -219,6 +225,7 @@ fn apex_has_addresses_but_no_alias() {
             RecordType::A,
         )
     };
+
     assert_eq!(
         ask_apex(
             "g.test",
@@ -226,6 +233,7 @@ fn apex_has_addresses_but_no_alias() {
         ),
         "192.0.2.1"
     );
+
     assert_eq!(
         ask_apex("*.test", vec![target(1_000, "192.0.2.1")]),
         "192.0.2.1"
@@ -241,7 +249,9 @@ fn response_keeps_case_and_edns() {
     let responder = responder(&options(), hosts());
     let mut query = question("wWw.G.tEsT", RecordType::A);
     assert!(exchange(&responder, &query, Transport::Udp).edns.is_none());
+
     query.edns.insert(Edns::new()).set_dnssec_ok(true);
+
     let response = exchange(&responder, &query, Transport::Udp);
     assert_eq!(response.queries[0].name().to_ascii(), "wWw.G.tEsT.");
     assert_eq!(
@@ -252,7 +262,9 @@ fn response_keeps_case_and_edns() {
         ("wWw.G.tEsT.", 10)
     );
     assert!(response.edns.unwrap().flags().dnssec_ok);
+
     query.edns.insert(Edns::new()).set_version(1);
+
     // BADVERS and BADSIG have the same number.
     assert_eq!(
         u16::from(exchange(&responder, &query, Transport::Udp).response_code),
@@ -269,6 +281,7 @@ fn other_classes_and_operations_are_rejected() {
         summary(&exchange(&responder, &query, Transport::Udp)),
         "Refused"
     );
+
     query.metadata.op_code = OpCode::Update;
     assert_eq!(
         summary(&exchange(&responder, &query, Transport::Udp)),
@@ -281,6 +294,7 @@ fn large_response_is_truncated_only_over_udp() {
     let name_servers = (0..13)
         .map(|n| parse(&format!("{}{n}.test", "n".repeat(60))))
         .collect();
+
     let responder = responder(
         &AuthoritativeOptions {
             name_servers,
@@ -288,6 +302,7 @@ fn large_response_is_truncated_only_over_udp() {
         },
         hosts(),
     );
+
     let query = question("g.test", RecordType::NS);
     let packet = responder
         .handle(&query.to_vec().unwrap(), Transport::Udp, Verdict::Respond)
@@ -337,6 +352,7 @@ fn packets() -> impl Strategy<Value = Vec<u8>> {
             packet
         },
     );
+
     prop_oneof![1 => vec(any::<u8>(), 0..600), 4 => changed]
 }
 

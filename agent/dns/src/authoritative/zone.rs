@@ -45,21 +45,25 @@ impl Zone {
     pub(super) fn new(options: &AuthoritativeOptions) -> Self {
         let to_name = |host: &GlobalHost| record::name(&format!("{host}."));
         let apex = to_name(&options.zone);
+
         // Sorted, so that all clusters have the same SOA record.
         let names = Vec::from_iter(
             BTreeSet::from_iter(&options.name_servers)
                 .into_iter()
                 .map(to_name),
         );
+
         let primary = names.first().unwrap_or(&apex).clone();
         let contact = apex
             .prepend_label("hostmaster")
             .unwrap_or_else(|_| apex.clone());
         let negative_ttl = options.ttl_seconds.min(MAX_NEGATIVE_TTL_SECONDS);
+
         // The serial is constant: zone transfers are refused.
         let soa = SOA::new(primary, contact, 1, 7_200, 1_800, 86_400, negative_ttl);
         let to_record =
             |name| Record::from_rdata(apex.clone(), NS_TTL_SECONDS, RData::NS(NS(name)));
+
         Self {
             name_servers: names.into_iter().map(to_record).collect(),
             soa: Record::from_rdata(apex.clone(), negative_ttl, RData::SOA(soa)),
@@ -81,6 +85,7 @@ impl Zone {
         let Some(hosts) = hosts else {
             return Answer::Unavailable;
         };
+
         if *name == self.apex {
             match kind {
                 RecordType::SOA | RecordType::ANY => {
@@ -91,11 +96,15 @@ impl Zone {
                 _ => return Answer::NoData,
             }
         }
+
         let Some(key) = to_host(name) else {
             return Answer::NxDomain;
         };
-        // NXDOMAIN would tell a resolver that minimizes names that nothing exists below this one (RFC 8020).
+
+        // NXDOMAIN would tell a resolver that minimizes names that nothing exists below this one
+        // (RFC 8020).
         let is_ancestor = hosts.ancestors.contains(&key);
+
         match key.find_in(&hosts.entries) {
             Some((_, host)) if !host.targets.is_empty() => self.answer(host, name, kind),
             Some((pattern, host)) if host.is_granted && (*pattern == key || !is_ancestor) => {
@@ -113,18 +122,22 @@ impl Zone {
             IpAddr::V6(_) => kind == RecordType::AAAA,
         };
         let has_only_aliases = host.targets.iter().all(|target| target.alias.is_some());
+
         // A CNAME cannot stand beside the SOA record.
         let is_apex = *name == self.apex;
         if is_apex && has_only_aliases {
             return Answer::Unavailable;
         }
-        // Resolvers use a cached CNAME for all types, so a query for another type must not replace the addresses of other clusters.
+
+        // Resolvers use a cached CNAME for all types, so a query for another type must not replace
+        // the addresses of other clusters.
         let allows_alias =
             !is_apex && (has_only_aliases || matches!(kind, RecordType::A | RecordType::AAAA));
         let is_usable = |target: &Target| match target.alias {
             Some(_) => allows_alias,
             None => target.addresses.iter().any(|address| is_asked(&address)),
         };
+
         match host.select(kind, is_usable) {
             Some(Target {
                 cluster,
@@ -156,7 +169,8 @@ impl Zone {
     }
 }
 
-/// The name as a host. Only wildcards cover a name with a label that a host cannot have, so `_a.b.example.com` becomes `*.b.example.com`.
+/// The name as a host. Only wildcards cover a name with a label that a host cannot have, so
+/// `_a.b.example.com` becomes `*.b.example.com`.
 fn to_host(name: &Name) -> Option<GlobalHost> {
     let mut labels = Vec::new();
     for label in name.iter().rev() {
@@ -167,6 +181,7 @@ fn to_host(name: &Name) -> Option<GlobalHost> {
         }
         labels.push(label);
     }
+
     labels.reverse();
     labels.join(".").parse().ok()
 }

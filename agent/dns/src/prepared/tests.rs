@@ -16,6 +16,7 @@ fn table(addresses: u8) -> DnsTable {
         hostname: format!("db-{n}"),
         address: [10, 0, 0, n].into(),
     };
+
     let kind = DnsKind::Headless((1..=addresses).map(endpoint).collect());
     let service = DnsService {
         kind,
@@ -32,6 +33,7 @@ fn query(id: u16, options: &[EdnsOption]) -> Vec<u8> {
         Name::from_ascii("db.data.svc.clusterset.local.").unwrap(),
         RecordType::A,
     ));
+
     let mut edns = Edns::new();
     options
         .iter()
@@ -45,6 +47,7 @@ fn ask(responses: &mut PreparedResponses, packet: &[u8]) -> (u16, Vec<String>) {
     let (Action::Reply(response) | Action::Answer(response, _)) = responses.handle(packet) else {
         panic!("no response")
     };
+
     let response = Message::from_vec(&response).unwrap();
     (
         response.metadata.id,
@@ -65,9 +68,11 @@ fn responses_are_reused_until_the_table_changes() {
         metrics: metrics.clone(),
         forwards: false,
     };
+
     let mut responses = PreparedResponses::new(responder);
     ask(&mut responses, &query(1, &[]));
     assert_eq!(responses.responses.len(), 0, "SERVFAIL is not kept");
+
     for count in [3, 2, 1] {
         shared.set(table(count));
         let mut first = BTreeSet::new();
@@ -76,6 +81,7 @@ fn responses_are_reused_until_the_table_changes() {
             assert_eq!((answered, addresses.len()), (id, usize::from(count)));
             first.extend(addresses.into_iter().next());
         }
+
         assert_eq!(
             first.len(),
             usize::from(count),
@@ -83,10 +89,12 @@ fn responses_are_reused_until_the_table_changes() {
         );
         assert_eq!(responses.responses.len(), 1);
     }
+
     assert_eq!(
         metrics.responses(Zone::clusterset, hickory_proto::op::ResponseCode::NoError),
         6
     );
+
     // A cookie makes the query unique.
     ask(
         &mut responses,

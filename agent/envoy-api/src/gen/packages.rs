@@ -255,6 +255,15 @@ pub mod envoy {
                 }
             }
         }
+        pub mod rbac {
+            pub mod principals {
+                pub mod mtls_authenticated {
+                    pub mod v3 {
+                        include!("envoy.extensions.rbac.principals.mtls_authenticated.v3.rs");
+                    }
+                }
+            }
+        }
         pub mod retry {
             pub mod host {
                 pub mod previous_hosts {

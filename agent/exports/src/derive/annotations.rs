@@ -1,7 +1,8 @@
 //! The `isthmus.dev/` annotations of a ServiceExport.
 //!
-//! The letter case of modes and clusters does not matter. Unknown annotations with this prefix, and these names as labels or on
-//! the Service, are errors: a misspelt or misplaced scope must not export a service to all clusters. A wrong capacity is only a warning.
+//! The letter case of modes and clusters does not matter. Unknown annotations with this prefix, and
+//! these names as labels or on the Service, are errors: a misspelt or misplaced scope must not
+//! export a service to all clusters. A wrong capacity is only a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +15,22 @@ use super::{ClusterFacts, invalid_field, shorten};
 use crate::local::InvalidExport;
 
 const PREFIX: &str = "isthmus.dev/";
-/// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each endpoint that has one, else the gateway.
+/// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each
+/// endpoint that has one, else the gateway.
 const MTLS: &str = "isthmus.dev/mtls";
 /// The clusters that import the service, separated by commas. Default: all.
 const SCOPE: &str = "isthmus.dev/scope";
-/// The SPIFFE ids that clients accept from the endpoints, with `EndToEnd`. Default: any workload of the namespace.
+/// The SPIFFE ids that clients accept from the endpoints, with `EndToEnd`. Default: any workload of
+/// the namespace.
 const IDENTITIES: &str = "isthmus.dev/identities";
-/// `v2`: endpoints receive the address and identity of each client in a PROXY protocol header. Implies the mTLS mode `Gateway`.
+/// `v2`: endpoints receive the address and identity of each client in a PROXY protocol header.
+/// Implies the mTLS mode `Gateway`.
 const PROXY_PROTOCOL: &str = "isthmus.dev/proxy-protocol";
-/// The labels of pods that other clusters receive, separated by commas, or `-` for none. Default: all.
+/// The labels of pods that other clusters receive, separated by commas, or `-` for none. Default:
+/// all.
 const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
-/// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills over to other clusters.
+/// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills
+/// over to other clusters.
 const CAPACITY: &str = "isthmus.dev/capacity";
 const KNOWN: [&str; 5] = [MTLS, SCOPE, IDENTITIES, PROXY_PROTOCOL, ENDPOINT_LABELS];
 
@@ -52,16 +58,19 @@ pub(super) fn parse(
         let problem = format!("unknown annotation; use {}, {CAPACITY}", KNOWN.join(", "));
         return Err(invalid_annotation(&shorten(other), problem));
     }
+
     let mtls = mtls(annotations, facts)?;
     let proxy_protocol = proxy_protocol(annotations.get(PROXY_PROTOCOL), &mtls)?;
     let labels = annotations
         .get(ENDPOINT_LABELS)
         .map(|text| parse_list(ENDPOINT_LABELS, text))
         .transpose()?;
+
     Ok(ExportOptions {
         scope: scope(annotations.get(SCOPE))?,
         mtls,
-        // Only a gateway that terminates mTLS writes the PROXY header. Otherwise, the client could write its own.
+        // Only a gateway that terminates mTLS writes the PROXY header. Otherwise, the client could
+        // write its own.
         is_mtls_automatic: !annotations.contains_key(MTLS) && !proxy_protocol,
         proxy_protocol,
         // No label has the name `-`.
@@ -69,7 +78,8 @@ pub(super) fn parse(
     })
 }
 
-/// The capacity of one endpoint of `derived`, or a warning that says why the annotation has no effect.
+/// The capacity of one endpoint of `derived`, or a warning that says why the annotation has no
+/// effect.
 pub(super) fn capacity(
     export: &ServiceExport,
     service: &Service,
@@ -85,21 +95,26 @@ pub(super) fn capacity(
         {
             return Err(ignored("it must be an annotation of the ServiceExport"));
         }
+
         return Ok(None);
     };
+
     let rate = text
         .parse()
         .map_err(|error| ignored(&format!("{:?} is invalid, {error}", shorten(text))))?;
+
     if derived.kind == ExportKind::Headless {
         return Err(ignored(
             "the clients of a headless service select its endpoints themselves",
         ));
     }
+
     if derived.session_affinity.is_client_ip() {
         return Err(ignored(
             "with sessionAffinity ClientIP, clients keep their endpoints",
         ));
     }
+
     Ok(Some(rate))
 }
 
@@ -111,6 +126,7 @@ fn check_places(export: &ServiceExport, service: &Service) -> Result<(), Invalid
             "must be an annotation",
         ));
     }
+
     let metadata = &service.metadata;
     for (kind, entries) in [
         ("annotations", &metadata.annotations),
@@ -128,6 +144,7 @@ fn check_places(export: &ServiceExport, service: &Service) -> Result<(), Invalid
             ));
         }
     }
+
     Ok(())
 }
 
@@ -135,6 +152,7 @@ fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
     let Some(text) = value else {
         return Ok(ExportScope::All);
     };
+
     let mut clusters = BTreeSet::new();
     for name in parse_list(SCOPE, text)? {
         clusters.insert(
@@ -143,6 +161,7 @@ fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
                 .map_err(|problem| invalid_annotation(SCOPE, problem))?,
         );
     }
+
     Ok(ExportScope::Clusters(clusters))
 }
 
@@ -151,6 +170,7 @@ fn mtls(
     facts: &ClusterFacts,
 ) -> Result<MtlsMode, InvalidExport> {
     let identities = annotations.get(IDENTITIES);
+
     match annotations
         .get(MTLS)
         .map(|mode| mode.trim().to_lowercase())
@@ -175,22 +195,26 @@ fn proxy_protocol(value: Option<&String>, mtls: &MtlsMode) -> Result<bool, Inval
     let Some(version) = value else {
         return Ok(false);
     };
+
     if !version.trim().eq_ignore_ascii_case("v2") {
         return Err(invalid_annotation(
             PROXY_PROTOCOL,
             format!("{:?} is not v2", shorten(version)),
         ));
     }
+
     if mtls.is_end_to_end() {
         return Err(invalid_annotation(
             PROXY_PROTOCOL,
             format!("requires {MTLS}: Gateway"),
         ));
     }
+
     Ok(true)
 }
 
-/// Identities of other trust domains are rejected: clients also check the trust domain, so they could never match.
+/// Identities of other trust domains are rejected: clients also check the trust domain, so they
+/// could never match.
 fn parse_identities(
     value: Option<&String>,
     facts: &ClusterFacts,
@@ -198,6 +222,7 @@ fn parse_identities(
     let Some(text) = value else {
         return Ok(BTreeSet::new());
     };
+
     let mut identities = BTreeSet::new();
     for name in parse_list(IDENTITIES, text)? {
         let id: SpiffeId = name.parse().map_err(|problem| {
@@ -210,12 +235,15 @@ fn parse_identities(
             );
             return Err(invalid_annotation(IDENTITIES, problem));
         }
+
         identities.insert(id);
     }
+
     Ok(identities)
 }
 
-/// Splits a comma-separated list. An empty list is rejected, because it could mean "none" as well as "all".
+/// Splits a comma-separated list. An empty list is rejected, because it could mean "none" as well
+/// as "all".
 fn parse_list<'a>(annotation: &str, text: &'a str) -> Result<Vec<&'a str>, InvalidExport> {
     let names: Vec<&str> = text.split(',').map(str::trim).take(MAX_NAMES + 1).collect();
     if names.len() > MAX_NAMES {
@@ -224,10 +252,12 @@ fn parse_list<'a>(annotation: &str, text: &'a str) -> Result<Vec<&'a str>, Inval
             format!("has more than {MAX_NAMES} entries"),
         ));
     }
+
     if names.iter().any(|name| name.is_empty()) {
         let problem = "has an empty entry; remove the annotation to use the default";
         return Err(invalid_annotation(annotation, problem));
     }
+
     Ok(names)
 }
 

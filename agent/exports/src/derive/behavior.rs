@@ -22,6 +22,7 @@ pub(super) fn session_affinity(spec: &ServiceSpec) -> Result<SessionAffinity, In
                 .session_affinity_config
                 .as_ref()
                 .and_then(|c| c.client_ip.as_ref()?.timeout_seconds);
+
             let seconds = given.unwrap_or(DEFAULT_AFFINITY_SECONDS);
             match u32::try_from(seconds) {
                 Ok(timeout_seconds) if (1..=MAX_AFFINITY_SECONDS).contains(&seconds) => {
@@ -62,10 +63,12 @@ pub(super) fn traffic_distribution(spec: &ServiceSpec) -> Result<Option<String>,
     else {
         return Ok(None);
     };
+
     if text.len() > MAX_TRAFFIC_DISTRIBUTION || !text.chars().all(|c| c.is_ascii_graphic()) {
         let problem = format!("{:?} is not a traffic distribution", shorten(text));
         return Err(invalid_field("spec.trafficDistribution", problem));
     }
+
     Ok(Some(text.to_owned()))
 }
 

@@ -1,5 +1,5 @@
-//! [`derive_local_view`](super::derive_local_view) with a cache: an export is derived again only if one of its objects
-//! changed, which is found by comparing pointers.
+//! [`derive_local_view`](super::derive_local_view) with a cache: an export is derived again only if
+//! one of its objects changed, which is found by comparing pointers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use super::annotations::ExportOptions;
 use super::{ClusterFacts, DerivedExport, DrainedZones, derive_export};
 use crate::local::{InvalidExport, LocalExport, LocalView};
 
-/// Builds successive views. Unchanged exports keep their pointer. Exports also record when their endpoints failed and
-/// recovered.
+/// Builds successive views. Unchanged exports keep their pointer. Exports also record when their
+/// endpoints failed and recovered.
 #[derive(Debug)]
 pub struct LocalViewBuilder {
     /// The zones whose endpoints count as not ready.
@@ -36,7 +36,8 @@ struct CachedExport {
     warning: Option<String>,
 }
 
-/// The objects that one export is derived from. They are held, so that no other object can get the same address.
+/// The objects that one export is derived from. They are held, so that no other object can get the
+/// same address.
 #[derive(Debug)]
 pub(super) struct ExportObjects {
     pub(super) export: Arc<ServiceExport>,
@@ -59,6 +60,7 @@ impl LocalViewBuilder {
     /// Derives the view from `objects`. `now` is the clusterset's time.
     pub fn build(&mut self, objects: &LocalObjects, now: UnixMillis) -> LocalView {
         let mut view = LocalView::default();
+
         let mut before = std::mem::take(&mut self.derived);
         for (id, export) in &objects.exports {
             let export_objects = ExportObjects::new(id, export, objects, &self.drained);
@@ -66,10 +68,12 @@ impl LocalViewBuilder {
                 Some(derived) if derived.objects.same_pointers(&export_objects) => derived,
                 other => self.derive(id, export_objects, other, now),
             };
+
             match &derived.result {
                 Ok(export) => drop(view.exports.insert(id.clone(), Arc::clone(export))),
                 Err(reason) => drop(view.invalid.insert(id.clone(), reason.clone())),
             }
+
             for pod in derived
                 .pods
                 .iter()
@@ -78,14 +82,18 @@ impl LocalViewBuilder {
                 view.exports
                     .insert(pod.export.service.clone(), Arc::clone(pod));
             }
+
             if let Some(error) = &derived.error {
                 view.invalid.insert(id.clone(), error.clone());
             }
+
             if let Some(warning) = &derived.warning {
                 view.warnings.insert(id.clone(), warning.clone());
             }
+
             self.derived.insert(id.clone(), derived);
         }
+
         view
     }
 
@@ -98,6 +106,7 @@ impl LocalViewBuilder {
     ) -> CachedExport {
         let last_options = before.as_ref().and_then(|before| before.options.clone());
         let derived = derive_export(id, &objects, &self.facts, last_options.as_ref());
+
         let (mut result, pods, options, error, warning) = match derived {
             Ok(DerivedExport {
                 export,
@@ -114,6 +123,7 @@ impl LocalViewBuilder {
             ),
             Err(reason) => (Err(reason), Vec::new(), last_options, None, None),
         };
+
         if let (
             Ok(LocalExport { export, .. }),
             Some(CachedExport {
@@ -121,17 +131,21 @@ impl LocalViewBuilder {
             }),
         ) = (&mut result, &before)
         {
-            let (before, ready) = (&before.export, export.ready());
+            let before = &before.export;
+            let ready = export.ready();
             Arc::make_mut(export).recovery =
                 before
                     .recovery
                     .observe_endpoints(before.ready(), ready, now);
         }
+
         let result = result.map(Arc::new);
+
         // An irrelevant change of an object keeps the old pointer.
         let unchanged = before
             .map(|derived| derived.result)
             .filter(|before| *before == result);
+
         CachedExport {
             objects,
             result: unchanged.unwrap_or(result),
@@ -168,6 +182,7 @@ impl ExportObjects {
             slices,
             drained,
         } = self;
+
         Arc::ptr_eq(export, &other.export)
             && *namespace_exists == other.namespace_exists
             && same_pointer(service.as_ref(), other.service.as_ref())

@@ -56,8 +56,8 @@ pub(super) enum Usable {
     All,
 }
 
-/// Parses the slices in the order of their names. Slices with FQDNs are skipped, because they have no IP address. The backends
-/// are those for `protocol`.
+/// Parses the slices in the order of their names. Slices with FQDNs are skipped, because they have
+/// no IP address. The backends are those for `protocol`.
 pub(super) fn parse(
     slices: Option<&Slices>,
     service_ports: &[ServicePort],
@@ -67,12 +67,14 @@ pub(super) fn parse(
     protocol: Protocol,
 ) -> Result<ServiceEndpoints, InvalidExport> {
     let mut endpoints: BTreeMap<EndpointKey, Found> = BTreeMap::new();
+
     let mut unused = None;
     for (name, slice) in slices.into_iter().flatten() {
         let has_endpoints = slice
             .endpoints
             .as_ref()
             .is_some_and(|endpoints| !endpoints.is_empty());
+
         let mut skip = |reason: &str| {
             if has_endpoints {
                 unused = Some(format!("EndpointSlice {name} {reason}"));
@@ -82,11 +84,13 @@ pub(super) fn parse(
             skip("has host names instead of IP addresses");
             continue;
         }
+
         let matched = matched_ports(name, slice, service_ports)?;
         if matched.is_empty() && !service_ports.is_empty() {
             skip("has no port with the name and protocol of a port of the Service");
             continue;
         }
+
         for (index, given) in slice.endpoints.iter().flatten().enumerate() {
             let endpoint = parse_endpoint(name, index, given, default_zone)?;
             let state = match &given.conditions {
@@ -96,6 +100,7 @@ pub(super) fn parse(
                 }
                 _ => EndpointState::NotReady,
             };
+
             let key = (endpoint.address, matched.clone());
             let found = endpoints.entry(key).or_insert_with(|| Found {
                 pod: pod_of(given),
@@ -104,6 +109,7 @@ pub(super) fn parse(
             });
             found.state = found.state.min(state);
         }
+
         if endpoints.len() > MAX_ENDPOINTS {
             return Err(invalid_field(
                 "EndpointSlices",
@@ -111,18 +117,22 @@ pub(super) fn parse(
             ));
         }
     }
+
     let withheld = withhold(&mut endpoints, drained);
     let has_ready = endpoints
         .values()
         .any(|found| found.state == EndpointState::Ready);
+
     let serving = if usable == Usable::ReadyOrServing && !has_ready {
         EndpointState::Terminating
     } else {
         EndpointState::Ready
     };
+
     endpoints
         .values_mut()
         .for_each(|found| found.endpoint.ready = found.state == serving);
+
     let unused = if endpoints.is_empty() { unused } else { None };
     Ok(ServiceEndpoints {
         withheld,
@@ -147,6 +157,7 @@ fn withhold(
                 zone,
                 affected.iter().map(|it| EndpointId::of(&it.pod)).collect(),
             );
+
             for found in affected
                 .into_iter()
                 .filter(|it| !remaining.contains(&EndpointId::of(&it.pod)))
@@ -156,6 +167,7 @@ fn withhold(
             }
         }
     }
+
     withheld
 }
 
@@ -164,9 +176,11 @@ fn summarize(
     protocol: Protocol,
 ) -> Result<ServiceEndpoints, InvalidExport> {
     let mut backends = BTreeMap::new();
+
     // A dual-stack pod has an endpoint for each IP family, and counts once.
     let mut pods: BTreeMap<(Option<Zone>, String), bool> = BTreeMap::new();
     let mut endpoints = BTreeSet::new();
+
     for (
         (address, ports),
         Found {
@@ -178,6 +192,7 @@ fn summarize(
     {
         let id = EndpointId::of(&pod);
         *pods.entry((endpoint.zone.clone(), pod)).or_default() |= endpoint.ready;
+
         for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol)
         {
             let address = SocketAddr::new(address, target.get());
@@ -187,6 +202,7 @@ fn summarize(
                 hostname,
                 ..
             } = endpoint.clone();
+
             let backend = backends.entry((port, address)).or_insert(LocalEndpoint {
                 port,
                 address,
@@ -196,22 +212,28 @@ fn summarize(
                 state,
                 hostname,
             });
-            (backend.ready, backend.state) = (backend.ready || ready, backend.state.min(state));
+
+            backend.ready = backend.ready || ready;
+            backend.state = backend.state.min(state);
         }
+
         endpoints.insert(endpoint);
     }
+
     let mut localities: BTreeMap<Option<Zone>, (u32, u32)> = BTreeMap::new();
     for ((zone, _), is_ready) in pods {
         let (ready, total) = localities.entry(zone).or_default();
         *ready += u32::from(is_ready);
         *total += 1;
     }
+
     if localities.len() > MAX_LOCALITIES {
         return Err(invalid_field(
             "EndpointSlices",
             format!("more than {MAX_LOCALITIES} zones"),
         ));
     }
+
     Ok(ServiceEndpoints {
         backends: backends.into_values().collect(),
         localities: localities
@@ -223,8 +245,9 @@ fn summarize(
     })
 }
 
-/// Matches the ports of a slice with those of the Service, by name and protocol. Slice ports without a number mean "all
-/// ports" (discovery/v1) and are skipped, because they name no target port.
+/// Matches the ports of a slice with those of the Service, by name and protocol. Slice ports
+/// without a number mean "all ports" (discovery/v1) and are skipped, because they name no target
+/// port.
 fn matched_ports(
     name: &str,
     slice: &EndpointSlice,
@@ -243,9 +266,11 @@ fn matched_ports(
                     format!("{number} is not a port number from 1 to 65535"),
                 )
             })?;
+
         let protocol = ports::protocol(port.protocol.as_deref())
             .map_err(|problem| invalid_field(path("protocol"), problem))?;
         let own = port.name.as_deref().filter(|text| !text.is_empty());
+
         for service_port in service_ports {
             let wanted = service_port.name.as_ref().map(PortName::as_str);
             if wanted == own && service_port.protocol == protocol {
@@ -257,6 +282,7 @@ fn matched_ports(
             }
         }
     }
+
     Ok(matched.into_iter().collect())
 }
 
@@ -277,17 +303,21 @@ fn parse_endpoint(
     default_zone: Option<&Zone>,
 ) -> Result<Endpoint, InvalidExport> {
     let path = |leaf: &str| format!("EndpointSlice {slice}: endpoints[{index}].{leaf}");
-    // All addresses of an endpoint belong to the same pod; clients use the first (discovery/v1 Endpoint).
+
+    // All addresses of an endpoint belong to the same pod; clients use the first (discovery/v1
+    // Endpoint).
     let text = given
         .addresses
         .first()
         .ok_or_else(|| invalid_field(path("addresses"), "has no address"))?;
+
     let address: IpAddr = text.parse().map_err(|_| {
         invalid_field(
             path("addresses[0]"),
             format!("{:?} is not an IP address", shorten(text)),
         )
     })?;
+
     let zone = match given.zone.as_deref() {
         None | Some("") => default_zone.cloned(),
         Some(zone) => Some(
@@ -295,6 +325,7 @@ fn parse_endpoint(
                 .map_err(|error| invalid_field(path("zone"), error))?,
         ),
     };
+
     let hostname = match given.hostname.as_deref() {
         None | Some("") => None,
         Some(hostname) => Some(
@@ -303,12 +334,14 @@ fn parse_endpoint(
                 .map_err(|error| invalid_field(path("hostname"), error))?,
         ),
     };
+
     // "A nil value should be interpreted as true" (discovery/v1 EndpointConditions).
     let ready = given
         .conditions
         .as_ref()
         .and_then(|c| c.ready)
         .unwrap_or(true);
+
     Ok(Endpoint {
         address,
         hostname,

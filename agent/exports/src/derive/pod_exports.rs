@@ -1,5 +1,5 @@
-//! Makes the pods of a StatefulSet reachable from other networks. Each one is exported as a service of its own, and so gets a VIP
-//! that outlasts the pod and leads through the gateways.
+//! Makes the pods of a StatefulSet reachable from other networks. Each one is exported as a service
+//! of its own, and so gets a VIP that outlasts the pod and leads through the gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use federation_model::{Export, ExportKind, PortName, ServiceId, ServiceName};
 use super::DrainedZones;
 use crate::local::{LocalEndpoint, LocalExport};
 
-/// Maximum number of pods with a VIP in one export. Each takes a Service and a port of the gateways in every cluster.
+/// Maximum number of pods with a VIP in one export. Each takes a Service and a port of the gateways
+/// in every cluster.
 const MAX_PODS: usize = 100;
 /// The part of a hostname that fits into the name of its service.
 const MAX_HOSTNAME: usize = 46;
@@ -22,15 +23,18 @@ pub(super) fn split(headless: &mut LocalExport, drained: &DrainedZones) -> Vec<L
     if export.kind != ExportKind::Headless || !export.visible_to_other_clusters() {
         return Vec::new();
     }
+
     let backends = headless.backends.iter().chain(&headless.udp_backends);
     let hostnames: BTreeSet<&PortName> = backends
         .filter_map(|backend| backend.hostname.as_ref())
         .collect();
+
     let pods: BTreeMap<PortName, LocalExport> = hostnames
         .into_iter()
         .take(MAX_PODS)
         .filter_map(|hostname| Some((hostname.clone(), pod_export(headless, hostname, drained)?)))
         .collect();
+
     for endpoint in &mut Arc::make_mut(&mut headless.export).endpoints {
         let pod = endpoint
             .hostname
@@ -38,6 +42,7 @@ pub(super) fn split(headless: &mut LocalExport, drained: &DrainedZones) -> Vec<L
             .and_then(|hostname| pods.get(hostname));
         endpoint.vip_service = pod.map(|pod| pod.export.service.name.clone());
     }
+
     pods.into_values().collect()
 }
 
@@ -48,23 +53,30 @@ fn pod_export(
 ) -> Option<LocalExport> {
     // Like the address of a pod, its VIP also works while the pod is not ready. Only DNS omits it.
     // A completed drain of its zone ends that, as a drain of the cluster does.
-    let serve = |backend: &LocalEndpoint| match drained.is_complete(backend.zone.as_ref()) {
-        true => backend.clone(),
-        false => LocalEndpoint {
-            ready: true,
-            state: EndpointState::Ready,
-            ..backend.clone()
-        },
+    let serve = |backend: &LocalEndpoint| {
+        if drained.is_complete(backend.zone.as_ref()) {
+            backend.clone()
+        } else {
+            LocalEndpoint {
+                ready: true,
+                state: EndpointState::Ready,
+                ..backend.clone()
+            }
+        }
     };
+
     let of_pod = |backends: &[LocalEndpoint]| -> Vec<LocalEndpoint> {
         let backends = backends
             .iter()
             .filter(|backend| backend.hostname.as_ref() == Some(hostname));
         backends.map(serve).collect()
     };
-    let (backends, udp_backends) = (of_pod(&headless.backends), of_pod(&headless.udp_backends));
+
+    let backends = of_pod(&headless.backends);
+    let udp_backends = of_pod(&headless.udp_backends);
     let zone = backends.iter().chain(&udp_backends).next()?.zone.clone();
     let parent = headless.export.as_ref();
+
     let export = Export {
         service: ServiceId {
             namespace: parent.service.namespace.clone(),
@@ -88,6 +100,7 @@ fn pod_export(
         endpoints: Vec::new(),
         ..parent.clone()
     };
+
     Some(LocalExport {
         export: export.into(),
         backends,
@@ -103,6 +116,7 @@ fn service_name(headless: &Export, hostname: &PortName) -> Option<ServiceName> {
         headless.service.name.as_str(),
         hostname.as_str(),
     ]);
+
     format!(
         "pod-{:.MAX_HOSTNAME$}-{:012x}",
         hostname.as_str(),

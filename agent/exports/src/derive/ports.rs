@@ -13,8 +13,8 @@ use crate::local::InvalidExport;
 /// Maximum length of `appProtocol` in bytes: an IANA service name or a qualified name (KEP-2528).
 const MAX_APP_PROTOCOL: usize = 253 + 1 + 63;
 
-/// Parses and checks `spec.ports`. Names are unique, and required if there are several ports. Pairs of protocol and
-/// number are unique. Only a headless Service may have no ports.
+/// Parses and checks `spec.ports`. Names are unique, and required if there are several ports. Pairs
+/// of protocol and number are unique. Only a headless Service may have no ports.
 pub(super) fn ports(
     spec: &ServiceSpec,
     kind: ExportKind,
@@ -26,21 +26,25 @@ pub(super) fn ports(
             "a Service with a cluster IP needs at least one port",
         ));
     }
+
     if given.len() > MAX_PORTS {
         return Err(invalid_field(
             "spec.ports",
             format!("{} ports, at most {MAX_PORTS} are allowed", given.len()),
         ));
     }
+
     let mut names = BTreeSet::new();
     let mut numbers = BTreeSet::new();
     let mut ports = Vec::with_capacity(given.len());
+
     for (index, port) in given.iter().enumerate() {
         let parsed = parse_port(index, port)?;
         if given.len() > 1 && parsed.name.is_none() {
             let problem = "is required if there are several ports";
             return Err(invalid_field(format!("spec.ports[{index}].name"), problem));
         }
+
         if let Some(name) = &parsed.name
             && !names.insert(name.clone())
         {
@@ -49,12 +53,15 @@ pub(super) fn ports(
                 format!("{name} is used by two ports"),
             ));
         }
+
         if !numbers.insert((parsed.protocol, parsed.port)) {
             let problem = format!("{} is used twice for the same protocol", parsed.port);
             return Err(invalid_field(format!("spec.ports[{index}].port"), problem));
         }
+
         ports.push(parsed);
     }
+
     Ok(ports)
 }
 
@@ -67,8 +74,10 @@ fn parse_port(index: usize, port: &KubePort) -> Result<ServicePort, InvalidExpor
             format!("{} is not a port number from 1 to 65535", port.port),
         )
     })?;
+
     let protocol = protocol(port.protocol.as_deref())
         .map_err(|problem| invalid_field(path("protocol"), problem))?;
+
     let name = match port.name.as_deref() {
         None | Some("") => None,
         Some(name) => Some(
@@ -76,6 +85,7 @@ fn parse_port(index: usize, port: &KubePort) -> Result<ServicePort, InvalidExpor
                 .map_err(|error| invalid_field(path("name"), error))?,
         ),
     };
+
     let app_protocol = port.app_protocol.clone().filter(|text| !text.is_empty());
     if let Some(text) = &app_protocol
         && (text.len() > MAX_APP_PROTOCOL || !text.chars().all(|c| c.is_ascii_graphic()))
@@ -83,6 +93,7 @@ fn parse_port(index: usize, port: &KubePort) -> Result<ServicePort, InvalidExpor
         let problem = format!("{:?} is not an application protocol", shorten(text));
         return Err(invalid_field(path("appProtocol"), problem));
     }
+
     Ok(ServicePort {
         name,
         protocol,

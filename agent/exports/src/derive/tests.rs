@@ -1,5 +1,7 @@
 //! Invalid objects: each is reported by field, and does not affect a valid export beside it.
 
+mod endpoints;
+
 use std::sync::Arc;
 
 use agent_objects::ServiceExport;
@@ -37,6 +39,7 @@ fn add(objects: &mut LocalObjects, name: &str, spec: Value, annotations: Value) 
     let good = slice(json!({"port": 8080}), json!({"addresses": ["10.0.0.1"]}));
     Arc::make_mut(objects.slices.entry(id(name)).or_default())
         .insert(format!("{name}-1"), Arc::new(good));
+
     let annotations = serde_json::from_value(annotations).unwrap();
     objects.exports.insert(
         id(name),
@@ -72,6 +75,7 @@ fn invalid_service_reports_field() {
     let many: Vec<Value> = (1..=129)
         .map(|n| json!({"name": format!("p{n}"), "port": n}))
         .collect();
+
     let cases = [
         (
             json!({"ports": [{"port": 0}]}),
@@ -145,6 +149,7 @@ fn invalid_service_reports_field() {
             "spec.sessionAffinityConfig.clientIP.timeoutSeconds: 0 is not between",
         ),
     ];
+
     for (spec, expected) in cases {
         let found = problem(|objects| add(objects, "bad", spec.clone(), json!({})));
         assert!(found.starts_with(expected), "{spec}: {found}");
@@ -160,6 +165,7 @@ fn export_with_the_proxy_protocol_never_becomes_end_to_end() {
         json!({"ports": [{"port": 25}]}),
         json!({"isthmus.dev/proxy-protocol": "v2"}),
     );
+
     let view = derive_local_view(&objects, &facts());
     assert!(view.exports[&id("good")].is_mtls_automatic);
     assert!(!view.exports[&id("mail")].is_mtls_automatic);
@@ -214,6 +220,7 @@ fn invalid_annotation_reports_its_name() {
             "metadata.annotations[isthmus.dev/identities]: \"east.lab\": SPIFFE id",
         ),
     ];
+
     for (annotations, expected) in cases {
         let spec = json!({"ports": [{"port": 80}]});
         let found = problem(|objects| add(objects, "bad", spec, annotations.clone()));
@@ -223,7 +230,9 @@ fn invalid_annotation_reports_its_name() {
 
 #[test]
 fn invalid_slice_reports_name_and_field() {
-    let (port, address) = (json!({"port": 8080}), json!({"addresses": ["10.0.0.1"]}));
+    let port = json!({"port": 8080});
+
+    let address = json!({"addresses": ["10.0.0.1"]});
     let cases = [
         (
             json!({"port": 0}),
@@ -256,6 +265,7 @@ fn invalid_slice_reports_name_and_field() {
             "EndpointSlice s: endpoints[0].hostname: port name has",
         ),
     ];
+
     for (port, endpoint, expected) in cases {
         let found = problem(|objects| {
             add(objects, "bad", json!({"ports": [{"port": 80}]}), json!({}));
@@ -277,15 +287,18 @@ fn exported_metadata_is_limited() {
         let export = Arc::make_mut(objects.exports.get_mut(&id("bad")).unwrap());
         export.exported_labels = (0..257).map(|n| (n.to_string(), String::new())).collect();
     });
+
     assert!(
         found.starts_with("spec.exportedLabels: 257 entries"),
         "{found}"
     );
+
     let found = problem(|objects| {
         add(objects, "bad", spec, json!({}));
         let export = Arc::make_mut(objects.exports.get_mut(&id("bad")).unwrap());
         export.exported_annotations = [("big".to_owned(), "x".repeat(MAX_METADATA_BYTES))].into();
     });
+
     assert!(
         found.starts_with("spec.exportedAnnotations: 65539 bytes"),
         "{found}"
@@ -300,8 +313,10 @@ fn missing_service_and_namespace_are_reported() {
         }),
         "there is no Service with this name in this namespace"
     );
+
     let mut objects = good();
     objects.namespaces.clear();
+
     let view = derive_local_view(&objects, &facts());
     assert_eq!(
         view.invalid[&id("good")].to_string(),
@@ -315,16 +330,19 @@ fn annotations_and_defaults_are_applied() {
     let annotations = json!({"isthmus.dev/mtls": "endToEnd", "isthmus.dev/scope": "East, west",
                              "isthmus.dev/identities": "spiffe://east.lab/ns/demo/sa/x",
                              "example.com/other": "ignored"});
+
     add(
         &mut objects,
         "bad",
         json!({"ports": [{"port": 80}]}),
         annotations,
     );
+
     let view = derive_local_view(&objects, &facts());
     let own = &view.exports[&id("bad")];
     let clusters = ["east", "west"].map(|c| c.parse().unwrap());
     assert_eq!(own.export.scope, ExportScope::Clusters(clusters.into()));
+
     let identity = "spiffe://east.lab/ns/demo/sa/x".parse().unwrap();
     assert_eq!(
         own.export.mtls,
@@ -332,6 +350,7 @@ fn annotations_and_defaults_are_applied() {
             identities: [identity].into()
         }
     );
+
     assert_eq!(
         own.backends[0].zone,
         facts().zone,
@@ -365,22 +384,26 @@ fn capacity_without_effect_is_a_warning_and_keeps_the_export() {
     ] {
         let mut objects = LocalObjects::default();
         spec["ports"] = json!([{"port": 80}]);
+
         add(
             &mut objects,
             "web",
             spec,
             json!({"isthmus.dev/capacity": value}),
         );
+
         let view = derive_local_view(&objects, &facts());
         let capacity = view.exports[&id("web")]
             .export
             .capacity
             .map(|rate| rate.millis());
+
         assert_eq!(
             (capacity, view.invalid.len()),
             (warning.is_none().then_some(2_500), 0),
             "{value}"
         );
+
         let found = view.warnings.get(&id("web")).map_or("", String::as_str);
         let expected = warning.map(|cause| format!("isthmus.dev/capacity has no effect: {cause}"));
         assert!(
@@ -388,10 +411,12 @@ fn capacity_without_effect_is_a_warning_and_keeps_the_export() {
             "{found}"
         );
     }
+
     let mut objects = good();
     let service = Arc::make_mut(objects.services.get_mut(&id("good")).unwrap());
     service.metadata.annotations =
         Some([("isthmus.dev/capacity".to_owned(), "1".to_owned())].into());
+
     let view = derive_local_view(&objects, &facts());
     assert!(view.warnings[&id("good")].ends_with("must be an annotation of the ServiceExport"));
     assert_eq!(view.exports, derive_local_view(&good(), &facts()).exports);
@@ -405,16 +430,19 @@ fn misplaced_settings_are_reported() {
         let export = Arc::make_mut(objects.exports.get_mut(&id("bad")).unwrap());
         export.own_labels = ["isthmus.dev/scope".to_owned()].into();
     });
+
     assert_eq!(
         found,
         "metadata.labels[isthmus.dev/scope]: must be an annotation"
     );
+
     let found = problem(|objects| {
         add(objects, "bad", spec, json!({}));
         let service = Arc::make_mut(objects.services.get_mut(&id("bad")).unwrap());
         service.metadata.annotations =
             Some([("isthmus.dev/scope".to_owned(), "west".to_owned())].into());
     });
+
     let expected = "Service: metadata.annotations[isthmus.dev/scope]: must be an annotation of the ServiceExport";
     assert_eq!(found, expected);
 }
@@ -432,12 +460,14 @@ fn last_valid_settings_stay_in_use_after_an_error() {
         );
         builder.build(&objects, UnixMillis(0))
     };
+
     let west = ExportScope::Clusters(["west".parse().unwrap()].into());
     let valid = build(json!({"isthmus.dev/scope": "west"}), 80);
     assert_eq!(
         (&valid.exports[&id("a")].export.scope, valid.invalid.len()),
         (&west, 0)
     );
+
     for error in [
         json!({"isthmus.dev/scop": "west"}),
         json!({"isthmus.dev/scope": "we_st"}),
@@ -451,133 +481,11 @@ fn last_valid_settings_stay_in_use_after_an_error() {
         );
         assert!(view.invalid.contains_key(&id("a")));
     }
+
     let all = build(json!({}), 80);
     assert_eq!(
         (&all.exports[&id("a")].export.scope, all.invalid.len()),
         (&ExportScope::All, 0)
-    );
-}
-
-#[test]
-fn endpoints_that_are_not_ready_are_published_on_request() {
-    for publish in [false, true] {
-        let mut objects = LocalObjects::default();
-        let spec = json!({"ports": [{"port": 80}], "publishNotReadyAddresses": publish});
-        add(&mut objects, "a", spec, json!({}));
-        let endpoint = json!({"addresses": ["10.0.0.1"], "conditions": {"ready": false}});
-        let slices = Arc::make_mut(objects.slices.get_mut(&id("a")).unwrap());
-        slices.insert(
-            "a-1".to_owned(),
-            Arc::new(slice(json!({"port": 8080}), endpoint)),
-        );
-        let view = derive_local_view(&objects, &facts());
-        assert_eq!(view.exports[&id("a")].backends[0].ready, publish);
-    }
-}
-
-#[test]
-fn terminating_endpoints_are_used_while_no_endpoint_is_ready() {
-    let endpoint = |address: &str, ready: bool, serving: bool| json!({"addresses": [address], "conditions": {"ready": ready, "serving": serving, "terminating": !ready}});
-    let ready = |endpoints: &[Value], headless: bool| -> Vec<String> {
-        let mut objects = LocalObjects::default();
-        let address = if headless { "None" } else { "10.96.0.1" };
-        add(
-            &mut objects,
-            "a",
-            json!({"ports": [{"port": 80}], "clusterIP": address}),
-            json!({}),
-        );
-        let slices = Arc::make_mut(objects.slices.get_mut(&id("a")).unwrap());
-        slices.clear();
-        for (index, endpoint) in endpoints.iter().enumerate() {
-            slices.insert(
-                index.to_string(),
-                Arc::new(slice(json!({"port": 8080}), endpoint.clone())),
-            );
-        }
-        let view = derive_local_view(&objects, &facts());
-        let backends = view.exports[&id("a")]
-            .backends
-            .iter()
-            .filter(|backend| backend.ready);
-        backends
-            .map(|backend| backend.address.ip().to_string())
-            .collect()
-    };
-    let (up, draining, stopped) = (
-        endpoint("10.0.0.1", true, true),
-        endpoint("10.0.0.2", false, true),
-        endpoint("10.0.0.3", false, false),
-    );
-    assert_eq!(
-        ready(&[up, draining.clone(), stopped.clone()], false),
-        ["10.0.0.1"]
-    );
-    assert_eq!(
-        ready(&[draining.clone(), stopped.clone()], false),
-        ["10.0.0.2"]
-    );
-    assert_eq!(ready(&[draining, stopped], true), [""; 0]);
-}
-
-#[test]
-fn exports_without_usable_endpoints_and_with_unknown_clusters_have_a_warning() {
-    let warning = |change: &dyn Fn(&mut EndpointSlice), scope: Value| {
-        let mut objects = LocalObjects::default();
-        add(&mut objects, "a", json!({"ports": [{"port": 80}]}), scope);
-        let slices = Arc::make_mut(objects.slices.get_mut(&id("a")).unwrap());
-        change(Arc::make_mut(slices.get_mut("a-1").unwrap()));
-        let mut view = FederationView {
-            revision: Revision(1),
-            ..FederationView::default()
-        };
-        view.clusters.insert(
-            "west".parse().unwrap(),
-            federation_model::testing::cluster("west"),
-        );
-        derive_local_view(&objects, &facts()).warning(&id("a"), &view)
-    };
-    assert_eq!(warning(&|_| {}, json!({"isthmus.dev/scope": "west"})), None);
-    assert_eq!(
-        warning(&|_| {}, json!({"isthmus.dev/scope": "west,soth"})).unwrap(),
-        "clusters in its scope have not joined: soth"
-    );
-    let named_port =
-        |slice: &mut EndpointSlice| slice.ports.as_mut().unwrap()[0].name = Some("http".to_owned());
-    assert!(
-        warning(&named_port, json!({}))
-            .unwrap()
-            .starts_with("EndpointSlice a-1 has no port with the name")
-    );
-    let spec = json!({"ports": [{"name": "dns", "port": 53}, {"name": "dns-udp", "port": 53, "protocol": "UDP"},
-                                {"name": "sctp", "port": 5, "protocol": "SCTP"}],
-                      "internalTrafficPolicy": "Local"});
-    let sctp = "gateways do not forward SCTP, so other clusters cannot reach sctp:5/SCTP";
-    let udp =
-        "UDP has no mTLS that ends at the endpoints, so other clusters cannot reach dns-udp:53/UDP";
-    for (mtls, expected) in [("Gateway", vec![sctp]), ("EndToEnd", vec![sctp, udp])] {
-        let mut objects = LocalObjects::default();
-        add(
-            &mut objects,
-            "a",
-            spec.clone(),
-            json!({"isthmus.dev/mtls": mtls}),
-        );
-        let found =
-            derive_local_view(&objects, &facts()).warning(&id("a"), &FederationView::default());
-        let expected = format!("{}; internalTrafficPolicy Local", expected.join("; "));
-        assert!(
-            found
-                .as_ref()
-                .is_some_and(|found| found.contains(&expected)),
-            "{found:?}"
-        );
-    }
-    let host_names = |slice: &mut EndpointSlice| slice.address_type = "FQDN".to_owned();
-    assert!(
-        warning(&host_names, json!({}))
-            .unwrap()
-            .contains("host names")
     );
 }
 
@@ -598,7 +506,8 @@ proptest! {
                 add(&mut some, &name, spec, json!({}));
             }
         }
-        let (all, some) = (derive_local_view(&all, &facts()), derive_local_view(&some, &facts()));
+        let all = derive_local_view(&all, &facts());
+        let some = derive_local_view(&some, &facts());
         for (id, export) in &some.exports {
             prop_assert_eq!(all.exports.get(id), Some(export));
         }

@@ -14,7 +14,11 @@ pub(super) fn warning(
         .flatten()
         .chain(behind_gateways(export, domain))
         .collect();
-    (!warnings.is_empty()).then(|| warnings.join("; "))
+    if warnings.is_empty() {
+        return None;
+    }
+
+    Some(warnings.join("; "))
 }
 
 /// What gateways do not support. Clients reach headless services directly.
@@ -22,27 +26,35 @@ fn behind_gateways(export: &Export, domain: &TrustDomain) -> Vec<String> {
     if export.kind == ExportKind::Headless {
         return Vec::new();
     }
+
     let unreachable = |protocol, reason: &str| {
         let ports = export.ports.iter().filter(|port| port.protocol == protocol);
         let ports: Vec<String> = ports.map(ServicePort::to_string).collect();
-        (!ports.is_empty()).then(|| {
-            format!(
-                "{reason}, so other clusters cannot reach {}",
-                ports.join(", ")
-            )
-        })
+        if ports.is_empty() {
+            return None;
+        }
+
+        Some(format!(
+            "{reason}, so other clusters cannot reach {}",
+            ports.join(", ")
+        ))
     };
+
     let sctp = unreachable(Protocol::Sctp, "gateways do not forward SCTP");
     let is_end_to_end =
         !SpiffeId::gateway(domain).is_some_and(|gateway| export.has_datagrams_from(&gateway));
+
     let udp = if is_end_to_end {
         unreachable(Protocol::Udp, "UDP has no mTLS that ends at the endpoints")
     } else {
         None
     };
-    let local = (export.internal_traffic_policy == InternalTrafficPolicy::Local).then(|| {
-        "internalTrafficPolicy Local has no effect for clients in other clusters: gateways use all endpoints"
-            .to_owned()
-    });
+
+    let local = if export.internal_traffic_policy == InternalTrafficPolicy::Local {
+        Some("internalTrafficPolicy Local has no effect for clients in other clusters: gateways use all endpoints"
+            .to_owned())
+    } else {
+        None
+    };
     sctp.into_iter().chain(udp).chain(local).collect()
 }

@@ -1,4 +1,5 @@
-//! Drains of zones: the endpoints of each export in a drained zone become not ready, one after the other.
+//! Drains of zones: the endpoints of each export in a drained zone become not ready, one after the
+//! other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,8 +31,9 @@ impl DrainedZones {
         zone.and_then(|zone| self.0.get(zone)) == Some(&Traffic::NONE)
     }
 
-    /// The `pods` of one export in `zone` that still get traffic: at least one until 0 %. Their ids are hashes, so all replicas select
-    /// the same pods, and a further step of the drain returns none.
+    /// The `pods` of one export in `zone` that still get traffic: at least one until 0 %. Their ids
+    /// are hashes, so all replicas select the same pods, and a further step of the drain returns
+    /// none.
     pub(super) fn remaining(
         &self,
         zone: &Zone,
@@ -63,6 +65,7 @@ mod tests {
                 json!({"ready": index > 0, "serving": true, "terminating": index == 0});
             json!({"addresses": [format!("10.0.0.{index}")], "hostname": format!("web-{index}"), "zone": zone, "conditions": conditions})
         };
+
         let zones = [vec!["a"; 5], vec!["b"; in_b]].concat();
         let endpoints: Vec<Value> = zones.into_iter().enumerate().map(endpoint).collect();
         let ports =
@@ -74,11 +77,13 @@ mod tests {
             "web".to_owned(),
             Arc::new(serde_json::from_value(slice).unwrap()),
         )];
+
         let mut objects = LocalObjects::default();
         objects.services.insert(
             parse("default/web"),
             Arc::new(serde_json::from_value(service).unwrap()),
         );
+
         objects
             .slices
             .insert(parse("default/web"), Arc::new(slices.into()));
@@ -87,7 +92,8 @@ mod tests {
     }
 
     fn builder() -> LocalViewBuilder {
-        let (cluster, trust_domain) = (parse("east"), parse("east.lab"));
+        let cluster = parse("east");
+        let trust_domain = parse("east.lab");
         LocalViewBuilder::new(ClusterFacts {
             cluster,
             trust_domain,
@@ -109,24 +115,30 @@ mod tests {
 
     #[test]
     fn drained_zone_loses_its_endpoints_one_by_one_in_all_parts_of_the_export() {
-        let (mut builder, objects, mut before) = (builder(), objects("10.96.0.1", 1), None);
+        let mut builder = builder();
+        let objects = objects("10.96.0.1", 1);
+        let mut before = None;
+
         for (percent, in_a) in [(100, 4), (80, 4), (75, 3), (50, 2), (5, 1), (0, 0)] {
             let own =
                 Arc::clone(&build(&mut builder, &objects, percent).exports[&parse("default/web")]);
             let ready = |all: &[LocalEndpoint]| {
                 BTreeSet::from_iter(all.iter().filter(|it| it.ready).map(|it| it.id))
             };
+
             let listed = own
                 .export
                 .endpoint_list
                 .as_ref()
                 .unwrap()
                 .serving(testing::port(80).port);
+
             let listed: BTreeSet<_> = listed.map(|(id, _)| *id).collect();
             assert_eq!(
                 [ready(&own.backends), ready(&own.udp_backends)],
                 [listed.clone(), listed.clone()]
             );
+
             let localities =
                 Vec::from_iter(own.export.localities.iter().map(|it| (it.ready, it.total)));
             assert_eq!(
@@ -134,6 +146,7 @@ mod tests {
                 (vec![(in_a, 5), (1, 1)], in_a as usize + 1),
                 "{percent}"
             );
+
             assert_eq!(
                 own.withheld_udp_backends.len(),
                 4 - in_a as usize + usize::from(percent == 0)
@@ -166,6 +179,7 @@ mod tests {
                     .count(),
                 in_dns
             );
+
             let pods = view.exports.values();
             assert_eq!(
                 pods.clone().filter(|own| own.backends[0].ready).count(),

@@ -9,6 +9,7 @@ use super::*;
 fn pods(view: &LocalView, mode: DataPlaneMode) -> Workloads {
     let labels = [("app", "web"), ("owner", "team-a")]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
+
     let pods = view
         .exports
         .values()
@@ -22,12 +23,17 @@ fn pods(view: &LocalView, mode: DataPlaneMode) -> Workloads {
                 "web",
             )
             .unwrap();
-            (pod.addresses, pod.labels) = (vec![address], Arc::new(labels.clone().into()));
+
+            pod.addresses = vec![address];
+            pod.labels = Arc::new(labels.clone().into());
             if pod.name.ends_with(['0', '2', '4', '6', '8']) {
-                (pod.mode, pod.mtls_accepted) = (mode, PortSet::all());
+                pod.mode = mode;
+                pod.mtls_accepted = PortSet::all();
             }
+
             pod
         });
+
     Workloads::new(pods, &Workloads::default())
 }
 
@@ -38,11 +44,13 @@ fn export(ready: &[u16], unready: &[u16]) -> LocalExport {
             parse(&format!("10.1.{}.{}:8080", host / 250, host % 250)),
         )
     };
+
     let unready = unready.iter().map(|host| LocalEndpoint {
         ready: false,
         state: EndpointState::NotReady,
         ..backend(host)
     });
+
     let backends = ready.iter().map(backend).chain(unready).collect();
     LocalExport {
         backends,
@@ -74,10 +82,12 @@ fn clients_accept_a_sidecar_before_its_pod_is_ready() {
             own.gateways_forward,
         )
     };
+
     assert_eq!(mode(export(&[1], &[])), (false, 0, false));
     assert_eq!(mode(export(&[1], &[2])), (true, 1, false));
     assert_eq!(mode(export(&[1, 2], &[])), (true, 1, false));
     assert_eq!(mode(export(&[2], &[1])), (true, 1, true));
+
     let annotated = LocalExport {
         is_mtls_automatic: false,
         ..export(&[2], &[])
@@ -98,6 +108,7 @@ fn annotation_restricts_the_labels_that_leave_the_cluster() {
             .flat_map(|endpoint| endpoint.class.labels.keys().cloned())
             .collect()
     };
+
     assert_eq!(labels(None), ["app", "owner"]);
     assert_eq!(labels(Some(["app".to_owned()].into())), ["app"]);
 }
@@ -115,7 +126,8 @@ fn large_export_has_only_counts() {
 #[test]
 fn restarted_agent_keeps_the_modes_until_it_knows_the_pods() {
     for ready in [&[1][..], &[2], &[1, 2]] {
-        let (before, mut after) = (listed(export(ready, &[])), view(export(ready, &[])));
+        let before = listed(export(ready, &[]));
+        let mut after = view(export(ready, &[]));
         keep_published(&mut after, |_| Some(&before.export));
         assert_eq!(after.exports.values().next(), Some(&before));
     }
@@ -129,6 +141,7 @@ fn endpoints_keep_connections_only_behind_a_sidecar_or_a_current_gateway() {
         gateways_forward: true,
         ..export(&[1], &[])
     };
+
     for (own, gateways_keep, is_ambient, expected) in [
         (export(&[1], &[]), true, false, true),
         (export(&[1], &[]), false, false, false),
@@ -138,6 +151,7 @@ fn endpoints_keep_connections_only_behind_a_sidecar_or_a_current_gateway() {
     ] {
         let mut view = view(own);
         lister.gateways_keep_connections = gateways_keep;
+
         let pods = pods(
             &view,
             if is_ambient {
@@ -146,7 +160,9 @@ fn endpoints_keep_connections_only_behind_a_sidecar_or_a_current_gateway() {
                 DataPlaneMode::Sidecar
             },
         );
+
         lister.apply(&mut view, &parse("east.lab"), &pods);
+
         let list = view
             .exports
             .values()
@@ -156,8 +172,10 @@ fn endpoints_keep_connections_only_behind_a_sidecar_or_a_current_gateway() {
             .endpoint_list
             .as_ref()
             .unwrap();
+
         let class = &list.endpoints().values().next().unwrap().class;
         assert_eq!(class.keeps_connections(), expected);
+
         let mut labels = class.pod_labels();
         assert_eq!(
             (labels.remove(ROUTABLE_LABEL).is_some(), labels.len()),

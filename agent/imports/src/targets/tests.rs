@@ -14,13 +14,16 @@ fn weights_are_reduced_in_proportion() {
             cluster: "east".parse().unwrap(),
             via: Via::Plain,
             remote: None,
+            revoked: [].into(),
             zone: None,
             workload: None,
         };
+
         let mut targets: Vec<Endpoint> = weights.iter().map(target).collect();
         reduce_weights(&mut targets);
         targets.iter().map(|t| t.weight).collect::<Vec<_>>()
     };
+
     assert!(reduced(&[]).is_empty());
     assert_eq!(reduced(&[2_000, 1_000]), [2, 1]);
     assert_eq!(reduced(&[1_000]), [1]);

@@ -12,6 +12,7 @@ fn federated_domain_is_trusted_and_has_no_cluster() {
         federated: true,
         ..of("partner.example")
     };
+
     // A bundle without a cluster, such as that of a removed one, is not trusted.
     for bundle in [partner, of("gone.lab")] {
         clusterset
@@ -19,6 +20,7 @@ fn federated_domain_is_trusted_and_has_no_cluster() {
             .bundles
             .insert(bundle.trust_domain.clone(), bundle);
     }
+
     let gateway = clusterset.plan("east").clusterset;
     let names = |domains: Vec<&TrustDomain>| {
         domains
@@ -26,6 +28,7 @@ fn federated_domain_is_trusted_and_has_no_cluster() {
             .map(ToString::to_string)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(
         names(gateway.trust.bundles.keys().collect()),
         ["east.lab", "partner.example", "west.lab"]

@@ -86,21 +86,25 @@ fn apply_event(
         Event::Reachable(index, reachable) => {
             let links = &mut Arc::make_mut(&mut failover.inputs).links;
             let cluster: ClusterId = CLUSTERS[*index].parse().unwrap();
+
             let took = if *reachable {
                 Some(Duration::from_millis(9))
             } else {
                 None
             };
+
             let round_trip = took.map(|took| Percentiles {
                 p50: took,
                 p90: took,
                 p99: took,
             });
+
             let measurement = LinkMeasurement {
                 reachable: *reachable,
                 round_trip,
                 ..LinkMeasurement::default()
             };
+
             let link = Link::update(links.get(&cluster), &measurement, failover.now);
             links.insert(cluster, link);
         }
@@ -113,9 +117,11 @@ proptest! {
     fn planner_result_does_not_depend_on_its_cache(
         events in proptest::collection::vec(event(), 1..16),
     ) {
-        let (mut view, mut local) = (FederationView::default(), LocalView::default());
+        let mut view = FederationView::default();
+        let mut local = LocalView::default();
         let mut config = fixture::config("east");
-        let (mut planner, mut failover) = (ImportPlanner::default(), FailoverContext::default());
+        let mut planner = ImportPlanner::default();
+        let mut failover = FailoverContext::default();
         for event in &events {
             apply_event(event, &mut view, &mut local, &mut config, &mut failover);
             let desired = planner.plan(&view, &local, &config, &failover);

@@ -1,4 +1,5 @@
-//! The guard of the federation servers agrees with the planner: a drain that it accepts leaves each client a target.
+//! The guard of the federation servers agrees with the planner: a drain that it accepts leaves each
+//! client a target.
 
 mod random;
 
@@ -23,11 +24,13 @@ const CASES: u32 = 900;
 
 /// What the agents publish, and what the servers then know.
 fn publish(members: &[Member]) -> (Routing, Vec<LocalView>) {
-    let (mut routing, mut locals) = (Routing::default(), Vec::new());
+    let mut routing = Routing::default();
+    let mut locals = Vec::new();
     routing
         .view
         .vips
         .insert(parse(SERVICE), VipRanges::DEFAULT.nth(0).unwrap());
+
     for Member {
         cluster,
         objects,
@@ -40,14 +43,17 @@ fn publish(members: &[Member]) -> (Routing, Vec<LocalView>) {
         builder.drained = DrainedZones::new(cluster);
         let mut local = builder.build(objects, UnixMillis(0));
         assert_eq!(local.invalid, BTreeMap::new());
+
         EndpointLister::default().apply(&mut local, &cluster.trust_domain, &Workloads::default());
         for own in local.exports.values() {
             routing.view.upsert(Item::Export(Arc::clone(&own.export)));
         }
+
         routing
             .view
             .clusters
             .insert(cluster.id.clone(), cluster.clone());
+
         routing
             .view
             .bundles
@@ -57,6 +63,7 @@ fn publish(members: &[Member]) -> (Routing, Vec<LocalView>) {
             .insert(cluster.id.clone(), Arc::clone(inputs));
         locals.push(local);
     }
+
     (routing, locals)
 }
 
@@ -76,6 +83,7 @@ fn served_in(member: &Member, view: &FederationView, local: &LocalView) -> Vec<S
         paths: member.paths.clone(),
         ..config(id.as_str())
     };
+
     let failover = FailoverContext {
         inputs: Arc::clone(&member.inputs),
         ..FailoverContext::default()
@@ -83,10 +91,12 @@ fn served_in(member: &Member, view: &FederationView, local: &LocalView) -> Vec<S
     let DesiredState {
         dns, clusterset, ..
     } = plan(view, local, &config, &failover);
+
     let is_reachable = |target: &Endpoint| {
         let Some(link) = member.inputs.links.get(&target.cluster) else {
             return true;
         };
+
         let relays = clusterset.paths.relay_addresses.get(&target.cluster);
         let path = |address| {
             relays
@@ -94,24 +104,28 @@ fn served_in(member: &Member, view: &FederationView, local: &LocalView) -> Vec<S
                 .cloned()
                 .map_or(Path::Direct, Path::Relay)
         };
+
         link.is_reachable()
             && target
                 .addresses()
                 .iter()
                 .any(|address| link.may_use(&path(address)))
     };
+
     let has_target = |priorities: &[Priority]| {
         priorities
             .iter()
             .flat_map(|it| &it.endpoints)
             .any(is_reachable)
     };
+
     let tcp = clusterset.imports.iter().flat_map(|(port, import)| {
         [
             ("gateway", port, &import.by_gateway),
             ("sidecar", port, &import.port.priorities),
         ]
     });
+
     let udp = clusterset
         .udp_imports
         .iter()
@@ -119,6 +133,7 @@ fn served_in(member: &Member, view: &FederationView, local: &LocalView) -> Vec<S
     let ports = tcp
         .chain(udp)
         .filter(|(_, _, priorities)| has_target(priorities));
+
     let headless = dns
         .services
         .values()
@@ -135,6 +150,7 @@ fn set_traffic(members: &mut [Member], (id, scope): &(ClusterId, DrainScope), tr
         .find(|member| member.cluster.id == *id)
         .unwrap()
         .cluster;
+
     match scope {
         DrainScope::Cluster => cluster.traffic = traffic,
         part => drop(cluster.partial_traffic.insert(part.clone(), traffic)),
@@ -143,7 +159,9 @@ fn set_traffic(members: &mut [Member], (id, scope): &(ClusterId, DrainScope), tr
 
 #[test]
 fn accepted_drain_leaves_each_client_a_target_in_its_plan() {
-    let (mut outcomes, mut violations) = (BTreeMap::<_, u32>::new(), Vec::new());
+    let mut outcomes = BTreeMap::<_, u32>::new();
+
+    let mut violations = Vec::new();
     for seed in 0..CASES {
         let mut dice = Dice::new(seed);
         let mut members = dice.members();
@@ -157,7 +175,8 @@ fn accepted_drain_leaves_each_client_a_target_in_its_plan() {
                 Traffic::percent(dice.pick(&[0, 5, 50])),
             );
         }
-        let (requested, (mut routing, _)) = (dice.drain(), publish(&members));
+        let requested = dice.drain();
+        let (mut routing, _) = publish(&members);
         let under_way = Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE);
         routing.complete_drains(others.iter().map(|(id, scope)| (id, scope, &under_way)));
         let is_accepted = routing.stranded_by(&requested.0, &requested.1).is_empty();
@@ -174,7 +193,8 @@ fn accepted_drain_leaves_each_client_a_target_in_its_plan() {
                 requested.1.describe(&requested.0)
             ));
         }
-        // Only drains that move traffic, and rejections that are justified, show that the cases are relevant.
+        // Only drains that move traffic, and rejections that are justified, show that the cases are
+        // relevant.
         let export = routing
             .view
             .exports
@@ -187,6 +207,7 @@ fn accepted_drain_leaves_each_client_a_target_in_its_plan() {
             *outcomes.entry((scope, is_accepted)).or_default() += 1;
         }
     }
+
     assert_eq!(violations, [""; 0]);
     assert!(
         outcomes.len() == 6 && outcomes.values().all(|count| *count >= CASES / 30),

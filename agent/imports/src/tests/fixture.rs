@@ -15,7 +15,8 @@ use serde_json::Value;
 use crate::vip_view::IpFamily;
 use crate::{DesiredState, FailoverContext, PlanConfig, VipView, plan};
 
-/// The exports of each cluster, and the federation's view after it has accepted all of them in the order of names.
+/// The exports of each cluster, and the federation's view after it has accepted all of them in the
+/// order of names.
 pub(super) struct Clusterset {
     pub(super) view: FederationView,
     pub(super) locals: BTreeMap<ClusterId, LocalView>,
@@ -32,6 +33,7 @@ impl Clusterset {
             locals: BTreeMap::new(),
         };
         clusterset.view.revision = Revision(100);
+
         for (index, (name, yaml)) in clusters.iter().enumerate() {
             let facts = facts(name);
             let local = derive_local_view(&objects(yaml), &facts);
@@ -40,11 +42,13 @@ impl Clusterset {
                 .view
                 .clusters
                 .insert(facts.cluster.clone(), cluster(&facts, number));
+
             let bundle = bundle(&facts.trust_domain, number);
             clusterset
                 .view
                 .bundles
                 .insert(facts.trust_domain.clone(), bundle);
+
             for (id, own) in &local.exports {
                 let mut export = own.export.as_ref().clone();
                 export.first_seen = UnixMillis(u64::from(number));
@@ -52,8 +56,10 @@ impl Clusterset {
                 let exporters = clusterset.view.exports.get_or_insert_with(id, Arc::default);
                 Arc::make_mut(exporters).insert(facts.cluster.clone(), Arc::new(export));
             }
+
             clusterset.locals.insert(facts.cluster, local);
         }
+
         let services: Vec<ServiceId> = clusterset.view.exports.keys().cloned().collect();
         for (index, id) in (0..).zip(services) {
             clusterset
@@ -61,6 +67,7 @@ impl Clusterset {
                 .vips
                 .insert(id, VipRanges::DEFAULT.nth(index).unwrap());
         }
+
         clusterset
     }
 
@@ -128,6 +135,7 @@ pub(super) fn objects(yaml: &str) -> LocalObjects {
             name: meta["name"].as_str().unwrap().parse().unwrap(),
         };
         let map = |value: &Value| serde_json::from_value(value.clone()).unwrap_or_default();
+
         match document["kind"].as_str().unwrap() {
             "Namespace" => {
                 objects
@@ -148,6 +156,7 @@ pub(super) fn objects(yaml: &str) -> LocalObjects {
                         .unwrap(),
                     ..id()
                 };
+
                 let name = meta["name"].as_str().unwrap().to_owned();
                 let slice = serde_json::from_value(document).unwrap();
                 Arc::make_mut(objects.slices.entry(service).or_default())
@@ -165,5 +174,6 @@ pub(super) fn objects(yaml: &str) -> LocalObjects {
             other => panic!("test input has a {other}"),
         }
     }
+
     objects
 }

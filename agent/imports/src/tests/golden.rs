@@ -54,16 +54,19 @@ fn plans_of_exporter_and_importer() {
 
 #[test]
 fn local_exporter_is_preferred() {
-    let (east, west) = (echo("echo", "10.1.0.1", ""), echo("echo", "10.2.0.1", ""));
+    let east = echo("echo", "10.1.0.1", "");
+    let west = echo("echo", "10.2.0.1", "");
     let mut clusterset = Clusterset::new(&[("east", &east), ("south", ""), ("west", &west)]);
     insta::assert_snapshot!(
         "two_clusters_seen_from_east",
         render::desired(&clusterset.plan("east"))
     );
+
     insta::assert_snapshot!(
         "two_clusters_seen_from_south",
         render::desired(&clusterset.plan("south"))
     );
+
     // The local endpoint fails. The local view has it at once, before the federation does.
     clusterset.edit(
         "east",

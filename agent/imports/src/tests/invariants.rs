@@ -30,7 +30,8 @@ pub(super) struct Offer {
     ready: u32,
     scope: Option<BTreeSet<usize>>,
     first_seen: u64,
-    /// For the planning cluster's own exports: whether the local view and the federation's view have it.
+    /// For the planning cluster's own exports: whether the local view and the federation's view
+    /// have it.
     offered: bool,
     accepted: bool,
 }
@@ -42,8 +43,10 @@ pub(super) fn offer() -> impl Strategy<Value = Offer> {
         prop::bool::weighted(0.2),
         any::<bool>(),
     );
+
     let ports = proptest::collection::vec((80..84u16, prop::bool::weighted(0.8)), 1..4);
     let scope = proptest::option::of(proptest::collection::btree_set(0..4usize, 0..3));
+
     (
         shape,
         ports,
@@ -89,7 +92,9 @@ fn export(offer: &Offer) -> Export {
             protocol: if *tcp { Protocol::Tcp } else { Protocol::Udp },
             ..testing::named_port(&format!("p{port}{}", if *tcp { "t" } else { "u" }), *port)
         });
+
     let cluster = |index: &usize| CLUSTERS[*index].parse::<ClusterId>().unwrap();
+
     Export {
         first_seen: UnixMillis(offer.first_seen),
         kind: if offer.headless {
@@ -122,6 +127,7 @@ pub(super) fn views(
 ) -> (FederationView, LocalView) {
     let mut view = FederationView::default();
     let mut local = LocalView::default();
+
     for (index, name) in CLUSTERS
         .iter()
         .enumerate()
@@ -133,6 +139,7 @@ pub(super) fn views(
         }
         view.clusters.insert(cluster.id.clone(), cluster);
     }
+
     for offer in offers {
         let export = export(offer);
         let own = offer.cluster == 0;
@@ -142,6 +149,7 @@ pub(super) fn views(
                 .get_or_insert_with(&export.service, Arc::default);
             Arc::make_mut(exporters).insert(export.cluster.clone(), Arc::new(export.clone()));
         }
+
         if own && offer.offered {
             let backend = |(index, port): (u32, &ServicePort)| LocalEndpoint {
                 ready: index < offer.ready,
@@ -150,10 +158,12 @@ pub(super) fn views(
                     ([10, 0, 0, u8::try_from(index).unwrap()], port.port.get()).into(),
                 )
             };
+
             let tcp = export.ports.iter().filter(|p| p.protocol == Protocol::Tcp);
             let backends = tcp
                 .flat_map(|port| (0..2).map(move |index| backend((index, port))))
                 .collect();
+
             local.exports.insert(
                 export.service.clone(),
                 Arc::new(LocalExport {
@@ -163,10 +173,12 @@ pub(super) fn views(
             );
         }
     }
+
     let services: Vec<ServiceId> = view.exports.keys().cloned().collect();
     for (index, id) in (0..).zip(services) {
         view.vips.insert(id, VipRanges::DEFAULT.nth(index).unwrap());
     }
+
     (view, local)
 }
 

@@ -15,10 +15,13 @@ metadata: {name: echo, namespace: demo}";
 #[test]
 fn services_resolve_only_in_existing_namespaces() {
     let clusterset = Clusterset::new(&[("east", ""), ("west", EXPORT)]);
-    let (mut planner, mut config) = (ImportPlanner::default(), config("east"));
+    let mut planner = ImportPlanner::default();
+    let mut config = config("east");
+
     let mut names = |namespaces: Option<&[&str]>| {
         config.namespaces =
             namespaces.map(|all| all.iter().map(|name| name.parse().unwrap()).collect());
+
         let local = &clusterset.locals[&config.cluster];
         planner
             .plan(
@@ -31,6 +34,7 @@ fn services_resolve_only_in_existing_namespaces() {
             .services
             .len()
     };
+
     assert_eq!(names(None), 1);
     assert_eq!(names(Some(&["default"])), 0);
     assert_eq!(names(Some(&["default", "demo"])), 1);

@@ -38,6 +38,7 @@ fn clusterset(east: Cluster, west: Cluster) -> Clusterset {
         }
         cluster.connectivity = given.connectivity;
     }
+
     let exporters = Arc::make_mut(all.view.exports.get_mut(&parse("demo/echo")).unwrap());
     let list = EndpointList::from_iter([(EndpointId(1), testing::listed_endpoint(&[]))]);
     Arc::make_mut(exporters.get_mut(&parse("west")).unwrap()).endpoint_list = Some(list);
@@ -55,14 +56,13 @@ fn plan(
         internal_addresses: [parse(INTERNAL)].into(),
         uses_http_proxy,
     };
-    let (config, local, mut planner) = (
-        PlanConfig {
-            paths,
-            ..config(id)
-        },
-        &all.locals[&parse(id)],
-        ImportPlanner::default(),
-    );
+
+    let config = PlanConfig {
+        paths,
+        ..config(id)
+    };
+    let local = &all.locals[&parse(id)];
+    let mut planner = ImportPlanner::default();
     planner.plan(&all.view, local, &config, &FailoverContext::default());
     planner.plan(&all.view, local, &config, failover)
 }
@@ -136,6 +136,7 @@ fn relay_follows_the_direct_path_until_that_fails() {
 #[test]
 fn cluster_behind_nat_is_reached_at_the_local_gateways_or_at_a_relay() {
     let west = || testing::behind_nat("west", &["south"]);
+
     for (east, expected) in [
         (testing::with_relays("east", &[]), vec![INTERNAL, SOUTH]),
         (testing::behind_nat("east", &[]), vec![SOUTH]),
@@ -157,15 +158,18 @@ fn both_ends_of_a_reverse_session_agree() {
         testing::with_relays("east", &[]),
         testing::behind_nat("west", &["south"]),
     );
+
     let [east, south, west] = ["east", "south", "west"].map(|id| {
         plan(&all, id, false, &FailoverContext::default())
             .clusterset
             .paths
     });
+
     assert_eq!(
         Vec::from_iter(west.reverse_to.keys().map(|id| id.as_str())),
         ["east", "south"]
     );
+
     let is_relayed = [east, south].map(|paths| {
         paths
             .reverse_cluster(&parse("west"))
@@ -180,6 +184,7 @@ fn only_exporters_are_probed_through_a_relay() {
         testing::behind_nat("east", &["south"]),
         testing::behind_nat("west", &["south"]),
     );
+
     let probed = |from, to| {
         plan(&all, from, false, &FailoverContext::default())
             .clusterset

@@ -24,16 +24,15 @@ kind: ServiceExport\nmetadata: {{name: echo, namespace: demo}}"
 
 /// The plan of east. Both clusters export the service; `local` is the endpoint in east.
 fn plan_with(spec: &str, local: &str, mode: AddressMode, access: ServiceAccess) -> DesiredState {
-    let (east, west) = (
-        echo(spec, local),
-        echo(spec, "{addresses: [10.2.0.1], hostname: echo-0}"),
-    );
+    let east = echo(spec, local);
+    let west = echo(spec, "{addresses: [10.2.0.1], hostname: echo-0}");
     let clusterset = Clusterset::new(&[("east", &east), ("west", &west)]);
     let services = [("demo/echo".parse().unwrap(), access)].into();
     let config = PlanConfig {
         pod_access: PodAccess { mode, services },
         ..config("east")
     };
+
     plan(
         &clusterset.view,
         &clusterset.locals[&facts("east").cluster],
@@ -57,7 +56,9 @@ fn texts(addresses: &[IpAddr]) -> Vec<String> {
 
 #[test]
 fn name_resolves_to_the_cluster_ip_if_the_mode_or_the_service_needs_it() {
-    let (plain, sticky) = ("type: ClusterIP", "sessionAffinity: ClientIP");
+    let plain = "type: ClusterIP";
+
+    let sticky = "sessionAffinity: ClientIP";
     for (spec, mode, access, expected) in [
         (
             plain,
@@ -111,6 +112,7 @@ fn clients_of_isolated_pods_get_no_address_of_another_family() {
         };
         access.addresses(CLUSTER_IPS, Vec::new(), false)
     };
+
     assert_eq!(
         (addresses(None), addresses(Some(IpFamily::IPv6))),
         (vec![v4, v6], vec![v6])
@@ -126,10 +128,12 @@ fn proxies_know_both_addresses_and_gateways_get_only_the_vip() {
         access(LocalPath::Gateway),
     )
     .clusterset;
+
     assert_eq!(
         texts(&clusterset.imports.values().next().unwrap().port.vip),
         [VIP, CLUSTER_IP]
     );
+
     assert_eq!(
         texts(
             &GatewayEncoder::default()
@@ -146,10 +150,9 @@ fn proxies_know_both_addresses_and_gateways_get_only_the_vip() {
 
 #[test]
 fn clients_reach_isolated_pods_directly_and_other_clusters_through_the_gateways() {
-    let (ready, unready) = (
-        "{addresses: [10.1.0.1]}",
-        "{addresses: [10.1.0.1], conditions: {ready: false}}",
-    );
+    let unready = "{addresses: [10.1.0.1], conditions: {ready: false}}";
+
+    let ready = "{addresses: [10.1.0.1]}";
     for (local, path, direct, through_gateways) in [
         (ready, LocalPath::Gateway, vec![], vec!["east", "west"]),
         (
@@ -174,12 +177,14 @@ fn clients_reach_isolated_pods_directly_and_other_clusters_through_the_gateways(
                 .map(|port| format!("{}:{port}", pod.address))
         });
         assert_eq!(Vec::from_iter(pods), direct, "{local} {path:?}");
+
         let gateway = GatewayEncoder::default().encode(&plan.clusterset);
         let targets = gateway
             .egress
             .values()
             .flat_map(|port| port.groups.iter())
             .flat_map(|group| &group.targets);
+
         assert_eq!(
             Vec::from_iter(targets.map(|target| target.cluster.as_str())),
             through_gateways,
@@ -192,6 +197,7 @@ fn clients_reach_isolated_pods_directly_and_other_clusters_through_the_gateways(
 fn headless_import_lists_the_endpoints_of_its_dns_records() {
     let direct = |mode| plan_with("clusterIP: None", "", mode, ServiceAccess::default()).direct;
     assert!(direct(AddressMode::Vip).is_empty());
+
     let endpoints = direct(CLUSTER_IPS).into_values().next().unwrap();
     assert_eq!(
         Vec::from_iter(
@@ -205,16 +211,16 @@ fn headless_import_lists_the_endpoints_of_its_dns_records() {
 
 #[test]
 fn names_resolve_to_vips_beside_an_earlier_release() {
-    let (id, vips) = (
-        "demo/echo".parse().unwrap(),
-        vec!["247.240.0.1".parse().unwrap()],
-    );
+    let id = "demo/echo".parse().unwrap();
+    let vips = vec!["247.240.0.1".parse().unwrap()];
     let services = [(id, access(LocalPath::Direct))].into();
+
     let earlier = PodAccess {
         mode: AddressMode::ClusterIp { keep_vips: false },
         services,
     }
     .for_earlier_release();
+
     let echo = earlier.services.values().next().unwrap();
     assert_eq!(echo.addresses(earlier.mode, vips.clone(), true), vips);
     assert_eq!(

@@ -28,12 +28,14 @@ fn clusterset() -> Clusterset {
             pod_vips: true,
             ..facts(name)
         });
+
     let mut east = clusterset
         .view
         .clusters
         .get(&facts("east").cluster)
         .unwrap()
         .clone();
+
     east.network = "other".parse().unwrap();
     clusterset.view.clusters.insert(east.id.clone(), east);
     clusterset
@@ -44,6 +46,7 @@ fn address_of_db_1(clusterset: &Clusterset, cluster: &str) -> IpAddr {
     let DnsKind::Headless(endpoints) = &dns.services[&"demo/db".parse().unwrap()].kind else {
         panic!("{dns:?}")
     };
+
     endpoints
         .iter()
         .find(|endpoint| endpoint.hostname == "db-1")
@@ -55,15 +58,15 @@ fn address_of_db_1(clusterset: &Clusterset, cluster: &str) -> IpAddr {
 fn name_of_a_pod_leads_from_another_network_only_to_this_pod() {
     let clusterset = clusterset();
     assert_eq!(address_of_db_1(&clusterset, "west").to_string(), "10.0.0.2");
-    let (vip, [east, west]) = (
-        address_of_db_1(&clusterset, "east"),
-        ["east", "west"].map(|name| clusterset.plan(name).clusterset),
-    );
+
+    let vip = address_of_db_1(&clusterset, "east");
+    let [east, west] = ["east", "west"].map(|name| clusterset.plan(name).clusterset);
     let (port, _) = east
         .imports
         .iter()
         .find(|(_, listener)| listener.port.vip.contains(&vip))
         .unwrap();
+
     assert_eq!(
         *west.exports[port].endpoints,
         ["10.0.0.2:5432".parse().unwrap()].into()

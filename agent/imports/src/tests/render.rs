@@ -22,25 +22,27 @@ pub(super) fn local(view: &LocalView) -> String {
             mtls(&e.mtls)
         )
         .unwrap();
+
         for p in &e.ports {
             let name = p.name.as_ref().map_or("-", |n| n.as_str());
             let app = p.app_protocol.as_deref().unwrap_or("-");
             writeln!(out, "  port {name} {:?} {} app {app}", p.protocol, p.port).unwrap();
         }
+
         writeln!(out, "  affinity {:?}", e.session_affinity).unwrap();
         for (what, map) in [("label", &e.labels), ("annotation", &e.annotations)] {
             map.iter()
                 .for_each(|(key, value)| writeln!(out, "  {what} {key}={value}").unwrap());
         }
+
         for l in &e.localities {
             let zone = l.zone.as_ref().map_or("-", |z| z.as_str());
             writeln!(out, "  locality {zone} {}/{} ready", l.ready, l.total).unwrap();
         }
+
         for p in &e.endpoints {
-            let (name, zone) = (
-                p.hostname.as_ref().map_or("-", |n| n.as_str()),
-                zone(p.zone.as_ref()),
-            );
+            let name = p.hostname.as_ref().map_or("-", |n| n.as_str());
+            let zone = zone(p.zone.as_ref());
             writeln!(
                 out,
                 "  endpoint {} {name} zone {zone} {}",
@@ -49,6 +51,7 @@ pub(super) fn local(view: &LocalView) -> String {
             )
             .unwrap();
         }
+
         for b in &own.backends {
             writeln!(
                 out,
@@ -61,9 +64,11 @@ pub(super) fn local(view: &LocalView) -> String {
             .unwrap();
         }
     }
+
     for (id, reason) in &view.invalid {
         writeln!(out, "invalid {id}: {reason}").unwrap();
     }
+
     out
 }
 
@@ -79,11 +84,13 @@ pub(super) fn desired(desired: &DesiredState) -> String {
                 }
             }
         }
+
         for p in &service.ports {
             let name = p.name.as_ref().map_or("-", |n| n.as_str());
             writeln!(out, "  port {name} {:?} {}", p.protocol, p.port).unwrap();
         }
     }
+
     let GatewayConfig {
         ingress,
         egress,
@@ -91,6 +98,7 @@ pub(super) fn desired(desired: &DesiredState) -> String {
         udp_egress,
         ..
     } = &GatewayEncoder::default().encode(&desired.clusterset);
+
     let udp = udp_ingress.iter().map(|port| ("/UDP", port));
     for (protocol, (id, route)) in ingress.iter().map(|port| ("", port)).chain(udp) {
         let how = if route.end_to_end {
@@ -98,12 +106,14 @@ pub(super) fn desired(desired: &DesiredState) -> String {
         } else {
             "terminate mTLS"
         };
+
         writeln!(out, "ingress {id}{protocol} {how} {}", scope(&route.scope)).unwrap();
         route
             .endpoints
             .iter()
             .for_each(|address| writeln!(out, "  to {address}").unwrap());
     }
+
     let udp = udp_egress.iter().map(|port| ("/UDP", port));
     for (protocol, (id, port)) in egress.iter().map(|port| ("", port)).chain(udp) {
         writeln!(
@@ -112,6 +122,7 @@ pub(super) fn desired(desired: &DesiredState) -> String {
             port.vip, port.app
         )
         .unwrap();
+
         for (index, group) in port.groups.iter().enumerate() {
             group
                 .targets
@@ -119,6 +130,7 @@ pub(super) fn desired(desired: &DesiredState) -> String {
                 .for_each(|t| writeln!(out, "  {index}: {}", target(t)).unwrap());
         }
     }
+
     for (domain, cluster) in &desired.clusterset.trust.cluster_domains {
         let bundle = desired
             .clusterset
@@ -128,6 +140,7 @@ pub(super) fn desired(desired: &DesiredState) -> String {
             .map(|b| &b.authorities);
         writeln!(out, "domain {domain} of {cluster} bundle {bundle:?}").unwrap();
     }
+
     out
 }
 
@@ -150,6 +163,7 @@ fn target(t: &Target) -> String {
             format!("mTLS of {trust_domain}\n       SNI {sni}\n       peer {expect}")
         }
     };
+
     format!("{} {} weight {} {via}", t.cluster, t.address, t.weight)
 }
 

@@ -12,7 +12,8 @@ use super::fixture::{Clusterset, config};
 use crate::pod_access::{LocalPath, ServiceAccess};
 use crate::{CapacityUse, DesiredState, FailoverContext, ImportPlanner};
 
-/// Three clusters export `demo/a` and `demo/b`, each with one endpoint that takes 100 calls per second.
+/// Three clusters export `demo/a` and `demo/b`, each with one endpoint that takes 100 calls per
+/// second.
 fn clusterset() -> Clusterset {
     let service = |name| {
         format!(
@@ -22,6 +23,7 @@ addressType: IPv4\nports: [{{port: 8080}}]\nendpoints: [{{addresses: [10.1.0.1]}
 kind: ServiceExport\nmetadata: {{name: {name}, namespace: demo, annotations: {{isthmus.dev/capacity: 100rps}}}}\n"
         )
     };
+
     let yaml = format!(
         "{{kind: Namespace, metadata: {{name: demo}}}}\n{}{}",
         service("a"),
@@ -39,6 +41,7 @@ fn load(demand: u32, room_in_west: Option<u32>) -> FailoverContext {
         demand: Rate::per_second(demand),
         room,
     };
+
     FailoverContext {
         loads: Arc::new([(parse("demo/a"), load)].into()),
         ..FailoverContext::default()
@@ -62,7 +65,8 @@ fn percentages(priorities: &[Priority]) -> [u32; 3] {
 
 #[test]
 fn load_changes_only_the_weights_of_its_own_service() {
-    let (all, mut planner) = (clusterset(), ImportPlanner::default());
+    let all = clusterset();
+    let mut planner = ImportPlanner::default();
     let mut plan = |failover| {
         planner.plan(
             &all.view,
@@ -71,14 +75,17 @@ fn load_changes_only_the_weights_of_its_own_service() {
             &failover,
         )
     };
+
     let idle = plan(FailoverContext::default());
+
     for (demand, room, expected) in [
         (170, None, [50, 25, 25]),
         (170, Some(170_000), [50, 40, 10]),
         (85, None, [100, 0, 0]),
     ] {
         let loaded = plan(load(demand, room));
-        let (port, spills_over) = (import(&loaded, "demo/a:80"), expected[0] < 100);
+        let port = import(&loaded, "demo/a:80");
+        let spills_over = expected[0] < 100;
         assert_eq!(
             [
                 percentages(&port.by_gateway),
@@ -86,7 +93,9 @@ fn load_changes_only_the_weights_of_its_own_service() {
             ],
             [expected; 2]
         );
-        let (local, remote_share) = (Some(Rate::per_second(100)), 1_000 - 10 * expected[0]);
+
+        let local = Some(Rate::per_second(100));
+        let remote_share = 1_000 - 10 * expected[0];
         assert_eq!(
             loaded.capacities[&parse("demo/a")],
             CapacityUse {
@@ -95,6 +104,7 @@ fn load_changes_only_the_weights_of_its_own_service() {
                 spills_over
             }
         );
+
         assert_eq!(port.spills_over, spills_over);
         assert!(Arc::ptr_eq(
             import(&loaded, "demo/b:80"),
@@ -107,12 +117,14 @@ fn load_changes_only_the_weights_of_its_own_service() {
 /// The agent cannot count these clients, so moving them would make the demand oscillate.
 #[test]
 fn clients_that_connect_directly_keep_the_local_pods_under_overload() {
-    let (all, mut config) = (clusterset(), config("east"));
+    let all = clusterset();
+    let mut config = config("east");
     let access = ServiceAccess {
         local_path: LocalPath::Direct,
         ..ServiceAccess::default()
     };
     config.pod_access.services.insert(parse("demo/a"), access);
+
     let direct = |demand| {
         crate::plan(
             &all.view,
@@ -122,6 +134,7 @@ fn clients_that_connect_directly_keep_the_local_pods_under_overload() {
         )
         .direct
     };
+
     assert_eq!(
         (direct(100_000), direct(0)[&parse("demo/a")].len()),
         (direct(0), 1)
@@ -130,11 +143,14 @@ fn clients_that_connect_directly_keep_the_local_pods_under_overload() {
 
 #[test]
 fn drain_of_a_service_impairs_only_that_service_and_reaches_the_gateways_when_complete() {
-    let (mut all, scope) = (clusterset(), parse::<DrainScope>("demo/a"));
+    let mut all = clusterset();
+    let scope = parse::<DrainScope>("demo/a");
+
     for (percent, expected) in [(50, [50, 25, 25]), (0, [0, 50, 50])] {
         let east = all.view.clusters.get_mut(&parse("east")).unwrap();
         east.partial_traffic
             .insert(scope.clone(), Traffic::percent(percent));
+
         let plan = all.plan("east");
         assert_eq!(
             percentages(&import(&plan, "demo/a:80").by_gateway),
@@ -144,12 +160,14 @@ fn drain_of_a_service_impairs_only_that_service_and_reaches_the_gateways_when_co
             ["demo/a:80", "demo/b:80"].map(|port| import(&plan, port).impaired.len()),
             [1, 0]
         );
+
         let drains = Vec::from_iter(
             plan.clusterset
                 .drains
                 .iter()
                 .map(|(scope, it)| (scope, it.closes)),
         );
+
         assert_eq!(
             drains,
             Vec::from_iter((percent == 0).then_some((&scope, false)))

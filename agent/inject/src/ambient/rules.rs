@@ -12,20 +12,22 @@ pub const TO_APPLICATION: u32 = 0;
 /// `SO_MARK` of its other connections.
 pub const TO_PEER: u32 = 0x15a1;
 
-/// With the rules of a pod, a datagram to this address gets "host unreachable". So the init container detects them without privileges.
+/// With the rules of a pod, a datagram to this address gets "host unreachable". So the init
+/// container detects them without privileges.
 pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 15_020);
 
 /// Removes all rules.
 pub const REMOVE: &str = "add table inet isthmus-ambient\ndelete table inet isthmus-ambient\n";
 
-/// Connections from before the rules are new to connection tracking too, and must not be redirected.
+/// Connections from before the rules are new to connection tracking too, and must not be
+/// redirected.
 const ONLY_SYN: &str =
     "    meta l4proto != tcp return\n    tcp flags & (syn | ack) != syn return\n";
 
 /// The secret by which a pod recognizes the connections of the kubelet.
 ///
-/// The node writes it into the acknowledgment number and the urgent pointer of the SYN. TCP ignores both there, routers and NAT leave them
-/// unchanged, and only a raw socket can choose them.
+/// The node writes it into the acknowledgment number and the urgent pointer of the SYN. TCP ignores
+/// both there, routers and NAT leave them unchanged, and only a raw socket can choose them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProbeSecret(pub u32, pub u16);
 
@@ -40,17 +42,19 @@ pub struct Redirection<'a> {
     pub outbound_port: u16,
     /// `None` without a kubelet.
     pub probe_secret: Option<ProbeSecret>,
-    /// The ports that the kubelet reaches without the proxy. Otherwise, a TCP probe would always pass.
+    /// The ports that the kubelet reaches without the proxy. Otherwise, a TCP probe would always
+    /// pass.
     pub probe_ports: &'a BTreeSet<u16>,
 }
 
-/// Redirects the connections of a pod. The filters drop a SYN that has avoided the translation of its address, and packets outside of the
-/// window, which would cause a reset.
+/// Redirects the connections of a pod. The filters drop a SYN that has avoided the translation of
+/// its address, and packets outside of the window, which would cause a reset.
 pub fn redirect(redirection: &Redirection<'_>) -> String {
     pod_table(&chains(redirection))
 }
 
-/// A copy of [`redirect`] as one line for `nft --interactive`. It ends with that process, and no other one can remove it.
+/// A copy of [`redirect`] as one line for `nft --interactive`. It ends with that process, and no
+/// other one can remove it.
 pub fn owned_copy(redirection: &Redirection<'_>) -> String {
     format!(
         "table inet isthmus-ambient-owned {{ flags owner; {} }}\n",
@@ -73,15 +77,18 @@ fn chains(
             probe_ports.iter(),
         )
     });
+
     let inbound = format!(
         "{ONLY_SYN}{}{}",
         probes.collect::<String>(),
         inbound_exceptions(options)
     );
+
     let outbound = format!(
         "{ONLY_SYN}    meta skuid 0 meta mark {TO_PEER} return\n    oifname \"lo\" return\n{}",
         outbound_exceptions(options)
     );
+
     format!(
         "  chain inbound {{
     type nat hook prerouting priority -100
@@ -119,26 +126,31 @@ pub fn hold() -> String {
     pod_table(&(chain("input", "iifname") + &chain("output", "oifname")))
 }
 
-/// Redirects nothing. Open connections still need the translation of addresses and connection tracking, which one chain keeps active.
+/// Redirects nothing. Open connections still need the translation of addresses and connection
+/// tracking, which one chain keeps active.
 pub fn release() -> String {
     pod_table(
         "  chain open {\n    type nat hook output priority -100\n    ct state new return\n  }\n",
     )
 }
 
-/// The rules of the node: the connections of its root processes to these addresses get the secret of the pod.
+/// The rules of the node: the connections of its root processes to these addresses get the secret
+/// of the pod.
 ///
-/// The chain precedes kube-proxy, so it does not match connections to Services. The table of the previous release, which sets TTLs, has
-/// another name. So the probes of each pod pass while an upgrade or a rollback replaces the rules of one pod after the other.
+/// The chain precedes kube-proxy, so it does not match connections to Services. The table of the
+/// previous release, which sets TTLs, has another name. So the probes of each pod pass while an
+/// upgrade or a rollback replaces the rules of one pod after the other.
 pub fn mark_probes(pods: &BTreeMap<IpAddr, ProbeSecret>) -> String {
     let remove = "add table inet isthmus-probes\ndelete table inet isthmus-probes\n";
     if pods.is_empty() {
         return remove.to_owned();
     }
+
     let rules = pods.iter().map(|(address, ProbeSecret(first, second))| {
         let family = if address.is_ipv4() { "ip" } else { "ip6" };
         format!("    {family} daddr {address} meta skuid 0 tcp ackseq set {first} tcp urgptr set {second}\n")
     });
+
     format!(
         "{remove}table inet isthmus-probes {{
   chain own {{

@@ -13,7 +13,8 @@ pub(super) fn cluster(cluster: Value) -> Value {
     with(cluster, "upstream_bind_config", priority)
 }
 
-/// Each request has a new connection, as with a kubelet: a server can close an idle one just when it is used again.
+/// Each request has a new connection, as with a kubelet: a server can close an idle one just when
+/// it is used again.
 pub(super) fn with_protocol(cluster: Value, version: &str) -> Value {
     let options = json!({ "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
         "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",

@@ -1,5 +1,5 @@
-//! The listener that Prometheus scrapes. It has all statistics of Envoy at one path, and the standard metrics with those of the
-//! application at another.
+//! The listener that Prometheus scrapes. It has all statistics of Envoy at one path, and the
+//! standard metrics with those of the application at another.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use crate::as_object;
 use crate::scrape::{self, ScrapeTarget};
 
 pub(super) const ALL_STATS: &str = "/stats/prometheus";
-/// The statistics at [`scrape::PATH`]. All those of clusters would be thousands of series, so it has only what the alerts need.
+/// The statistics at [`scrape::PATH`]. All those of clusters would be thousands of series, so it
+/// has only what the alerts need.
 const FILTER: &str = r"^(istio|server|tracing|access_logs)\.|\.upstream_rq_(total|retry)$|^cluster\.telemetry/[^.]*\.upstream_rq_.xx";
 /// The filter that gives the standard metrics their labels. The agent sends its script.
 const LABELS: &str = "telemetry_labels";
@@ -26,18 +27,23 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
         "default_config": { "@type": lua_type },
         "apply_default_config_without_warming": true,
     } });
-    let merge = (!targets.is_empty()).then(|| {
+
+    let merge = if targets.is_empty() {
+        None
+    } else {
         let targets: String = targets
             .iter()
             .map(|ScrapeTarget { port, path }| format!("{{{port},{}}},", lua::quote(path)))
             .collect();
+
         let constants = format!("local PATH, TARGETS = '{}', {{{targets}}}", scrape::PATH);
-        filter(
+        Some(filter(
             "envoy.filters.http.lua",
             "lua.v3.Lua",
             lua::config(&constants, include_str!("merge_metrics.lua")),
-        )
-    });
+        ))
+    };
+
     let route = |path: &str, target: String| json!({ "match": { "path": path }, "route": { "cluster": ADMIN, "timeout": "0s", "prefix_rewrite": target } });
     let encode = |c: char| {
         if c.is_ascii_alphanumeric() {
@@ -46,6 +52,7 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
             format!("%{:02X}", u32::from(c))
         }
     };
+
     let selected: String = FILTER.chars().map(encode).collect();
     let routes = json!({ "virtual_hosts": [{
         "name": ADMIN,
@@ -54,16 +61,19 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
         "request_headers_to_remove": ["accept"],
         "routes": [route(ALL_STATS, ALL_STATS.to_owned()), route(scrape::PATH, format!("{ALL_STATS}?filter={selected}&"))],
     }] });
+
     let mut manager = manager(
         ADMIN,
         ALL_STATS,
         merge.into_iter().chain([labels]).collect(),
     );
+
     as_object(&mut manager).insert("route_config".to_owned(), routes);
     with_buffer_limit(http_listener("metrics", METRICS_PORT, &manager))
 }
 
-/// Makes Envoy read, rewrite and send a page in small pieces. It would keep the memory of larger buffers.
+/// Makes Envoy read, rewrite and send a page in small pieces. It would keep the memory of larger
+/// buffers.
 pub(super) fn with_buffer_limit(mut listener_or_cluster: Value) -> Value {
     as_object(&mut listener_or_cluster).insert(
         "per_connection_buffer_limit_bytes".to_owned(),

@@ -1,5 +1,5 @@
-//! The listeners and clusters with which Envoy runs the probes of a pod. No policy protects these listeners, so they send only the
-//! request of their probe.
+//! The listeners and clusters with which Envoy runs the probes of a pod. No policy protects these
+//! listeners, so they send only the request of their probe.
 
 use std::collections::BTreeMap;
 
@@ -30,13 +30,16 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
                     probe.target,
                     lua::quote(path)
                 );
+
                 let script = lua::config(&constants, SCRIPT);
                 let mut manager = manager(
                     &name,
                     "/",
                     vec![filter("envoy.filters.http.lua", "lua.v3.Lua", script)],
                 );
-                // The script answers all requests, and a hook can take as long as the grace period of its pod.
+
+                // The script answers all requests, and a hook can take as long as the grace period
+                // of its pod.
                 as_object(&mut manager).extend([
                     ("route_config".to_owned(), json!({})),
                     ("stream_idle_timeout".to_owned(), json!("0s")),
@@ -50,6 +53,7 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
                     "cluster_min_healthy_percentages": { &name: { "value": 100 } },
                     "headers": [{ "name": ":path", "string_match": { "prefix": "/" } }],
                 });
+
                 manager(
                     &name,
                     "/",
@@ -61,6 +65,7 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
                 )
             }
         };
+
         http_listener(&name, port, &manager)
     })
 }
@@ -69,6 +74,7 @@ pub(super) fn clusters(probes: &[Probe]) -> impl Iterator<Item = Value> {
     let mut clusters = BTreeMap::new();
     for (probe, port) in probes.iter().zip(FIRST_PORT..) {
         let to_port = || static_cluster(&name(port), "$(POD_IP)", probe.target);
+
         match probe.check {
             Check::Http { .. } => clusters.extend(http_clusters()),
             Check::Grpc => clusters.extend([(
@@ -81,6 +87,7 @@ pub(super) fn clusters(probes: &[Probe]) -> impl Iterator<Item = Value> {
             )]),
         }
     }
+
     clusters.into_values().map(application::cluster)
 }
 
@@ -95,6 +102,7 @@ fn http_clusters() -> [(String, Value); 2] {
         });
         with_protocol(cluster, "http_protocol_options")
     };
+
     // Like kubelets, it accepts every certificate.
     let tls = json!({
         "name": "envoy.transport_sockets.tls",
@@ -103,6 +111,7 @@ fn http_clusters() -> [(String, Value); 2] {
             "common_tls_context": { "tls_params": { "tls_maximum_protocol_version": "TLSv1_3" } },
         },
     });
+
     [
         (HTTP.to_owned(), cluster(HTTP)),
         (

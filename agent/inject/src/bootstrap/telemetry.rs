@@ -21,8 +21,10 @@ pub(super) fn enable(bootstrap: &mut Value, application: &str) {
             "$(SERVICE_ACCOUNT)"
         }
     );
+
     object(bootstrap, "node").insert("cluster".to_owned(), service.into());
     as_object(bootstrap).insert("stats_eviction_interval".to_owned(), SERIES_EXPIRY.into());
+
     let additions = [
         ("/node/metadata", "isthmus_telemetry", json!(true)),
         (
@@ -36,6 +38,7 @@ pub(super) fn enable(bootstrap: &mut Value, application: &str) {
             json!(SPAN_BATCH),
         ),
     ];
+
     for (section, key, value) in additions {
         if let Some(section) = bootstrap.pointer_mut(section) {
             as_object(section).insert(key.to_owned(), value);

@@ -29,7 +29,8 @@ impl GatewayPods {
         })
     }
 
-    /// Spreads the pods over nodes and zones. Zones use an affinity, because a spread constraint ignores all nodes without a zone.
+    /// Spreads the pods over nodes and zones. Zones use an affinity, because a spread constraint
+    /// ignores all nodes without a zone.
     pub(super) fn placement(&self) -> PodSpec {
         let nodes = TopologySpreadConstraint {
             topology_key: "kubernetes.io/hostname".into(),
@@ -39,11 +40,13 @@ impl GatewayPods {
             match_label_keys: Some(vec!["pod-template-hash".into()]),
             ..Default::default()
         };
+
         let zones = PodAffinityTerm {
             topology_key: "topology.kubernetes.io/zone".into(),
             label_selector: self.pods(),
             ..Default::default()
         };
+
         let preferred = Some(vec![WeightedPodAffinityTerm {
             weight: 50,
             pod_affinity_term: zones,
@@ -52,6 +55,7 @@ impl GatewayPods {
             preferred_during_scheduling_ignored_during_execution: preferred,
             ..Default::default()
         };
+
         PodSpec {
             priority_class_name: self.exposure.priority_class.clone(),
             topology_spread_constraints: self.is_replicated().then(|| vec![nodes]),
@@ -71,13 +75,17 @@ impl GatewayPods {
             unhealthy_pod_eviction_policy: Some("AlwaysAllow".into()),
             min_available: None,
         };
+
         let metadata = self.metadata(self.deployment.clone());
-        self.is_replicated().then(|| {
-            json!(PodDisruptionBudget {
+
+        if self.is_replicated() {
+            Some(json!(PodDisruptionBudget {
                 metadata,
                 spec: Some(spec),
                 status: None
-            })
-        })
+            }))
+        } else {
+            None
+        }
     }
 }

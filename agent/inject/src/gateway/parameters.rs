@@ -1,6 +1,7 @@
 //! What an operator can change in the objects of one gateway.
 //!
-//! The agent creates them with its own permissions. So this is a fixed list, without images, volumes and privileges.
+//! The agent creates them with its own permissions. So this is a fixed list, without images,
+//! volumes and privileges.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -29,7 +30,8 @@ pub struct DeclaredGateway {
     /// The labels of the pods, beside `app: NAME`.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// The published ports of the Service. Default: `published_ports`, with the target ports 8080 for 80 and 8443 for 443.
+    /// The published ports of the Service. Default: `published_ports`, with the target ports 8080
+    /// for 80 and 8443 for 443.
     pub ports: Option<Vec<DeclaredPort>>,
     /// Overrides that of all gateways.
     #[serde(default)]
@@ -49,7 +51,8 @@ pub struct DeclaredPort {
     pub target_port: Option<NonZeroU16>,
     /// Its name, to which the annotations of load balancers refer. Default: `tcp-PORT`.
     pub name: Option<PortName>,
-    /// The port of the nodes. Default: Kubernetes selects one. A Service of type ClusterIP has none.
+    /// The port of the nodes. Default: Kubernetes selects one. A Service of type ClusterIP has
+    /// none.
     pub node_port: Option<NonZeroU16>,
     /// The `appProtocol` of the port.
     pub app_protocol: Option<String>,
@@ -83,9 +86,7 @@ pub struct Parameters {
     pub resources: DefaultResources,
     /// Labels of the nodes for the pods.
     pub node_selector: Option<BTreeMap<String, String>>,
-    /// The type of the Service.
     pub service_type: Option<ServiceType>,
-    /// Annotations of the Service.
     pub service_annotations: BTreeMap<String, String>,
     /// The IP address of the load balancer, or else the cluster IP.
     pub address: Option<IpAddr>,
@@ -108,17 +109,20 @@ impl Parameters {
                 "has more than {MAX_KEYS} keys; only deployment and service are supported"
             ));
         }
+
         let patches = data.iter().map(|(key, text)| match parse_yaml(text) {
             Some(patch) => Ok((key.clone(), patch)),
             None => Err(format!(
                 "has invalid YAML in the key {key}, or more than 1,000 values or 64 KiB"
             )),
         });
+
         let mut fields = Fields(patches.collect::<Result<Map<String, Value>, _>>()?.into());
         let pod = "/deployment/spec/template/spec";
         for name in ["istio-proxy", crate::containers::PROXY] {
             fields.accept(&format!("{pod}/containers/0/name"), name);
         }
+
         let parameters = Self {
             replicas: fields.take("/deployment/spec/replicas"),
             resources: fields
@@ -134,6 +138,7 @@ impl Parameters {
             load_balancer_class: fields.take("/service/spec/loadBalancerClass"),
             load_balancer_source_ranges: fields.take("/service/spec/loadBalancerSourceRanges"),
         };
+
         fields.rest().first().map_or(Ok(parameters), |field| {
             Err(format!(
                 "has the field {field}, which is invalid or not supported"

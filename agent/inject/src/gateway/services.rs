@@ -1,7 +1,8 @@
 //! The Services of an ingress gateway.
 //!
-//! In Istio, the operator chooses the ports of the load balancer, and a Gateway cannot add one. Resources that were written for Istio
-//! rely on that, so their other ports stay inside the cluster here too.
+//! In Istio, the operator chooses the ports of the load balancer, and a Gateway cannot add one.
+//! Resources that were written for Istio rely on that, so their other ports stay inside the cluster
+//! here too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -36,7 +37,8 @@ pub enum ServiceType {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Exposure {
-    /// Whether the agent runs ingress gateways. Without them, the other settings apply only to waypoints. Default: true.
+    /// Whether the agent runs ingress gateways. Without them, the other settings apply only to
+    /// waypoints. Default: true.
     pub enabled: bool,
     /// The type of their Services.
     pub service_type: ServiceType,
@@ -46,7 +48,8 @@ pub struct Exposure {
     pub replicas: NonZeroU16,
     /// The PriorityClass of declared gateways, and of those in a root namespace.
     pub priority_class: Option<String>,
-    /// Whether the agent also creates the GatewayClass `istio`, and names the objects of its Gateways as Istio does.
+    /// Whether the agent also creates the GatewayClass `istio`, and names the objects of its
+    /// Gateways as Istio does.
     pub istio_class: bool,
     /// Whether it creates the GatewayClasses of waypoints.
     pub waypoints: bool,
@@ -54,8 +57,9 @@ pub struct Exposure {
     pub topology: Topology,
     /// The pods for Istio Gateways, with Istio's semantics.
     pub gateways: Vec<DeclaredGateway>,
-    /// With the default semantics: the selectors for which the Istio Gateways of all namespaces share pods in the system namespace.
-    /// Default: `istio = "ingressgateway"` and `istio = "egressgateway"`.
+    /// With the default semantics: the selectors for which the Istio Gateways of all namespaces
+    /// share pods in the system namespace. Default: `istio = "ingressgateway"` and
+    /// `istio = "egressgateway"`.
     pub shared_selectors: Vec<BTreeMap<String, String>>,
 }
 
@@ -93,6 +97,7 @@ impl Exposure {
                 classes.push(of_istio);
             }
         }
+
         classes
     }
 
@@ -108,11 +113,10 @@ impl Exposure {
                 ..DeclaredPort::new(NonZeroU16::new(*port)?)
             })
         };
+
         let defaults = || self.published_ports.iter().filter_map(default).collect();
-        let (mut ports, mut numbers) = (
-            gateway.ports.clone().unwrap_or_else(defaults),
-            BTreeSet::new(),
-        );
+        let mut ports = gateway.ports.clone().unwrap_or_else(defaults);
+        let mut numbers = BTreeSet::new();
         ports.retain(|it| numbers.insert(it.port));
         ports
     }
@@ -141,20 +145,24 @@ impl GatewayPods {
         let declared = self.declared_ports.as_deref().unwrap_or_default();
         let is_declared =
             |(own, is_udp): &Port| !is_udp && declared.iter().any(|it| it.port == own.port);
+
         let is_published = |port: &Port| match self.declared_ports {
             _ if publishes_all => true,
             Some(_) => is_declared(port),
             None => !is_internal && self.exposure.published_ports.contains(&port.0.port.get()),
         };
+
         let own = self
             .ports
             .iter()
             .map(|(port, is_udp)| (DeclaredPort::new(*port), *is_udp));
+
         // Some load balancers check the health of the first port.
         let first = declared.iter().map(|port| (port.clone(), false));
         let all = first
             .chain(own.filter(|port| !is_declared(port)))
             .chain(self.ports_of_istio());
+
         let (published, others): (Vec<_>, Vec<_>) = all.partition(is_published);
         let services = [(service_type, published), (ServiceType::ClusterIP, others)]
             .into_iter()
@@ -175,6 +183,7 @@ impl GatewayPods {
                 .name
                 .as_ref()
                 .map_or_else(default, ToString::to_string);
+
             // The API server would reject the whole Service.
             if !names.insert(name.clone()) {
                 let mut others = (2..=u32::MAX).map(|count| format!("{}-{count}", default()));
@@ -182,11 +191,13 @@ impl GatewayPods {
                     .find(|other| names.insert(other.clone()))
                     .unwrap_or(name);
             }
+
             let node_port = if kind == ServiceType::ClusterIP {
                 None
             } else {
                 declared.node_port
             };
+
             ServicePort {
                 name: Some(name),
                 port: declared.port.get().into(),
@@ -196,18 +207,21 @@ impl GatewayPods {
                 app_protocol: declared.app_protocol.clone(),
             }
         };
+
         let mut spec = ServiceSpec {
             type_: json!(kind).as_str().map(String::from),
             selector: Some(self.selector()),
             ports: Some(ports.iter().map(port).collect()),
             ..Default::default()
         };
+
         let parameters = if name == self.deployment {
             self.parameters.clone()
         } else {
             Default::default()
         };
         let address = parameters.address.map(|address| address.to_string());
+
         if kind == ServiceType::LoadBalancer {
             spec.load_balancer_ip = address;
             spec.load_balancer_class = parameters.load_balancer_class;
@@ -215,16 +229,19 @@ impl GatewayPods {
         } else {
             spec.cluster_ip = address;
         }
+
         spec.external_traffic_policy = if kind == ServiceType::ClusterIP {
             None
         } else {
             parameters.external_traffic_policy
         };
+
         let mut metadata = self.metadata(name);
         metadata
             .annotations
             .get_or_insert_default()
             .extend(parameters.service_annotations);
+
         Service {
             metadata,
             spec: Some(spec),
@@ -238,6 +255,7 @@ impl GatewayPods {
         let is_used = move |(port, target): &(u16, u16)| {
             self.uid.is_none() && self.declared_ports.is_none() && has(*target) && !has(*port)
         };
+
         PORTS_OF_ISTIO
             .into_iter()
             .filter(is_used)
@@ -273,6 +291,7 @@ mod tests {
             exposure: Exposure::default(),
             ..Default::default()
         };
+
         let describe = |service: &Value| {
             let ports: Vec<_> = service["spec"]["ports"]
                 .as_array()
@@ -280,6 +299,7 @@ mod tests {
                 .iter()
                 .map(|port| port["port"].to_string())
                 .collect();
+
             format!(
                 "{} {} {}",
                 service["metadata"]["name"],
@@ -288,6 +308,7 @@ mod tests {
             )
             .replace('"', "")
         };
+
         gateway.services().iter().map(describe).collect()
     }
 
@@ -300,6 +321,7 @@ mod tests {
                 "istio-ingressgateway-unpublished ClusterIP 8080,8085"
             ]
         );
+
         assert_eq!(
             services("istio=ingressgateway", &[8085]),
             ["istio-ingressgateway ClusterIP 8085"]

@@ -29,6 +29,7 @@ fn pods() -> GatewayPods {
 #[test]
 fn names_fit_a_service() {
     assert_eq!(resource_name("web"), "web-isthmus");
+
     for name in ["a.b", "1a", &"a".repeat(200)] {
         let resource = resource_name(name);
         assert!(
@@ -36,12 +37,14 @@ fn names_fit_a_service() {
             "{resource}"
         );
     }
+
     assert_ne!(resource_name("a.b"), resource_name("a.c"));
     assert_eq!(
         resource_name("istio=ingressgateway"),
         "istio-ingressgateway"
     );
     assert_eq!(resource_name("app=own"), "own");
+
     for selector in ["istio=a,zone=b", "zone=b", "app=A"] {
         assert!(
             resource_name(selector).starts_with("gateway-"),
@@ -52,7 +55,8 @@ fn names_fit_a_service() {
 
 #[test]
 fn objects_belong_to_the_gateway() {
-    let (settings, pods) = (settings(), pods());
+    let settings = settings();
+    let pods = pods();
     let objects = pods.objects(&settings);
     for object in &objects {
         assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "u");
@@ -120,6 +124,7 @@ fn objects_belong_to_the_gateway() {
 fn ingress_gateway_objects() {
     let mut objects = pods().objects(&settings());
     objects[1]["spec"]["template"]["spec"]["containers"][0]["args"][1] = json!("bootstrap");
+
     let istio = GatewayPods {
         name: "istio=ingressgateway".to_owned(),
         deployment: "istio-ingressgateway".to_owned(),
@@ -131,6 +136,7 @@ fn ingress_gateway_objects() {
         },
         ..pods()
     };
+
     objects.extend(istio.services());
     insta::assert_snapshot!(format!("{:#}", json!(objects)));
 }
@@ -143,21 +149,25 @@ fn declared_ports_keep_their_order_names_and_node_ports() {
         { "port": 80, "name": "again" },
         { "port": 443, "name": "tcp-81", "app_protocol": "https" },
     ] });
+
     let declared_ports =
         Some(Exposure::default().ports_of(&serde_json::from_value(gateway).unwrap()));
     let ports = [80, 81]
         .map(|port: u16| (port.try_into().unwrap(), false))
         .into();
+
     let mut pods = GatewayPods {
         uid: None,
         declared_ports,
         ports,
         ..pods()
     };
+
     let mut ports_of = |kind| {
         pods.parameters.service_type = Some(kind);
         pods.services()[0]["spec"]["ports"].clone()
     };
+
     assert_eq!(
         ports_of(ServiceType::NodePort),
         json!([
@@ -166,6 +176,7 @@ fn declared_ports_keep_their_order_names_and_node_ports() {
             { "name": "tcp-81", "port": 443, "targetPort": 443, "appProtocol": "https", "protocol": "TCP" },
         ])
     );
+
     let internal = ports_of(ServiceType::ClusterIP);
     assert_eq!(
         (internal[0].get("nodePort"), &internal[3]["name"]),
@@ -179,12 +190,14 @@ fn parameters_cannot_add_images_or_privileges() {
         let patch = "spec: {replicas: 3, template: {spec: POD}}".replace("POD", pod);
         Parameters::from_patches(&[("deployment".to_owned(), patch)].into())
     };
+
     assert_eq!(
         read("{containers: [{name: istio-proxy, resources: {limits: {cpu: 1}}}]}")
             .unwrap()
             .replicas,
         Some(3)
     );
+
     assert!(read("{hostPID: true}").unwrap_err().contains("hostPID"));
     assert!(
         read("{containers: [{name: istio-proxy, image: a}]}")
@@ -199,6 +212,7 @@ fn placeholder_of_a_gateway_becomes_envoy_without_a_sidecar() {
         "metadata": {"annotations": {"inject.istio.io/templates": "gateway", "sidecar.istio.io/logLevel": "debug"}},
         "spec": {"containers": [{"name": "istio-proxy", "image": "auto"}]},
     });
+
     crate::inject(
         &mut pod,
         &Settings {
@@ -207,6 +221,7 @@ fn placeholder_of_a_gateway_becomes_envoy_without_a_sidecar() {
         },
     )
     .unwrap();
+
     let envoy = &pod["spec"]["containers"][0];
     assert_eq!(
         (&envoy["image"], pod["spec"].get("initContainers")),
@@ -219,10 +234,12 @@ fn placeholder_of_a_gateway_becomes_envoy_without_a_sidecar() {
 fn gateway_runs_on_linux_as_the_user_of_its_namespace() {
     let mut pods = pods();
     pods.parameters.node_selector = Some([("pool".to_owned(), "edge".to_owned())].into());
+
     let objects = pods.objects(&settings().with_user(Some(crate::ProxyUser {
         uid: 5999,
         gid: 5999,
     })));
+
     let pod = &objects[1]["spec"]["template"]["spec"];
     assert_eq!(
         pod["nodeSelector"],
@@ -254,6 +271,7 @@ fn cpu_request_of_a_gateway_fits_its_limit() {
     ] {
         let mut pods = pods();
         pods.parameters.resources = serde_json::from_value(own).unwrap();
+
         let objects = pods.objects(&Settings {
             resources: serde_json::from_value(sidecars).unwrap(),
             ..settings()

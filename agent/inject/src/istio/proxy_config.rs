@@ -43,6 +43,7 @@ impl ProxyConfig {
         else {
             return Ok(Self::default());
         };
+
         let config = parse_yaml(text).filter(Value::is_object);
         config.map(Self::from).ok_or_else(|| {
             invalid(
@@ -57,7 +58,9 @@ impl ProxyConfig {
 impl From<Value> for ProxyConfig {
     fn from(config: Value) -> Self {
         let mut fields = Fields(config);
-        // A sidecar always starts before the application and stops after it. A gateway serves until its grace period ends.
+
+        // A sidecar always starts before the application and stops after it. A gateway serves until
+        // its grace period ends.
         for needless in [
             "/holdApplicationUntilProxyStarts",
             "/terminationDrainDuration",
@@ -65,12 +68,14 @@ impl From<Value> for ProxyConfig {
         ] {
             fields.take::<Value>(needless);
         }
+
         let topology = Topology {
             trusted_proxies: fields.take("/gatewayTopology/numTrustedProxies"),
             proxy_protocol: fields
                 .take::<Value>("/gatewayTopology/proxyProtocol")
                 .map(|_| true),
         };
+
         Self {
             concurrency: fields.take("/concurrency"),
             topology,

@@ -26,13 +26,16 @@ fn ir() -> Ir {
         );
         Arc::new(Backends::from([(id(), backend.into())]))
     };
+
     let shop = DestinationRules::default().class(&parse("shop"), &BTreeMap::new());
     let client_backends = Arc::new([(shop, backends(AppProtocol::Http2))].into());
+
     let tables = ScopedTables {
         backends: backends(AppProtocol::Http),
         client_backends,
         ..ScopedTables::default()
     };
+
     let clusterset = Clusterset::new(gateway_config("east").trust);
     Ir {
         scoped: tables.into(),
@@ -43,6 +46,7 @@ fn ir() -> Ir {
 #[test]
 fn each_reader_gets_the_backends_of_its_client() {
     let ir = ir();
+
     for (namespace, expected) in [("shop", AppProtocol::Http2), ("demo", AppProtocol::Http)] {
         let pod = Arc::new(
             Workload::new(
@@ -53,11 +57,13 @@ fn each_reader_gets_the_backends_of_its_client() {
             )
             .unwrap(),
         );
+
         let sidecar = Proxy {
             ir: &ir,
             namespace: Some(&pod.namespace),
             role: Role::Sidecar(Some(&pod)),
         };
+
         for view in [ir.for_workload(&pod), sidecar.view()] {
             assert_eq!(view.backend(&id()).unwrap().port.app, expected);
             assert_eq!(
@@ -66,6 +72,7 @@ fn each_reader_gets_the_backends_of_its_client() {
             );
         }
     }
+
     assert_eq!(
         ir.for_waypoints().backend(&id()).unwrap().port.app,
         AppProtocol::Http
@@ -74,7 +81,8 @@ fn each_reader_gets_the_backends_of_its_client() {
 
 #[test]
 fn sidecar_of_an_unknown_pod_requires_mtls_and_exports_nothing() {
-    let (ir, namespace) = (ir(), parse("shop"));
+    let ir = ir();
+    let namespace = parse("shop");
     let checks = Proxy {
         ir: &ir,
         namespace: Some(&namespace),

@@ -31,7 +31,8 @@ pub struct RemoteEndpoint {
     pub hostname: Option<PortName>,
     /// Its identity and labels.
     pub class: Arc<EndpointClass>,
-    /// Whether changes of the list do not arrive at present, so that the pod may be unready or terminating.
+    /// Whether changes of the list do not arrive at present, so that the pod may be unready or
+    /// terminating.
     pub is_outdated: bool,
 }
 
@@ -44,21 +45,28 @@ impl RemoteEndpoint {
         ))
     }
 
-    /// The same endpoint for routed requests. Its selector requires [`ROUTABLE_LABEL`], so that the exporter's gateway checks the label
-    /// for each connection, also if this list is outdated. `None` without the label, or without room for it in the SNI.
+    /// The same endpoint for routed requests. Its selector requires [`ROUTABLE_LABEL`], so that the
+    /// exporter's gateway checks the label for each connection, also if this list is outdated.
+    /// `None` without the label, or without room for it in the SNI.
     pub(crate) fn for_waypoint(&self) -> Option<Self> {
         let label = Tag::of_label(self.class.labels.get_key_value(ROUTABLE_LABEL)?);
         let mut selector = self.selector.clone();
         selector.labels.as_mut()?.push(label);
-        (selector.to_string().len() <= MAX_SELECTOR).then(|| Self {
-            selector,
-            ..self.clone()
-        })
+
+        if selector.to_string().len() <= MAX_SELECTOR {
+            Some(Self {
+                selector,
+                ..self.clone()
+            })
+        } else {
+            None
+        }
     }
 
-    /// The address of its target. Envoy tells endpoints apart by their first address, and tries further ones if that fails. A TCP
-    /// connection to this multicast address fails at once, without a packet. The address changes with the gateways of the path in use,
-    /// so that Envoy stops using its connections to the former ones.
+    /// The address of its target. Envoy tells endpoints apart by their first address, and tries
+    /// further ones if that fails. A TCP connection to this multicast address fails at once,
+    /// without a packet. The address changes with the gateways of the path in use, so that Envoy
+    /// stops using its connections to the former ones.
     pub fn placeholder(&self) -> SocketAddr {
         let in_use = self
             .gateways

@@ -32,8 +32,8 @@ use super::target::WriteTarget;
 use super::work_queue::{MAX_IN_FLIGHT, WorkQueue, WriteProblem};
 use crate::call;
 
-/// While more writes than this are ready, changes from the watches do not trigger a reconcile: most of them result from
-/// the controller's own writes. Changes of the input always do.
+/// While more writes than this are ready, changes from the watches do not trigger a reconcile: most
+/// of them result from the controller's own writes. Changes of the input always do.
 const ENOUGH_READY: usize = 2 * MAX_IN_FLIGHT;
 /// Maximum number of objects in each list of [`ApplyStatus`].
 const MAX_LISTED: usize = 50;
@@ -76,8 +76,8 @@ struct FinishedWrite {
 }
 
 impl Controller {
-    /// Creates the controller; [`Controller::run`] starts it. If `observed` or `input` closes, the last value stays in
-    /// use.
+    /// Creates the controller; [`Controller::run`] starts it. If `observed` or `input` closes, the
+    /// last value stays in use.
     pub fn new(
         client: Client,
         observed: watch::Receiver<Arc<ObservedObjects>>,
@@ -85,6 +85,7 @@ impl Controller {
         registry: &mut Registry,
     ) -> Self {
         let metrics = Metrics::register(registry);
+
         let cache = ObservedCache::new(Arc::clone(&observed.borrow()));
         Self {
             events: EventQueue::new(client.clone(), metrics.clone()),
@@ -120,14 +121,18 @@ impl Controller {
 
     /// Writes until the drain begins, then waits for running writes and starts no new ones.
     pub async fn run(mut self, drain: DrainWatcher) {
-        let (mut observed_open, mut input_open) = (true, true);
+        let mut observed_open = true;
+        let mut input_open = true;
+
         // The recorder ends with this function, because Events are not worth delaying a drain.
         let mut recorder = JoinSet::new();
         if let Some(event_recorder) = self.events.take_recorder() {
             recorder.spawn(event_recorder.run());
         }
+
         self.take_observed();
         self.reconcile();
+
         loop {
             if !*self.is_leader.borrow_and_update() {
                 self.queue.replace(Vec::new(), Instant::now());
@@ -137,9 +142,11 @@ impl Controller {
                     () = drain.wait() => break,
                 }
             }
+
             self.start_writes();
             self.update_status();
             let deadline = self.deadline();
+
             tokio::select! {
                 () = drain.wait() => break,
                 changed = self.observed.changed(), if observed_open => match changed {
@@ -156,27 +163,33 @@ impl Controller {
                     self.wake();
                 }
             }
+
             // Handle everything that has arrived before the next reconcile.
             while let Some(write) = self.writes.try_join_next() {
                 self.finish_write(write);
             }
+
             if self.next_reconcile().is_some_and(|at| at <= Instant::now()) {
                 self.reconcile();
             }
         }
+
         info!(
             in_flight = self.writes.len(),
             "draining: waiting for running writes to the API server"
         );
+
         let finish = async {
             while let Some(write) = self.writes.join_next().await {
                 self.finish_write(write);
             }
         };
+
         tokio::select! {
             () = finish => {}
             () = drain.forced() => {}
         }
+
         self.update_status();
     }
 
@@ -201,14 +214,17 @@ impl Controller {
         if self.observed.has_changed().unwrap_or(false) {
             self.take_observed();
         }
+
         let input = Arc::clone(&self.input.borrow_and_update());
         let start = Instant::now();
         let observed = self.cache.current();
         let mut desired = desired_objects(&input, observed);
+
         let rejected: BTreeMap<&Object, &str> = self.queue.rejected().collect();
         for (object, message) in rejected {
             desired.mark_rejected(object, message);
         }
+
         let mut actions = diff(&desired, observed);
         self.absent_pods.postpone_deletions(
             &mut actions,
@@ -216,10 +232,12 @@ impl Controller {
             observed,
             start - self.created_at,
         );
+
         self.events
             .set_unmanaged(unmanaged_objects(&desired, observed), observed);
         self.queue.replace(actions, start);
-        (self.stale, self.input_changed) = (false, false);
+        self.stale = false;
+        self.input_changed = false;
         self.duty_cycle.record(start, Instant::now());
         self.metrics.reconciled(start.elapsed());
     }
@@ -247,9 +265,11 @@ impl Controller {
         else {
             return;
         };
+
         let now = Instant::now();
         let target = WriteTarget::of(&action);
         self.metrics.write_finished(&target, &outcome, duration);
+
         match self.queue.complete(&action, &outcome, now) {
             None => {}
             Some(WriteProblem::Conflict(object)) => {
@@ -271,6 +291,7 @@ impl Controller {
                 );
             }
         }
+
         match outcome {
             Outcome::Done(written) => {
                 self.events
@@ -280,6 +301,7 @@ impl Controller {
             Outcome::Conflict | Outcome::Gone => self.cache.invalidate(&target.object),
             _ => return,
         }
+
         self.stale = true;
     }
 
@@ -287,6 +309,7 @@ impl Controller {
     fn wake(&mut self) {
         let now = Instant::now();
         self.queue.wake(now);
+
         if self
             .cache
             .deadline()
@@ -295,6 +318,7 @@ impl Controller {
             self.cache.expire(now);
             self.stale = true;
         }
+
         self.stale |= self.next_deletion().is_some_and(|at| at <= now);
     }
 
@@ -326,6 +350,7 @@ impl Controller {
         let mut status = self.queue.status(MAX_LISTED);
         status.unmanaged = self.events.unmanaged(MAX_LISTED);
         self.metrics.queue(status.pending, status.in_flight);
+
         if self.queue.is_settled() && !self.stale {
             if let Some(since) = self.unsettled_since.take() {
                 self.metrics.settled(since.elapsed());
@@ -333,6 +358,7 @@ impl Controller {
         } else if self.unsettled_since.is_none() {
             self.unsettled_since = Some(Instant::now());
         }
+
         send_if_changed(&self.status, Arc::new(status));
     }
 }
@@ -347,6 +373,7 @@ async fn write(client: Client, action: Arc<Action>, request: Request) -> Finishe
         body,
         applied,
     } = request;
+
     let part = WriteTarget::of(&action).part;
     let response: Pin<Box<dyn Future<Output = _> + Send>> =
         Box::pin(
@@ -356,6 +383,7 @@ async fn write(client: Client, action: Arc<Action>, request: Request) -> Finishe
         Ok(response) => classify(part, response),
         Err(_) => Outcome::Failed("the write panicked".to_owned()),
     };
+
     FinishedWrite {
         action,
         applied,

@@ -1,6 +1,7 @@
 //! Limits the share of time that reconciles take.
 //!
-//! A reconcile compares all objects. Without a limit, a burst of changes starts the next one as soon as the last has ended.
+//! A reconcile compares all objects. Without a limit, a burst of changes starts the next one as
+//! soon as the last has ended.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use tokio::time::Instant;
 
 /// In the long run, reconciles take one part in this many.
 const PARTS: u32 = 10;
-/// How much idle time is credited, so that the few reconciles after a single change are not delayed.
+/// How much idle time is credited, so that the few reconciles after a single change are not
+/// delayed.
 const CREDIT: Duration = Duration::from_millis(500);
 /// Limits the pause after one reconcile, during which the process may have been suspended.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -51,6 +53,7 @@ mod tests {
         let work = Duration::from_millis(10);
         let mut now = Instant::now();
         let mut duty_cycle = DutyCycle::new(now);
+
         let mut delay_after = |idle: Duration| {
             let start = duty_cycle.next_start().max(now + idle);
             let delay = start - (now + idle);
@@ -58,6 +61,7 @@ mod tests {
             duty_cycle.record(start, now);
             delay
         };
+
         for _ in 0..2 {
             assert_eq!(delay_after(Duration::from_secs(60)), Duration::ZERO);
             let delays: Vec<Duration> = (0..20).map(|_| delay_after(Duration::ZERO)).collect();
@@ -69,7 +73,8 @@ mod tests {
     #[test]
     fn suspended_process_continues_at_once() {
         let start = Instant::now();
-        let (mut duty_cycle, end) = (DutyCycle::new(start), start + Duration::from_secs(30));
+        let mut duty_cycle = DutyCycle::new(start);
+        let end = start + Duration::from_secs(30);
         duty_cycle.record(start, end);
         assert!(duty_cycle.next_start() <= end);
     }

@@ -1,5 +1,5 @@
-//! Events that wait for the [`EventRecorder`]. Writes never wait for the queue: if it is full, the Event is dropped and
-//! counted.
+//! Events that wait for the [`EventRecorder`]. Writes never wait for the queue: if it is full, the
+//! Event is dropped and counted.
 
 use std::collections::BTreeSet;
 
@@ -60,11 +60,13 @@ impl EventQueue {
         self.recorder.take()
     }
 
-    /// Reports changed conditions of a ServiceExport after they were written. `observed` must still have the old ones.
+    /// Reports changed conditions of a ServiceExport after they were written. `observed` must still
+    /// have the old ones.
     pub(super) fn export_status_written(&mut self, action: &Action, observed: &ObservedObjects) {
         let Action::ApplyExportStatus { id, conditions } = action else {
             return;
         };
+
         let existing = observed
             .exports
             .get(id)
@@ -73,6 +75,7 @@ impl EventQueue {
             .into_iter()
             .flatten()
             .map(|observed| &observed.condition);
+
         for event in export_events(before, conditions) {
             self.push(&action.object(), PendingEventKind::Event(event), observed);
         }
@@ -88,6 +91,7 @@ impl EventQueue {
                 observed,
             );
         }
+
         self.unmanaged = objects;
     }
 
@@ -124,17 +128,20 @@ impl EventQueue {
 
     fn push(&self, object: &Object, kind: PendingEventKind, observed: &ObservedObjects) {
         let version = overlay::version(observed, object);
+
         // An object that does not exist has no uid, and kubectl could not show an Event about it.
         let (Some(version), Some(path)) = (version, request::path(object, &observed.capabilities))
         else {
             return;
         };
+
         let event = PendingEvent {
             object: object.clone(),
             uid: version.uid.to_owned(),
             path,
             kind,
         };
+
         if self.queue.try_send(event).is_err() {
             self.metrics.event(false);
         }

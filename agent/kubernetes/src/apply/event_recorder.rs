@@ -1,5 +1,5 @@
-//! The event recorder: sends Events (events.k8s.io/v1), one at a time and rate-limited. An Event that repeats within
-//! ten minutes increases the count of the existing one.
+//! The event recorder: sends Events (events.k8s.io/v1), one at a time and rate-limited. An Event
+//! that repeats within ten minutes increases the count of the existing one.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -87,6 +87,7 @@ impl EventRecorder {
             tokens: BURST,
             refilled: Instant::now(),
         };
+
         Self {
             client,
             queue,
@@ -103,6 +104,7 @@ impl EventRecorder {
                 self.metrics.event(false);
                 continue;
             }
+
             let sent = self.record(event).await;
             if let Err(error) = &sent {
                 debug!(
@@ -110,6 +112,7 @@ impl EventRecorder {
                     "cannot send an Event"
                 );
             }
+
             self.metrics.event(matches!(sent, Ok(true)));
         }
     }
@@ -120,15 +123,18 @@ impl EventRecorder {
             PendingEventKind::Event(ref event) => event.clone(),
             PendingEventKind::WriteConflict => self.write_conflict(&pending).await?,
         };
+
         let namespace = match &pending.object {
             Object::Import(id) | Object::Export(id) => id.namespace.as_str(),
             Object::Derived(name) | Object::Slice(name) => name.namespace.as_str(),
             // Events about cluster-scoped objects are in this namespace.
             Object::Property(_) => "default",
         };
+
         let events = format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events");
         let key = key(&pending, &event);
         let now = Instant::now();
+
         if let Some(series) = self
             .series
             .get_mut(&key)
@@ -142,19 +148,23 @@ impl EventRecorder {
                 return Ok(status.is_success());
             }
         }
+
         // The name must be unique, also if two agents of a cluster send the same Event at once.
         let random = Sha256::digest(format!("{key:?}{}{}", now_micros(), std::process::id()));
+
         let mut name = format!("{FIELD_MANAGER}.");
         for byte in random.iter().take(10) {
             // Writing to a String cannot fail.
             let _ = write!(name, "{byte:02x}");
         }
+
         let body = body(&pending, &event, &name, namespace);
         let status = self.send(Method::POST, &events, call::JSON, &body).await?;
         if self.series.len() >= MAX_SERIES {
             self.series
                 .retain(|_, series| now < series.first_sent + SERIES_DURATION);
         }
+
         if self.series.len() < MAX_SERIES {
             self.series.insert(
                 key,
@@ -165,6 +175,7 @@ impl EventRecorder {
                 },
             );
         }
+
         Ok(status.is_success())
     }
 
@@ -192,16 +203,19 @@ impl EventRecorder {
             .managed_fields
             .into_iter()
             .filter(|field| field.manager != FIELD_MANAGER);
+
         let other = others
             .max_by(|one, other| one.time.cmp(&other.time))
             .map(|field| field.manager);
         let mut manager = other.unwrap_or_else(|| "unknown".to_owned());
         truncate(&mut manager, 128);
         warn!(object = %pending.object, manager, "another field manager keeps changing this object; restoring it once a minute");
+
         let message = format!(
             "Field manager {manager:?}, or an admission webhook, keeps changing what this controller writes. From now on the \
              object is restored once a minute. Stop one of the two writers."
         );
+
         Ok(EventContent {
             kind: EventKind::Warning,
             reason: "Fight",
@@ -220,6 +234,7 @@ impl RateLimit {
                 .saturating_mul(PER_SECOND);
             self.tokens = self.tokens.saturating_add(new).min(BURST);
         }
+
         let allowed = self.tokens > 0;
         self.tokens = self.tokens.saturating_sub(1);
         allowed
@@ -247,17 +262,20 @@ fn body(pending: &PendingEvent, event: &EventContent, name: &str, namespace: &st
         Object::Slice(name) => ("EndpointSlice", name.name.as_str()),
         Object::Property(name) => ("ClusterProperty", name.as_str()),
     };
+
     let mut regarding = json!({
         "apiVersion": api_version(&pending.path),
         "kind": kind,
         "name": object,
         "uid": pending.uid,
     });
+
     if !matches!(Kind::of(&pending.object), Kind::clusterproperties)
         && let Some(regarding) = regarding.as_object_mut()
     {
         regarding.insert("namespace".to_owned(), namespace.into());
     }
+
     json!({
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
@@ -273,7 +291,8 @@ fn body(pending: &PendingEvent, event: &EventContent, name: &str, namespace: &st
     })
 }
 
-/// The API version in a path: `GROUP/VERSION` of `/apis/GROUP/VERSION/...`, and `VERSION` of `/api/VERSION/...`.
+/// The API version in a path: `GROUP/VERSION` of `/apis/GROUP/VERSION/...`, and `VERSION` of
+/// `/api/VERSION/...`.
 fn api_version(path: &str) -> String {
     let mut parts = path.split('/').skip(1);
     match (parts.next(), parts.next(), parts.next()) {

@@ -1,9 +1,5 @@
-//! Connects a client to the fake API server without sockets, so that tests can pause the time. The connection adds
-//! latency and measures concurrent writes.
-
-#[allow(dead_code, reason = "the integration tests use the rest")]
-#[path = "../../tests/it/fake_api.rs"]
-mod fake_api;
+//! Connects a client to the fake API server without sockets, so that tests can pause the time. The
+//! connection adds latency and measures concurrent writes.
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -11,9 +7,9 @@ use std::time::Duration;
 use axum::body::Body;
 use http::{Method, Request, Response};
 
-use fake_api::FakeApi;
-pub(crate) use fake_api::objects::key;
-pub(crate) use fake_api::{Call, Fault};
+use agent_testkit::fake_api::FakeApi;
+pub(crate) use agent_testkit::fake_api::objects::key;
+pub(crate) use agent_testkit::fake_api::{Call, Fault};
 
 /// The API server with a connection in memory. Clones share their state.
 #[derive(Clone)]
@@ -24,7 +20,8 @@ pub(crate) struct FakeApiServer {
 
 #[derive(Default)]
 struct State {
-    /// Paths of objects that are being written. An entry expires with its request, also if the client cancels it.
+    /// Paths of objects that are being written. An entry expires with its request, also if the
+    /// client cancels it.
     in_flight: Vec<Weak<str>>,
     max_in_flight: usize,
     /// Whether two writes of one object ever ran at the same time.
@@ -51,11 +48,13 @@ impl FakeApiServer {
             shared.serves_objects = true;
             shared.page = usize::MAX;
         });
+
         api.set_watches_deliver(true);
         let state = State {
             latency: Duration::from_millis(1),
             ..State::default()
         };
+
         Self {
             api,
             state: Arc::new(Mutex::new(state)),
@@ -84,17 +83,21 @@ impl FakeApiServer {
     async fn serve(&self, request: Request<Body>) -> Response<Body> {
         let (call, fault) = self.receive(request).await;
         let object: Arc<str> = call.path.trim_end_matches("/status").into();
+
         if call.method != Method::GET {
             let mut state = self.state.lock().unwrap();
             state.in_flight.retain(|other| other.strong_count() > 0);
+
             state.overlapped |= state
                 .in_flight
                 .iter()
                 .filter_map(Weak::upgrade)
                 .any(|other| other == object);
+
             state.in_flight.push(Arc::downgrade(&object));
             state.max_in_flight = state.max_in_flight.max(state.in_flight.len());
         }
+
         let latency = self.state.lock().unwrap().latency;
         tokio::time::sleep(latency).await;
         self.respond(&call, fault).await

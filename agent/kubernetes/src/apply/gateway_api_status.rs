@@ -1,11 +1,13 @@
-//! Writes the status of the Gateway API's objects: routes, Gateways, GatewayClasses and ListenerSets.
+//! Writes the status of the Gateway API's objects: routes, Gateways, GatewayClasses and
+//! ListenerSets.
 //!
-//! All controllers of a route share the list `status.parents`, which server-side apply can only replace as a whole. This
-//! writer therefore reads the object, changes its own entries, and writes the status if the object is still the same. The
-//! [`Controller`](super::Controller) cannot do that: it applies fields that only it sets.
+//! All controllers of a route share the list `status.parents`, which server-side apply can only
+//! replace as a whole. This writer therefore reads the object, changes its own entries, and writes
+//! the status if the object is still the same. The [`Controller`](super::Controller) cannot do
+//! that: it applies fields that only it sets.
 //!
-//! An object that needs another write soon after the last one waits longer each time. This limits retries, and writes
-//! if another controller changes the same fields.
+//! An object that needs another write soon after the last one waits longer each time. This limits
+//! retries, and writes if another controller changes the same fields.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,15 +73,18 @@ pub async fn run(
     drain: DrainWatcher,
 ) {
     let mut pauses = BTreeMap::new();
+
     let mut failing = false;
     loop {
         let translation = translations.borrow_and_update().clone();
         let rejections = Rejections::new(&problems.borrow_and_update());
         let start = Instant::now();
+
         if let Some(translation) = translation {
             let Translation {
                 mesh, ingresses, ..
             } = translation.as_ref();
+
             let statuses = RouteStatuses::new(&translation).with_rejections(&rejections);
             let now = Time(k8s_openapi::jiff::Timestamp::now());
             let targets =
@@ -89,6 +94,7 @@ pub async fn run(
                 result = write_outdated(&client, targets, &mut pauses, start) => result,
                 () = drain.wait() => return,
             };
+
             if let Some(result) = result {
                 if !failing && let Err(error) = &result {
                     tracing::warn!(
@@ -99,6 +105,7 @@ pub async fn run(
                 failing = result.is_err();
                 errors.set(result.err());
             }
+
             if !(mesh.routes.is_empty() && ingresses.statuses.is_empty()) {
                 tokio::select! {
                     () = tokio::time::sleep(INTERVAL) => {}
@@ -106,12 +113,14 @@ pub async fn run(
                 }
             }
         }
+
         // Other pauses were over when the writes above began.
         let retry_at = pauses
             .values()
             .map(|pause: &Pause| pause.until)
             .filter(|until| start < *until)
             .min();
+
         tokio::select! {
             Ok(()) = translations.changed() => {}
             Ok(()) = problems.changed() => {}
@@ -133,6 +142,7 @@ fn routes<'a>(
                 statuses.entries(key, route, own, now)
             })
         };
+
         let known = json!({ "parents": route.status });
         StatusTarget {
             key,
@@ -151,8 +161,11 @@ fn policies<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item =
                 Value::Array(entries) => entries,
                 _ => Vec::new(),
             };
+
         let update = move |status: &Value| shared(status, "ancestors", entries);
-        let (generation, known) = (planned.generation, planned.known.clone());
+        let generation = planned.generation;
+        let known = planned.known.clone();
+
         StatusTarget {
             key,
             generation,
@@ -162,7 +175,8 @@ fn policies<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item =
     })
 }
 
-/// The list in `status` with the agent's new entries and those of other controllers; `None` if it is up to date.
+/// The list in `status` with the agent's new entries and those of other controllers; `None` if it
+/// is up to date.
 fn shared(status: &Value, list: &str, entries: impl Fn(&[Value]) -> Vec<Value>) -> Option<Value> {
     let all = status
         .get(list)
@@ -171,10 +185,12 @@ fn shared(status: &Value, list: &str, entries: impl Fn(&[Value]) -> Vec<Value>) 
         .unwrap_or_default();
     let (own, mut next): (Vec<Value>, Vec<Value>) = all.into_iter().partition(RouteObject::is_own);
     let entries = entries(&own);
-    (entries != own).then(|| {
-        next.extend(entries);
-        json!({ list: next })
-    })
+    if entries == own {
+        return None;
+    }
+
+    next.extend(entries);
+    Some(json!({ list: next }))
 }
 
 /// The GatewayClasses, Gateways and ListenerSets of this controller.
@@ -192,9 +208,16 @@ fn gateways<'a>(
             );
             let is_current = |(name, value): (&String, &Value)| status.get(name) == Some(value);
             let is_current = wanted.as_object().into_iter().flatten().all(is_current);
-            (!is_current).then_some(wanted)
+            if is_current {
+                return None;
+            }
+
+            Some(wanted)
         };
-        let (generation, known) = (planned.generation, planned.known.clone());
+
+        let generation = planned.generation;
+        let known = planned.known.clone();
+
         StatusTarget {
             key,
             generation,
@@ -204,7 +227,8 @@ fn gateways<'a>(
     })
 }
 
-/// Writes what is outdated and not paused. Returns the first error, or `None` if there is nothing to write.
+/// Writes what is outdated and not paused. Returns the first error, or `None` if there is nothing
+/// to write.
 async fn write_outdated(
     client: &Client,
     targets: Vec<StatusTarget<'_>>,
@@ -218,12 +242,15 @@ async fn write_outdated(
             .is_some_and(|pause| start < pause.until);
         !is_paused && (target.update)(&target.known).is_some()
     };
+
     let due: Vec<_> = targets.into_iter().filter(is_due).collect();
     let mut writes = Vec::new();
     for target in &due {
         writes.push(async move { (target.key, write(client, target).await) });
     }
+
     let mut writes = futures::stream::iter(writes).buffer_unordered(MAX_IN_FLIGHT);
+
     let mut all = None;
     while let Some((key, result)) = writes.next().await {
         let new = || Pause {
@@ -231,12 +258,14 @@ async fn write_outdated(
             forgotten_at: start,
             backoff: Backoff::new(PAUSE.0, PAUSE.1),
         };
+
         let pause = pauses.entry(key.clone()).or_insert_with(new);
         let delay = pause.backoff.next_delay();
         pause.until = Instant::now() + delay;
         pause.forgotten_at = pause.until + delay.max(Duration::from_secs(1));
         all = all.filter(Result::is_err).or(Some(result));
     }
+
     all
 }
 
@@ -245,19 +274,23 @@ async fn write(client: &Client, target: &StatusTarget<'_>) -> Result<(), String>
     let (kind, name) = target.key;
     let path = kind.object_path("v1", name);
     let describe = |message: String| format!("{} {name}: {message}", kind.kind);
+
     let current: Current = match call::get(client, &path).await {
         Ok(response) if response.status.is_success() => response
             .object()
             .map_err(|error| describe(error.to_string()))?,
         other => return check(classify(Part::status, other)).map_err(describe),
     };
+
     // The watch is about to deliver a new version.
     if current.metadata.generation != target.generation {
         return Ok(());
     }
+
     let Some(status) = (target.update)(&current.status) else {
         return Ok(());
     };
+
     let response = current.patch_status(client, &path, status).await;
     check(classify(Part::status, response)).map_err(describe)
 }

@@ -1,7 +1,8 @@
 //! Creates the Envoys of Gateways: a ServiceAccount, a Deployment and a Service for each.
 //!
-//! The API server changes nothing if an object is as desired. All objects are therefore applied again periodically, which also
-//! repairs deleted ones and tells the state of the Envoys. Gateways own their objects, so their deletion needs no write.
+//! The API server changes nothing if an object is as desired. All objects are therefore applied
+//! again periodically, which also repairs deleted ones and tells the state of the Envoys. Gateways
+//! own their objects, so their deletion needs no write.
 
 mod cleanup;
 
@@ -34,7 +35,8 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const PENDING: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
 /// The same after a change in the cluster, such as a pod that is ready now.
 const AFTER_CHANGE: Duration = Duration::from_millis(300);
-/// Maximum number of Gateways of one namespace that are written before the other namespaces have their turn.
+/// Maximum number of Gateways of one namespace that are written before the other namespaces have
+/// their turn.
 const MAX_PER_TURN: usize = 4;
 /// The resources, in the order in which they are deleted.
 const RESOURCES: [(&str, &str); 4] = [
@@ -47,7 +49,8 @@ const RESOURCES: [(&str, &str); 4] = [
     ("ServiceAccount", "/api/v1/namespaces/{}/serviceaccounts"),
 ];
 
-/// The name of each gateway's Deployment, and its objects. Without any, the existing ones stay as they are.
+/// The name of each gateway's Deployment, and its objects. Without any, the existing ones stay as
+/// they are.
 pub type GatewayObjects = BTreeMap<ObjectKey, (String, Vec<Value>)>;
 
 /// The last write for a Gateway.
@@ -60,8 +63,8 @@ struct Applied {
     backoff: Backoff,
 }
 
-/// Maintains the objects until the drain, and publishes the state of the Envoys. `cluster` changes with any object of the
-/// cluster.
+/// Maintains the objects until the drain, and publishes the state of the Envoys. `cluster` changes
+/// with any object of the cluster.
 pub async fn run<T>(
     client: Client,
     classes: Vec<&'static str>,
@@ -88,19 +91,23 @@ async fn apply_all<T>(
     drain: DrainWatcher,
 ) {
     let mut applied: BTreeMap<ObjectKey, Applied> = BTreeMap::new();
+
     let mut search_at = Instant::now();
     loop {
         let wanted = desired.borrow_and_update().clone();
+
         let mut has_more = false;
         if let Some(wanted) = wanted {
             let update = async {
                 let mut next = BTreeMap::clone(&states.borrow());
                 next.retain(|key, _| wanted.contains_key(key));
+
                 applied.retain(|key, _| {
                     wanted
                         .get(key)
                         .is_some_and(|(_, objects)| !objects.is_empty())
                 });
+
                 let mut written: BTreeMap<_, usize> = BTreeMap::new();
                 for (key, objects) in due(&wanted, &applied) {
                     let count = written.entry(&key.namespace).or_default();
@@ -108,21 +115,25 @@ async fn apply_all<T>(
                         has_more = true;
                         continue;
                     }
+
                     *count += 1;
                     let result = apply(&client, objects).await;
                     let error = result
                         .as_ref()
                         .err()
                         .map(|message| format!("Gateway {key}: {message}"));
+
                     match result {
                         Ok(state) => {
                             next.insert(key.clone(), state);
                         }
-                        // The Gateway keeps its status, also if this replica has just become the leader.
+                        // The Gateway keeps its status, also if this replica has just become the
+                        // leader.
                         Err(message) => {
                             tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
                         }
                     }
+
                     let is_settled = next
                         .get(key)
                         .is_some_and(|it| it.is_ready && !it.addresses.is_empty());
@@ -130,12 +141,15 @@ async fn apply_all<T>(
                         .remove(key)
                         .filter(|last| last.objects == *objects && !is_settled)
                         .map_or_else(|| Backoff::new(PENDING.0, PENDING.1), |last| last.backoff);
+
                     let delay = if is_settled {
                         INTERVAL
                     } else {
                         backoff.next_delay()
                     };
+
                     let next_at = Instant::now() + delay;
+
                     applied.insert(
                         key.clone(),
                         Applied {
@@ -147,14 +161,17 @@ async fn apply_all<T>(
                         },
                     );
                 }
+
                 send_if_changed(&states, Arc::new(next));
                 errors.set(
                     applied
                         .values()
                         .filter_map(|applied| applied.error.as_ref()),
                 );
+
                 if search_at <= Instant::now() {
                     search_at = Instant::now() + INTERVAL;
+
                     for class in &classes {
                         if let Err(message) = apply_class(&client, class).await {
                             tracing::warn!(
@@ -166,20 +183,24 @@ async fn apply_all<T>(
                     }
                 }
             };
+
             tokio::select! {
                 () = update => {}
                 () = drain.wait() => return,
             }
         }
+
         if has_more {
             continue;
         }
+
         let next_at = applied
             .values()
             .map(|applied| applied.next_at)
             .min()
             .unwrap_or(search_at)
             .min(search_at);
+
         tokio::select! {
             Ok(()) = desired.changed() => {}
             Ok(()) = cluster.changed(), if applied.values().any(|applied| !applied.is_settled) => {
@@ -194,12 +215,14 @@ async fn apply_all<T>(
     }
 }
 
-/// The Gateways to write now: those with changed objects first, then those that have waited longest.
+/// The Gateways to write now: those with changed objects first, then those that have waited
+/// longest.
 fn due<'a>(
     wanted: &'a GatewayObjects,
     applied: &BTreeMap<ObjectKey, Applied>,
 ) -> Vec<(&'a ObjectKey, &'a Vec<Value>)> {
     let now = Instant::now();
+
     let mut due = Vec::new();
     for (key, (_, objects)) in wanted
         .iter()
@@ -213,6 +236,7 @@ fn due<'a>(
             due.push((next_at, key, objects));
         }
     }
+
     due.sort_by_key(|(next_at, ..)| *next_at);
     due.into_iter()
         .map(|(_, key, objects)| (key, objects))
@@ -227,9 +251,11 @@ async fn apply_class(client: &Client, name: &str) -> Result<(), String> {
         "metadata": { "name": name, "labels": { MANAGED_LABEL.0: MANAGED_LABEL.1 } },
         "spec": { "controllerName": GATEWAY_CONTROLLER },
     });
+
     let path = format!(
         "/apis/gateway.networking.k8s.io/v1/gatewayclasses/{name}?fieldManager={FIELD_MANAGER}&force=true"
     );
+
     match classify(
         Part::object,
         call::patch(client, &path, call::APPLY, &class).await,
@@ -242,28 +268,36 @@ async fn apply_class(client: &Client, name: &str) -> Result<(), String> {
 /// Applies all objects of a Gateway.
 async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String> {
     let mut state = EnvoyState::default();
+
     // The first Service has the addresses.
     let mut has_service = false;
+
     for object in objects {
-        let (kind, name) = (text(object, "/kind"), text(object, "/metadata/name"));
+        let kind = text(object, "/kind");
+        let name = text(object, "/metadata/name");
         let Some(path) = path(kind, text(object, "/metadata/namespace")) else {
             continue;
         };
+
         let path = format!("{path}/{name}");
         let describe = |message: String| format!("{kind} {name}: {message}");
+
         // An object of the same name can belong to a user.
         let current = call::get(client, &path)
             .await
             .map_err(|error| describe(error.to_string()))?;
+
         if current.status.is_success() {
             let current: Value = current
                 .object()
                 .map_err(|error| describe(error.to_string()))?;
+
             if !is_managed(&current) {
                 return Err(describe(
                     "exists and does not belong to the Gateway; rename one of them".to_owned(),
                 ));
             }
+
             // A cluster IP cannot change.
             if object
                 .pointer("/spec/clusterIP")
@@ -272,11 +306,14 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
                 delete_managed(client, &path).await.map_err(describe)?;
             }
         }
-        // By default, the number of pods is set only once, and not by the apply, so that others can scale the Deployment.
+
+        // By default, the number of pods is set only once, and not by the apply, so that others can
+        // scale the Deployment.
         let mut object = object.clone();
         let is_fixed = object
             .pointer("/metadata/annotations")
             .is_some_and(|all| all.get(FIXED_REPLICAS).is_some());
+
         let replicas = if is_fixed {
             None
         } else {
@@ -284,8 +321,10 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
                 .get_mut("spec")
                 .and_then(|spec| spec.as_object_mut()?.remove("replicas"))
         };
+
         let apply = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
         let mut result = call::patch(client, &apply, call::APPLY, &object).await;
+
         if let Some(replicas) = replicas
             && result
                 .as_ref()
@@ -299,11 +338,13 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
             )
             .await;
         }
+
         match result {
             Ok(response) if response.status.is_success() => {
                 let current: Value = response
                     .object()
                     .map_err(|error| describe(error.to_string()))?;
+
                 match kind {
                     "Deployment" => {
                         state.is_ready = current.pointer("/status/readyReplicas").is_some()
@@ -317,6 +358,7 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
             other => return Err(describe(message(classify(Part::object, other)))),
         }
     }
+
     Ok(state)
 }
 
@@ -351,9 +393,11 @@ fn addresses(service: &Value) -> Vec<GatewayAddress> {
             .filter_map(|ip| Some(GatewayAddress::Ip(ip.as_str()?.parse().ok()?)))
             .collect();
     }
+
     let ingress = service
         .pointer("/status/loadBalancer/ingress")
         .and_then(Value::as_array);
+
     let address = |entry: &Value| match entry.get("ip").and_then(Value::as_str) {
         Some(ip) => Some(GatewayAddress::Ip(ip.parse().ok()?)),
         None => Some(GatewayAddress::Hostname(

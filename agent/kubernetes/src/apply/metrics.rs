@@ -82,27 +82,34 @@ impl Metrics {
             events: Counter::default(),
             events_dropped: Counter::default(),
         };
+
         let mut registry = registry.sub_registry_with_prefix("isthmus_agent_apply");
         let r = &mut registry;
+
         r.register(
             "writes",
             "Writes to the API server, by kind and outcome",
             metrics.writes.clone(),
         );
+
         r.register(
             "write_seconds",
             "Duration of a write",
             metrics.write_seconds.clone(),
         );
+
         r.register("queued", "Writes in the queue", metrics.queued.clone());
         r.register("in_flight", "Running writes", metrics.in_flight.clone());
+
         let help = "Time to compute the missing writes";
         r.register("decide_seconds", help, metrics.decide_seconds.clone());
         let help = "Time from a change until all resulting writes are done";
         r.register("settle_seconds", help, metrics.settle_seconds.clone());
+
         let help = "Objects that another field manager keeps changing";
         r.register("fights", help, metrics.conflicts.clone());
         r.register("events", "Kubernetes Events sent", metrics.events.clone());
+
         let help =
             "Kubernetes Events that were dropped by the rate limit or rejected by the API server";
         r.register("events_dropped", help, metrics.events_dropped.clone());

@@ -1,7 +1,7 @@
 //! The last observed objects, with completed writes that the watches have not delivered yet.
 //!
-//! A completed write counts as observed until the watch delivers that version of the object or a later one. So nothing
-//! is written twice, and dependent objects can be written at once.
+//! A completed write counts as observed until the watch delivers that version of the object or a
+//! later one. So nothing is written twice, and dependent objects can be written at once.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -16,8 +16,9 @@ use super::overlay::{self, ObjectVersion};
 use super::request::AppliedMetadata;
 use super::target::{Kind, Part, WriteTarget};
 
-/// How long a completed write counts without confirmation by a watch. This is longer than any watch should take. After
-/// that the object is compared with the watch's state again, and written again if it differs.
+/// How long a completed write counts without confirmation by a watch. This is longer than any watch
+/// should take. After that the object is compared with the watch's state again, and written again
+/// if it differs.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A completed write that the watch has not delivered yet.
@@ -65,21 +66,25 @@ impl ObservedCache {
         let previous = std::mem::replace(&mut self.observed, observed);
         let mut newest: HashMap<Kind, Option<u64>> = HashMap::new();
         let observed = &self.observed;
+
         self.unconfirmed.retain(|object, writes| {
             if now >= writes.last_write + CONFIRMATION_TIMEOUT {
                 return false;
             }
+
             match overlay::version(observed, object) {
                 Some(version) => !writes.is_confirmed_by(&version),
                 None if writes.deletion.is_some() => false,
-                // An earlier update had the written object, so it was deleted. The update with the write can be skipped.
+                // An earlier update had the written object, so it was deleted. The update with the
+                // write can be skipped.
                 None if overlay::version(&previous, object)
                     .is_some_and(|old| writes.has_uid(old.uid)) =>
                 {
                     false
                 }
-                // The object is missing: the watch is behind, or the object was deleted. A watch delivers in order. So
-                // if it has delivered a newer version of another object, this one was deleted.
+                // The object is missing: the watch is behind, or the object was deleted. A watch
+                // delivers in order. So if it has delivered a newer version of another object, this
+                // one was deleted.
                 None => {
                     let kind = Kind::of(object);
                     let newest = *newest
@@ -91,6 +96,7 @@ impl ObservedCache {
                 }
             }
         });
+
         self.merge();
     }
 
@@ -103,38 +109,47 @@ impl ObservedCache {
         now: Instant,
     ) {
         let WriteTarget { object, part } = WriteTarget::of(&action);
-        // The watch has reported the deletion of the object before the response to this write arrived.
+
+        // The watch has reported the deletion of the object before the response to this write
+        // arrived.
         if applied.uid.is_some() && overlay::version(self.current(), &object).is_none() {
             return;
         }
+
         let merged = self
             .merged
             .get_or_insert_with(|| Box::new(ObservedObjects::clone(&self.observed)));
         overlay::apply(merged, &action, &applied, &written);
+
         let new = || UnconfirmedWrites {
             object: None,
             status: None,
             deletion: None,
             last_write: now,
         };
+
         let writes = self.unconfirmed.entry(object).or_insert_with(new);
         writes.last_write = now;
+
         let write = Some(CompletedWrite {
             action,
             applied,
             written,
         });
+
         match part {
             Part::object => writes.object = write,
             Part::status => writes.status = write,
             Part::deletion => writes.deletion = write,
         }
+
         if part != Part::deletion {
             writes.deletion = None;
         }
     }
 
-    /// Drops the unconfirmed writes of an object, after the API server has shown that its state is different.
+    /// Drops the unconfirmed writes of an object, after the API server has shown that its state is
+    /// different.
     pub(super) fn invalidate(&mut self, object: &Object) {
         if self.unconfirmed.remove(object).is_some() {
             self.merge();
@@ -159,6 +174,7 @@ impl ObservedCache {
             self.merged = None;
             return;
         }
+
         let mut merged = ObservedObjects::clone(&self.observed);
         for writes in self.unconfirmed.values() {
             for write in [&writes.object, &writes.status, &writes.deletion]
@@ -168,6 +184,7 @@ impl ObservedCache {
                 overlay::apply(&mut merged, &write.action, &write.applied, &write.written);
             }
         }
+
         self.merged = Some(Box::new(merged));
     }
 }
@@ -181,6 +198,7 @@ impl UnconfirmedWrites {
             };
             return observed.deleting || observed.uid != uid;
         }
+
         let writes = [&self.object, &self.status];
         writes.into_iter().flatten().all(|write| {
             // Another uid means that the written object was deleted and replaced.
@@ -206,8 +224,8 @@ impl UnconfirmedWrites {
     }
 }
 
-/// Resource versions of one kind are increasing numbers (KEP-5504, and every API server on etcd). Versions that are not
-/// numbers cannot be compared; then the watch's version counts as newer.
+/// Resource versions of one kind are increasing numbers (KEP-5504, and every API server on etcd).
+/// Versions that are not numbers cannot be compared; then the watch's version counts as newer.
 fn compare_versions(one: &str, other: &str) -> Ordering {
     match (one.parse::<u64>(), other.parse::<u64>()) {
         (Ok(one), Ok(other)) => one.cmp(&other),
@@ -225,18 +243,21 @@ mod tests {
             name: "id".to_owned(),
             value: "west".to_owned(),
         });
+
         for (uid, is_creation) in [(None, true), (Some("deleted".to_owned()), false)] {
             let mut cache = ObservedCache::new(Arc::default());
             let applied = AppliedMetadata {
                 uid,
                 ..AppliedMetadata::default()
             };
+
             cache.record_write(
                 Arc::clone(&action),
                 applied,
                 Written::default(),
                 Instant::now(),
             );
+
             assert_eq!(
                 overlay::version(cache.current(), &action.object()).is_some(),
                 is_creation

@@ -64,6 +64,7 @@ pub(super) fn classify(part: Part, response: Result<Response, CallError>) -> Out
         }
         Err(error) => return Outcome::Failed(chain(&error)),
     };
+
     match response.status {
         // The body of a deletion is the object or a Status; both mean success.
         status if status.is_success() && part == Part::deletion => {
@@ -96,6 +97,7 @@ fn not_found(part: Part, response: &Response) -> Outcome {
     if error.is_about_namespace() {
         return Outcome::Gone;
     }
+
     match (part, error.is_about_object()) {
         (Part::deletion, _) => Outcome::Done(Written::default()),
         (_, true) => Outcome::Gone,
@@ -109,10 +111,12 @@ fn forbidden(response: &Response) -> Outcome {
     if error.namespace_terminating() {
         return Outcome::Gone;
     }
+
     let verb = error
         .message
         .split_once(" cannot ")
         .and_then(|(_, rest)| rest.split_once(" resource "));
+
     match verb {
         Some((verb, _)) => {
             let mut verb = verb.to_owned();
@@ -162,8 +166,10 @@ mod tests {
                 verb: "patch".into()
             }
         );
+
         let terminating = r#"{"message":"forbidden: unable to create new content in namespace n because it is being terminated","details":{"causes":[{"reason":"NamespaceTerminating"}]}}"#;
         assert_eq!(outcome(Part::object, 403, terminating), Outcome::Gone);
+
         let quota = r#"{"message":"services \"x\" is forbidden: exceeded quota: q"}"#;
         assert!(matches!(
             outcome(Part::object, 403, quota),
@@ -173,18 +179,21 @@ mod tests {
             outcome(Part::object, 404, "404 page not found\n"),
             Outcome::NoSuchKind
         );
+
         let gone = r#"{"message":"serviceimports.multicluster.x-k8s.io \"x\" not found","details":{"name":"x","kind":"serviceimports"}}"#;
         assert_eq!(outcome(Part::status, 404, gone), Outcome::Gone);
         assert_eq!(
             outcome(Part::deletion, 404, gone),
             Outcome::Done(Written::default())
         );
+
         let invalid =
             r#"{"message":"ServiceImport is invalid: spec.ports: Required","reason":"Invalid"}"#;
         assert!(matches!(
             outcome(Part::object, 422, invalid),
             Outcome::Rejected { later: false, .. }
         ));
+
         let slow = r#"{"details":{"retryAfterSeconds":3}}"#;
         assert_eq!(
             outcome(Part::object, 429, slow),
@@ -200,11 +209,13 @@ mod tests {
     fn successful_write_returns_the_metadata() {
         let body =
             r#"{"metadata":{"uid":"u","resourceVersion":"7","generation":2,"managedFields":[]}}"#;
+
         let written = Written {
             uid: "u".into(),
             resource_version: "7".into(),
             generation: 2,
         };
+
         assert_eq!(outcome(Part::object, 201, body), Outcome::Done(written));
         assert!(matches!(
             outcome(Part::object, 200, "{"),

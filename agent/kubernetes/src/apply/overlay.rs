@@ -26,6 +26,7 @@ impl<'a, T> From<&'a ObservedObject<T>> for ObjectVersion<'a> {
             deleting,
             ..
         } = object;
+
         Self {
             uid,
             resource_version,
@@ -54,13 +55,15 @@ pub(super) fn version<'a>(
     }
 }
 
-/// The newest resource version of any object of a kind; `None` if there is none, or if versions are not numbers.
+/// The newest resource version of any object of a kind; `None` if there is none, or if versions are
+/// not numbers.
 pub(super) fn newest_version(observed: &ObservedObjects, kind: Kind) -> Option<u64> {
     fn of<'a, T: 'a>(objects: impl Iterator<Item = &'a Arc<ObservedObject<T>>>) -> Option<u64> {
         objects
             .filter_map(|object| object.resource_version.parse().ok())
             .max()
     }
+
     match kind {
         Kind::serviceexports => of(observed.exports.values()),
         Kind::serviceimports => of(observed.imports.values()),
@@ -86,6 +89,7 @@ pub(super) fn apply(
             let status = old
                 .and_then(|old| Arc::unwrap_or_clone(old).content)
                 .and_then(|old| old.status);
+
             let content = ObservedImport {
                 spec: Some(content.clone()),
                 status,
@@ -98,12 +102,14 @@ pub(super) fn apply(
             let Some(import) = existing(observed.imports.get_mut(id), written) else {
                 return;
             };
+
             let ready = applied.conditions.first();
             let status = ObservedImportStatus {
                 status: status.clone(),
                 last_transition_time: ready.and_then(|ready| ready.last_transition_time.clone()),
                 observed_generation: ready.and_then(|ready| ready.observed_generation),
             };
+
             let content = import.content.get_or_insert(ObservedImport {
                 spec: None,
                 status: None,
@@ -124,6 +130,7 @@ pub(super) fn apply(
                 .filter(|old| old.kind == content.kind)
                 .map(|old| old.vips)
                 .unwrap_or_default();
+
             let content = DerivedContent {
                 vips,
                 ..content.clone()
@@ -193,13 +200,15 @@ fn written_object<T>(
     })
 }
 
-/// Marks the object only as being deleted. The watch reports whether it is gone or waits for a finalizer.
+/// Marks the object only as being deleted. The watch reports whether it is gone or waits for a
+/// finalizer.
 fn mark_deleting(observed: &mut ObservedObjects, object: &Object, uid: &str) {
     fn mark<T: Clone>(object: Option<&mut Arc<ObservedObject<T>>>, uid: &str) {
         if let Some(object) = object.filter(|object| object.uid == uid) {
             Arc::make_mut(object).deleting = true;
         }
     }
+
     match object {
         Object::Export(id) => mark(observed.exports.get_mut(id), uid),
         Object::Import(id) => mark(observed.imports.get_mut(id), uid),

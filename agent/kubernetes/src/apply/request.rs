@@ -22,7 +22,8 @@ pub(super) struct Request {
     pub(super) applied: AppliedMetadata,
 }
 
-/// Fields of the body that the action does not contain. They become part of the observed state after the write.
+/// Fields of the body that the action does not contain. They become part of the observed state
+/// after the write.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AppliedMetadata {
     /// The uid that is the precondition of the write; `None` if the write creates the object.
@@ -35,11 +36,13 @@ pub(super) struct AppliedMetadata {
 
 /// Builds the request for `action`. `None` if the API server does not serve the kind.
 ///
-/// An existing object is written with its uid as a precondition. If it was replaced in the meantime, the API server
-/// responds with a conflict, and neither changes the new object nor creates a deleted one again.
+/// An existing object is written with its uid as a precondition. If it was replaced in the
+/// meantime, the API server responds with a conflict, and neither changes the new object nor
+/// creates a deleted one again.
 pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -> Option<Request> {
     let object = action.object();
     let mut path = path(&object, &observed.capabilities)?;
+
     if let Action::Delete { uid, .. } = action {
         let body = json!({
             "apiVersion": "v1",
@@ -47,6 +50,7 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
             "propagationPolicy": "Background",
             "preconditions": {"uid": uid},
         });
+
         let body = body.to_string().into_bytes();
         return Some(Request {
             method: Method::DELETE,
@@ -56,23 +60,30 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
             applied: AppliedMetadata::default(),
         });
     }
+
     let render::Patch {
         status, mut body, ..
     } = render::render(action, observed, now)?;
+
     if let (Some(version), Some(Value::Object(metadata))) = (
         overlay::version(observed, &object),
         body.get_mut("metadata"),
     ) {
         metadata.insert("uid".to_owned(), version.uid.into());
     }
+
     let applied = applied_metadata(action, &body);
     if status {
         path.push_str("/status");
     }
+
     path.push_str("?fieldManager=");
     path.push_str(FIELD_MANAGER);
-    // Fields that the schema lacks were left out already, so validation would only cost the API server time.
+
+    // Fields that the schema lacks were left out already, so validation would only cost the API
+    // server time.
     path.push_str("&force=true&fieldValidation=Ignore");
+
     Some(Request {
         method: Method::PATCH,
         path,
@@ -93,6 +104,7 @@ pub(super) fn path(object: &Object, capabilities: &Capabilities) -> Option<Strin
             id.namespace, id.name
         )
     };
+
     Some(match object {
         Object::Import(id) => mcs(capabilities.imports?, id, "serviceimports"),
         Object::Export(id) => mcs(capabilities.exports?, id, "serviceexports"),
@@ -101,7 +113,8 @@ pub(super) fn path(object: &Object, capabilities: &Capabilities) -> Option<Strin
             name.namespace, name.name
         ),
         Object::Slice(name) => {
-            let (namespace, name) = (&name.namespace, &name.name);
+            let namespace = &name.namespace;
+            let name = &name.name;
             format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
         }
         Object::Property(name) => {
@@ -115,21 +128,25 @@ fn applied_metadata(action: &Action, body: &Value) -> AppliedMetadata {
         .pointer("/metadata/annotations")
         .and_then(|annotations| annotations.get(CONTENT_HASH));
     let content_hash = hash.and_then(Value::as_str).map(str::to_owned);
+
     let conditions: &[Condition] = match action {
         Action::ApplyExportStatus { conditions, .. } => conditions,
         Action::ApplyImportStatus { status, .. } => std::slice::from_ref(&status.ready),
         _ => &[],
     };
+
     let rendered = body
         .pointer("/status/conditions")
         .and_then(Value::as_array)
         .map(Vec::as_slice);
+
     let conditions = conditions.iter().map(|condition| {
         let mut rendered = rendered.unwrap_or_default().iter();
         let rendered = rendered.find(|one| {
             one.get("type")
                 .is_some_and(|kind| kind == condition.kind.as_str())
         });
+
         let last_transition_time = rendered.and_then(|one| {
             one.get("lastTransitionTime")?
                 .as_str()?
@@ -137,6 +154,7 @@ fn applied_metadata(action: &Action, body: &Value) -> AppliedMetadata {
                 .ok()
                 .map(Time)
         });
+
         let observed_generation = rendered.and_then(|one| one.get("observedGeneration")?.as_i64());
         ObservedCondition {
             condition: condition.clone(),
@@ -144,10 +162,12 @@ fn applied_metadata(action: &Action, body: &Value) -> AppliedMetadata {
             observed_generation,
         }
     });
+
     let uid = body
         .pointer("/metadata/uid")
         .and_then(Value::as_str)
         .map(str::to_owned);
+
     AppliedMetadata {
         uid,
         content_hash,

@@ -60,8 +60,8 @@ enum RetryWhen {
 }
 
 impl RetryState {
-    /// The state after a failure; `previous` is that of the last attempt. `None` if the outcome does not delay a single
-    /// target.
+    /// The state after a failure; `previous` is that of the last attempt. `None` if the outcome
+    /// does not delay a single target.
     pub(super) fn after(
         previous: Option<Self>,
         action: &Arc<Action>,
@@ -95,15 +95,18 @@ impl RetryState {
             ),
             Outcome::Failed(message) => (FailureReason::Failed, message.as_str(), FAILED),
         };
+
         let (mut backoff, failures) = match previous {
             Some(previous) if previous.reason == reason => {
                 (previous.backoff, previous.failures.saturating_add(1))
             }
             _ => (Backoff::new(min, max), 1),
         };
+
         let retry = match outcome {
             Outcome::Rejected { later: false, .. } => RetryWhen::ActionChanges(Arc::clone(action)),
-            // The action was based on an old version of the object. The new one is known by now, or will be soon.
+            // The action was based on an old version of the object. The new one is known by now, or
+            // will be soon.
             Outcome::Conflict if failures == 1 => RetryWhen::Time(now),
             // Jitter on top of the server's delay, so that not all clients return at once.
             Outcome::Overloaded(Some(delay)) => {
@@ -111,6 +114,7 @@ impl RetryState {
             }
             _ => RetryWhen::Time(now + backoff.next_delay()),
         };
+
         Some(Self {
             reason,
             message: message.to_owned(),

@@ -26,7 +26,8 @@ pub(super) struct Metadata {
 }
 
 impl Current {
-    /// Merges `status` into the resource at `path`. The API server responds with 409 if the resource has changed.
+    /// Merges `status` into the resource at `path`. The API server responds with 409 if the
+    /// resource has changed.
     pub(super) async fn patch_status(
         &self,
         client: &Client,

@@ -13,15 +13,11 @@ use serde::Serialize;
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// ServiceImports.
     serviceimports,
-    /// ServiceExports.
     serviceexports,
     /// Derived Services.
     services,
-    /// EndpointSlices.
     endpointslices,
-    /// ClusterProperties.
     clusterproperties,
 }
 
@@ -84,6 +80,7 @@ impl WriteTarget {
             | Action::ApplyExportStatus { .. } => Part::status,
             Action::Delete { .. } => Part::deletion,
         };
+
         Self {
             object: action.object(),
             part,
@@ -122,7 +119,6 @@ pub(super) enum Priority {
     Traffic,
     /// Informational objects: EndpointSlices of KEP-1645 and ClusterProperties.
     Informational,
-    /// Deletions.
     Deletion,
 }
 

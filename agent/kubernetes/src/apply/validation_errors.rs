@@ -1,8 +1,9 @@
-//! Reports errors in resources where their authors look: in an Event about the resource and, for Istio's kinds, in a condition of
-//! its status. [`gateway_api_status`](super::gateway_api_status) writes the status of the Gateway API's objects.
+//! Reports errors in resources where their authors look: in an Event about the resource and, for
+//! Istio's kinds, in a condition of its status. [`gateway_api_status`](super::gateway_api_status)
+//! writes the status of the Gateway API's objects.
 //!
-//! Only resources with an error get the condition. It becomes true when the last error is corrected, also if that happened
-//! while no agent was running.
+//! Only resources with an error get the condition. It becomes true when the last error is
+//! corrected, also if that happened while no agent was running.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,14 +79,18 @@ pub async fn run(
         client,
         reported: Problems::default(),
     };
+
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);
-    let (mut were_checked, mut knows_former) = (false, false);
+    let mut were_checked = false;
+    let mut knows_former = false;
+
     loop {
         were_checked |= feeds.routes.has_changed().unwrap_or(false);
         let problems = by_resource(
             &feeds.source.borrow_and_update().problems,
             &feeds.routes.borrow_and_update(),
         );
+
         let report = async {
             if were_checked && !knows_former {
                 reporter.find_former().await?;
@@ -93,15 +98,18 @@ pub async fn run(
             }
             reporter.update(&problems).await
         };
+
         let result = tokio::select! {
             result = report => result,
             () = drain.wait() => return,
         };
         errors.set(result.as_ref().err());
+
         match &result {
             Ok(()) => backoff.reset(),
             Err(message) => tracing::warn!(message, "cannot report validation errors, retrying"),
         }
+
         tokio::select! {
             Ok(()) = feeds.source.changed() => {}
             Ok(()) = feeds.routes.changed() => {}
@@ -121,6 +129,7 @@ fn by_resource(source: &[Problem], routes: &[Problem]) -> Problems {
                 .push(problem.clone());
         }
     }
+
     problems
 }
 
@@ -140,12 +149,14 @@ impl Reporter {
                     .await?;
                 let Some((_, response)) = response else { break };
                 let list: List = response.object().map_err(|error| error.to_string())?;
+
                 let has_error = |resource: &Current| {
                     conditions(&resource.status)
                         .0
                         .iter()
                         .any(|own| own["status"] != "True")
                 };
+
                 for Current { metadata, .. } in list.items.into_iter().filter(has_error) {
                     let key = ObjectKey {
                         namespace: metadata.namespace.into(),
@@ -153,12 +164,14 @@ impl Reporter {
                     };
                     self.reported.entry((kind, key)).or_default();
                 }
+
                 next = list.metadata.r#continue;
                 if next.is_empty() {
                     break;
                 }
             }
         }
+
         Ok(())
     }
 
@@ -167,6 +180,7 @@ impl Reporter {
         let is_new = |(key, problems): &(&ResourceKey, &Vec<Problem>)| {
             self.reported.get(*key) != Some(problems)
         };
+
         let changed = problems.iter().filter(is_new).map(|(key, _)| key);
         let corrected = self
             .reported
@@ -174,6 +188,7 @@ impl Reporter {
             .filter(|key| !problems.contains_key(*key));
         let due: Vec<ResourceKey> = changed.chain(corrected).cloned().collect();
         let mut result = Ok(());
+
         for key in due {
             let of_resource = problems.get(&key).map(Vec::as_slice).unwrap_or_default();
             match self.report(&key, of_resource).await {
@@ -185,6 +200,7 @@ impl Reporter {
                 }
             }
         }
+
         result
     }
 
@@ -196,11 +212,13 @@ impl Reporter {
         else {
             return Ok(());
         };
+
         let current: Current = response.object().map_err(|error| error.to_string())?;
         if kind.is_of_istio() {
             self.write_status(&kind.object_path(version, name), &current, problems)
                 .await?;
         }
+
         let metadata = current.metadata;
         let resource = ObjectReference {
             api_version: Some(kind.api_version(version)),
@@ -210,11 +228,13 @@ impl Reporter {
             uid: Some(metadata.uid),
             ..ObjectReference::default()
         };
+
         let reported = self
             .reported
             .get(key)
             .map(Vec::as_slice)
             .unwrap_or_default();
+
         for problem in problems
             .iter()
             .filter(|problem| !reported.contains(problem))
@@ -228,6 +248,7 @@ impl Reporter {
                 )
                 .await;
         }
+
         Ok(())
     }
 
@@ -245,10 +266,12 @@ impl Reporter {
         if wanted == own {
             return Ok(());
         }
+
         next.extend(wanted);
         let response = current
             .patch_status(&self.client, path, json!({ "conditions": next }))
             .await;
+
         match response.map_err(|error| error.to_string())? {
             response if response.status.is_success() => Ok(()),
             // The kind has no status, or the resource was deleted.
@@ -271,6 +294,7 @@ impl Reporter {
                 response => return Err(response.error_status().message),
             }
         }
+
         Ok(None)
     }
 }
@@ -296,6 +320,7 @@ fn condition(problems: &[Problem], generation: i64) -> Value {
         .find(|problem| is_valid || problem.severity == Severity::Error);
     let mut message = problems.iter().map(text).collect::<Vec<_>>().join("\n");
     call::truncate(&mut message, MAX_MESSAGE);
+
     json!({
         "type": CONDITION,
         "status": if is_valid { "True" } else { "False" },

@@ -1,7 +1,8 @@
 //! The queue of writes. It has no I/O and no tasks; the current time is passed in.
 //!
-//! Invariants: one write of an object at a time, and [`MAX_IN_FLIGHT`] in all; new actions replace all queued ones; a
-//! completed write is not repeated unless it is queued again; low priorities leave room for high ones.
+//! Invariants: one write of an object at a time, and [`MAX_IN_FLIGHT`] in all; new actions replace
+//! all queued ones; a completed write is not repeated unless it is queued again; low priorities
+//! leave room for high ones.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -22,7 +23,8 @@ pub(super) const MAX_IN_FLIGHT: usize = 32;
 const MAX_LOW_IN_FLIGHT: usize = 24;
 /// How long a kind of writes is paused after the API server denied permission.
 const FORBIDDEN_PAUSE: Duration = Duration::from_secs(30);
-/// How long writes of a kind that is not served are paused. Usually the watches report the CRD sooner.
+/// How long writes of a kind that is not served are paused. Usually the watches report the CRD
+/// sooner.
 const NO_SUCH_KIND_PAUSE: Duration = Duration::from_secs(60);
 
 /// Queued, running and delayed writes.
@@ -62,16 +64,20 @@ impl WorkQueue {
     pub(super) fn replace(&mut self, actions: Vec<Action>, now: Instant) {
         let mut old = std::mem::take(&mut self.ready);
         old.append(&mut self.delayed);
+
         for action in actions {
             let key = QueueKey::of(&action);
-            // An equal action keeps its allocation, which makes comparing it with a rejected one cheap.
+            // An equal action keeps its allocation, which makes comparing it with a rejected one
+            // cheap.
             let action = match old.remove(&key) {
                 Some(queued) if *queued == action => queued,
                 _ => Arc::new(action),
             };
             self.ready.insert(key, action);
         }
-        let (ready, in_flight) = (&self.ready, &self.in_flight);
+
+        let ready = &self.ready;
+        let in_flight = &self.in_flight;
         let targets: HashSet<&WriteTarget> = ready.keys().map(|key| &key.target).collect();
         self.retries
             .retain(|target, _| targets.contains(target) || in_flight.contains_key(&target.object));
@@ -86,18 +92,22 @@ impl WorkQueue {
         self.ready.append(&mut self.delayed);
     }
 
-    /// Takes the next write and marks it as running. `None` if there is no room, or nothing may be written now.
+    /// Takes the next write and marks it as running. `None` if there is no room, or nothing may be
+    /// written now.
     pub(super) fn next(&mut self, now: Instant) -> Option<Arc<Action>> {
         if self.in_flight.len() >= MAX_IN_FLIGHT {
             return None;
         }
+
         let low = self
             .in_flight
             .values()
             .filter(|action| Priority::of(action).is_low())
             .count();
+
         let mut blocked = Vec::new();
         let mut found = None;
+
         for (key, action) in &self.ready {
             if key.priority.is_low() && low >= MAX_LOW_IN_FLIGHT {
                 break;
@@ -105,18 +115,22 @@ impl WorkQueue {
             if self.in_flight.contains_key(&key.target.object) {
                 continue;
             }
+
             if self.is_blocked(&key.target, action, now) {
                 blocked.push(key.clone());
                 continue;
             }
+
             found = Some(key.clone());
             break;
         }
+
         for key in blocked {
             if let Some(action) = self.ready.remove(&key) {
                 self.delayed.insert(key, action);
             }
         }
+
         let key = found?;
         let action = self.ready.remove(&key)?;
         self.in_flight
@@ -135,18 +149,22 @@ impl WorkQueue {
         self.in_flight.remove(&target.object);
         let previous = self.retries.remove(&target);
         let previous_reason = previous.as_ref().map(|retry| retry.reason);
+
         if let Some(retry) = RetryState::after(previous, action, outcome, now) {
             self.retries.insert(target.clone(), retry);
         }
+
         match outcome {
             Outcome::Done(_) => {
                 // The same action may have been queued again while the write was running.
                 let key = QueueKey::of(action);
+
                 for queue in [&mut self.ready, &mut self.delayed] {
                     if queue.get(&key).is_some_and(|queued| queued == action) {
                         queue.remove(&key);
                     }
                 }
+
                 if self.conflicts.record(&target, action, now) {
                     return Some(WriteProblem::Conflict(target.object));
                 }
@@ -158,6 +176,7 @@ impl WorkQueue {
                     .or_insert_with(|| Arc::clone(action));
             }
         }
+
         match outcome {
             Outcome::Forbidden { verb } => {
                 let message = missing_permission(&target, verb);
@@ -168,7 +187,12 @@ impl WorkQueue {
                     &message,
                     now,
                 );
-                (!known).then_some(WriteProblem::Forbidden(message))
+
+                if known {
+                    None
+                } else {
+                    Some(WriteProblem::Forbidden(message))
+                }
             }
             Outcome::NoSuchKind => {
                 let message = "the API server does not serve this kind; install its CRD";
@@ -186,7 +210,12 @@ impl WorkQueue {
                     previous_reason,
                     Some(FailureReason::Refused | FailureReason::Denied)
                 );
-                (!known).then(|| WriteProblem::Rejected(target.object, message.clone()))
+
+                if known {
+                    None
+                } else {
+                    Some(WriteProblem::Rejected(target.object, message.clone()))
+                }
             }
             _ => None,
         }
@@ -275,6 +304,7 @@ impl WorkQueue {
             .pauses
             .get(&(target.kind(), target.part))
             .is_some_and(|pause| now < pause.until);
+
         paused
             || self
                 .retries
@@ -291,6 +321,7 @@ impl WorkQueue {
         if retry.is_some_and(|retry| retry.retry_at().is_none()) {
             return None;
         }
+
         let pause = self
             .pauses
             .get(&(target.kind(), target.part))
@@ -302,7 +333,8 @@ impl WorkQueue {
             .max()
     }
 
-    /// The state for `/status`, with at most `limit` objects in each list. Unmanaged objects are not included.
+    /// The state for `/status`, with at most `limit` objects in each list. Unmanaged objects are
+    /// not included.
     pub(super) fn status(&self, limit: usize) -> ApplyStatus {
         let mut failed: Vec<(&WriteTarget, &RetryState)> = self
             .retries
@@ -310,7 +342,9 @@ impl WorkQueue {
             .filter(|(_, retry)| retry.is_reported())
             .collect();
         failed.sort_by_key(|(target, _)| *target);
+
         let more = failed.len().saturating_sub(limit);
+
         let failing = failed
             .into_iter()
             .take(limit)
@@ -320,11 +354,13 @@ impl WorkQueue {
                 reason: retry.reason,
                 message: retry.message.clone(),
             });
+
         let conflicts: BTreeSet<&Object> = self
             .conflicts
             .targets()
             .map(|target| &target.object)
             .collect();
+
         let paused = self
             .pauses
             .iter()
@@ -334,6 +370,7 @@ impl WorkQueue {
                 reason: pause.reason,
                 message: pause.message.clone(),
             });
+
         ApplyStatus {
             pending: self.ready.len() + self.delayed.len(),
             in_flight: self.in_flight.len(),
@@ -375,12 +412,14 @@ mod tests {
             name: format!("p{index}"),
             value: String::new(),
         };
+
         let export = |index| Action::ApplyExportStatus {
             id: format!("demo/s{index}").parse().unwrap(),
             conditions: Vec::new(),
         };
         queue.replace((0..100).map(property).collect(), now);
         assert_eq!(started(&mut queue), MAX_LOW_IN_FLIGHT);
+
         queue.replace(
             (0..100).map(export).chain((0..100).map(property)).collect(),
             now,

@@ -1,4 +1,5 @@
-//! Detects other field managers that keep changing an object, by counting how often the same content is written.
+//! Detects other field managers that keep changing an object, by counting how often the same
+//! content is written.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt::{self, Write as _};
@@ -12,8 +13,9 @@ use super::target::WriteTarget;
 
 /// The period in which writes are counted, and the pause between writes during a conflict.
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
-/// The pause between writes of the VIPs of a derived Service during a conflict. Some load balancer controllers empty the
-/// status of every Service of type LoadBalancer, and clients cannot connect until the VIPs are back.
+/// The pause between writes of the VIPs of a derived Service during a conflict. Some load balancer
+/// controllers empty the status of every Service of type LoadBalancer, and clients cannot connect
+/// until the VIPs are back.
 const VIP_PAUSE: Duration = Duration::from_millis(200);
 /// How often the same content may be restored within [`WINDOW`].
 pub(super) const MAX_RESTORES: usize = 5;
@@ -28,7 +30,8 @@ pub(super) struct WriteConflicts {
 #[derive(Debug)]
 struct WriteHistory {
     content_hash: u64,
-    /// Times of the writes of this content, oldest first: the first write and up to [`MAX_RESTORES`] + 1 restores.
+    /// Times of the writes of this content, oldest first: the first write and up to
+    /// [`MAX_RESTORES`] + 1 restores.
     writes: VecDeque<Instant>,
     in_conflict: bool,
 }
@@ -42,14 +45,17 @@ impl WriteConflicts {
             writes: VecDeque::new(),
             in_conflict: false,
         };
+
         let history = self.history.entry(target.clone()).or_insert_with(new);
         if history.content_hash != content_hash {
             *history = new();
         }
+
         history.writes.push_back(now);
         if history.writes.len() > MAX_RESTORES + 2 {
             history.writes.pop_front();
         }
+
         let first = history.writes.front().copied().unwrap_or(now);
         let exceeded = history.writes.len() > MAX_RESTORES + 1 && now < first + WINDOW;
         let begins = exceeded && !history.in_conflict;
@@ -69,12 +75,18 @@ impl WriteConflicts {
             .get(target)
             .filter(|history| history.in_conflict)?;
         let last = *history.writes.back()?;
+
         let pause = if matches!(action, Action::ApplyDerivedStatus { .. }) {
             VIP_PAUSE
         } else {
             WINDOW
         };
-        (history.content_hash == hash(action)).then_some(last + pause)
+
+        if history.content_hash == hash(action) {
+            Some(last + pause)
+        } else {
+            None
+        }
     }
 
     /// Targets with a conflict.
@@ -85,11 +97,13 @@ impl WriteConflicts {
             .map(|(target, _)| target)
     }
 
-    /// Removes old entries, at most once per window. A conflict has ended if nothing was restored for two windows.
+    /// Removes old entries, at most once per window. A conflict has ended if nothing was restored
+    /// for two windows.
     pub(super) fn prune(&mut self, now: Instant) {
         if self.next_pruning.is_some_and(|next| now < next) {
             return;
         }
+
         self.next_pruning = Some(now + WINDOW);
         self.history.retain(|_, history| {
             history
@@ -100,7 +114,8 @@ impl WriteConflicts {
     }
 }
 
-/// A hash of the action's content. For deletions the uid is left out, so that repeated deletions count as the same.
+/// A hash of the action's content. For deletions the uid is left out, so that repeated deletions
+/// count as the same.
 fn hash(action: &Action) -> u64 {
     struct HashWriter(DefaultHasher);
     impl fmt::Write for HashWriter {
@@ -110,6 +125,7 @@ fn hash(action: &Action) -> u64 {
         }
     }
     let mut writer = HashWriter(DefaultHasher::new());
+
     // Writing to the hasher cannot fail.
     let _ = match action {
         Action::Delete { object, .. } => write!(writer, "{object:?}"),
@@ -133,11 +149,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn sixth_restore_within_a_minute_is_a_conflict_and_delays_writes() {
-        let (mut conflicts, action) = (WriteConflicts::default(), property("a"));
+        let mut conflicts = WriteConflicts::default();
+        let action = property("a");
         let target = WriteTarget::of(&action);
         let begins: Vec<bool> = (0..8)
             .map(|_| conflicts.record(&target, &action, Instant::now()))
             .collect();
+
         assert_eq!(
             begins,
             [false, false, false, false, false, false, true, false]
@@ -147,6 +165,7 @@ mod tests {
             !conflicts.blocks(&target, &property("b"), Instant::now()),
             "new content is written at once"
         );
+
         tokio::time::advance(WINDOW).await;
         assert!(!conflicts.blocks(&target, &action, Instant::now()));
         assert!(!conflicts.record(&target, &action, Instant::now()));
@@ -161,6 +180,7 @@ mod tests {
         let import: federation_model::ServiceId = "demo/echo".parse().unwrap();
         let name = agent_mcs::names::derived_name(&import);
         let session_affinity = federation_model::export::SessionAffinity::None;
+
         let content = DerivedContent {
             import,
             kind: DerivedKind::LoadBalancer,
@@ -170,11 +190,11 @@ mod tests {
             selector: false,
             vips: vec![],
         };
-        let (mut conflicts, action) = (
-            WriteConflicts::default(),
-            Action::ApplyDerivedStatus { name, content },
-        );
+
+        let mut conflicts = WriteConflicts::default();
+        let action = Action::ApplyDerivedStatus { name, content };
         let target = WriteTarget::of(&action);
+
         for _ in 0..50 {
             conflicts.record(&target, &action, Instant::now());
             tokio::time::advance(VIP_PAUSE).await;
@@ -189,6 +209,7 @@ mod tests {
         for round in 0..20 {
             assert!(!conflicts.record(&target, &property(["a", "b"][round % 2]), Instant::now()));
         }
+
         tokio::time::advance(3 * WINDOW).await;
         let other = Action::ApplyProperty {
             name: "x".into(),

@@ -111,16 +111,19 @@ impl ApiServerError {
                     detail: detail(tls),
                 };
             }
+
             let io = current.downcast_ref::<io::Error>();
             if let Some(io) = io.filter(|io| io.kind() == io::ErrorKind::ConnectionRefused) {
                 return Self::Refused { detail: detail(io) };
             }
+
             // `source` of an I/O error skips the error inside it.
             cause = match io.and_then(io::Error::get_ref) {
                 Some(inner) => Some(inner),
                 None => current.source(),
             };
         }
+
         Self::Unreachable {
             detail: detail(error),
         }
@@ -142,8 +145,10 @@ fn shortened(text: &str) -> String {
         .filter(|c| !c.is_control())
         .take(MAX_DETAIL)
         .collect();
+
     if short.len() < text.len() {
         short.push('…');
     }
+
     short
 }

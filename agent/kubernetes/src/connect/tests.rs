@@ -58,6 +58,7 @@ async fn kubeconfig_errors_contain_no_secrets() {
             "credential plugin",
         ),
     ];
+
     for (text, expected) in cases {
         let (_directory, path) = kubeconfig(&text);
         let error = failure(&ClientOptions {
@@ -68,6 +69,7 @@ async fn kubeconfig_errors_contain_no_secrets() {
         assert!(error.contains(expected), "{error}");
         assert!(!error.contains(SECRET), "{error}");
     }
+
     let (_directory, path) = kubeconfig(&with(server, "{}"));
     let error = failure(&ClientOptions {
         kubeconfig: Some(path),
@@ -75,6 +77,7 @@ async fn kubeconfig_errors_contain_no_secrets() {
     })
     .await;
     assert!(error.contains("other"), "{error}");
+
     let error = failure(&ClientOptions {
         kubeconfig: None,
         context: Some("east".to_owned()),
@@ -90,6 +93,7 @@ async fn refused_connection_and_invalid_response_are_distinguished() {
         .unwrap()
         .local_addr()
         .unwrap();
+
     let probed = async |server: String| {
         let (_directory, path) =
             kubeconfig(&with(&format!("{{server: \"{server}\"}}"), "{token: t}"));
@@ -101,16 +105,20 @@ async fn refused_connection_and_invalid_response_are_distinguished() {
         .unwrap();
         probe(&client).await.unwrap_err()
     };
+
     assert!(probed(format!("http://{closed}")).await.is_refused());
+
     let unknown = probed("http://host.invalid:6443".to_owned()).await;
     assert!(
         matches!(unknown, ApiServerError::Unreachable { .. }),
         "{unknown}"
     );
+
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let app = axum::Router::new().fallback(|| async { "<html>" });
     tokio::spawn(async move { axum::serve(listener, app).await });
+
     let page = probed(format!("http://{address}")).await;
     assert!(
         matches!(page, ApiServerError::InvalidResponse { .. }),
@@ -121,6 +129,7 @@ async fn refused_connection_and_invalid_response_are_distinguished() {
 #[test]
 fn untrusted_certificate_is_found_in_the_error_chain() {
     let tls = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
+
     // As hyper-rustls wraps it.
     let wrapped = std::io::Error::other(std::io::Error::other(tls));
     let wrapped = kube::Error::Service(Box::new(wrapped));

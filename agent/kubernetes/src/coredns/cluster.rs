@@ -18,12 +18,14 @@ const COREDNS: Object<'_> = Object {
     path: "/api/v1/namespaces/kube-system/configmaps/coredns",
     what: "ConfigMap kube-system/coredns",
 };
-/// The DNS cache on each node, an add-on of Kubernetes. Pods ask it instead of CoreDNS. It always reloads its Corefile.
+/// The DNS cache on each node, an add-on of Kubernetes. Pods ask it instead of CoreDNS. It always
+/// reloads its Corefile.
 const NODE_LOCAL_DNS: Object<'_> = Object {
     path: "/api/v1/namespaces/kube-system/configmaps/node-local-dns",
     what: "ConfigMap kube-system/node-local-dns",
 };
-/// Identifies RKE2. The agent does not write its HelmChartConfig: RKE2 installs charts as cluster administrator.
+/// Identifies RKE2. The agent does not write its HelmChartConfig: RKE2 installs charts as cluster
+/// administrator.
 const RKE2_DNS: Object<'_> = Object {
     path: "/api/v1/namespaces/kube-system/services/rke2-coredns-rke2-coredns",
     what: "Service kube-system/rke2-coredns-rke2-coredns",
@@ -33,7 +35,8 @@ const COREFILE: &str = "/data/Corefile";
 /// Adds or updates the stub zone. `dns` is the address of the Service for the agent's DNS.
 ///
 /// # Errors
-/// [`CoreDnsError`]. If the restart fails, the Corefile is already changed; another run repeats the restart.
+/// [`CoreDnsError`]. If the restart fails, the Corefile is already changed; another run repeats the
+/// restart.
 pub async fn apply(
     client: &Client,
     dns: IpAddr,
@@ -49,9 +52,11 @@ pub async fn apply(
 /// Removes the stub zone.
 ///
 /// # Errors
-/// As [`apply`], and if a Corefile keeps a server block for the zone, which may be an edited stub zone.
+/// As [`apply`], and if a Corefile keeps a server block for the zone, which may be an edited stub
+/// zone.
 pub async fn remove(client: &Client, restart: RestartPolicy) -> Result<EditResult, CoreDnsError> {
     let result = set(client, None, restart).await?;
+
     for config_map in [COREDNS, NODE_LOCAL_DNS] {
         if let Some(line) = read_corefile(client, config_map)
             .await?
@@ -64,6 +69,7 @@ pub async fn remove(client: &Client, restart: RestartPolicy) -> Result<EditResul
             });
         }
     }
+
     Ok(result.unwrap_or_else(|| EditResult::reloaded(ZoneChange::None)))
 }
 
@@ -76,12 +82,14 @@ pub async fn service_address(client: &Client, service: &ServiceId) -> Result<IpA
         "/api/v1/namespaces/{}/services/{}",
         service.namespace, service.name
     );
+
     let found = Object {
         path: &path,
         what: "the Service of the agent's DNS",
     }
     .require(client)
     .await?;
+
     let address = text(&found, "/spec/clusterIP").unwrap_or_default();
     address
         .parse()
@@ -103,7 +111,8 @@ async fn set(
             .await?;
         Some(EditResult::reloaded(change))
     } else if kube_dns::CONFIG_MAP.read(client).await?.is_some() {
-        // The cache appends the stub domains of kube-dns to its Corefile, and does not load a zone that is there twice.
+        // The cache appends the stub domains of kube-dns to its Corefile, and does not load a zone
+        // that is there twice.
         set_in_corefile(client, NODE_LOCAL_DNS, None).await?;
         let change = kube_dns::CONFIG_MAP
             .update(client, |config_map| kube_dns::edit(config_map, dns))
@@ -112,6 +121,7 @@ async fn set(
     } else {
         None
     };
+
     set_in_corefile(client, NODE_LOCAL_DNS, dns).await?;
     Ok(result)
 }
@@ -128,8 +138,10 @@ async fn set_in_coredns(
     } else {
         (dns, None)
     };
+
     let mut change = set_in_corefile(client, COREDNS, inline).await?;
     let mut loaded = read_corefile(client, COREDNS).await?.unwrap_or_default();
+
     if inline.is_none() {
         let block = imported.map(|dns| stub_zone(dns, &listen(&loaded)));
         if let Some(block) = &block {
@@ -137,12 +149,15 @@ async fn set_in_coredns(
             insert_block(&loaded, block)
                 .map_err(|error| CoreDnsError::Corefile(COREDNS.what, error))?;
         }
+
         match custom::set(client, block.as_deref()).await? {
             ZoneChange::None => {}
             custom => change = custom,
         }
+
         loaded.extend(block);
     }
+
     let loaded = Configuration {
         text: &loaded,
         has_stub_zone: dns.is_some(),
@@ -160,6 +175,7 @@ async fn set_in_corefile(
         let Some(before) = text(object, COREFILE) else {
             return Ok((ZoneChange::None, Value::Null));
         };
+
         let failed = |error| CoreDnsError::Corefile(config_map.what, error);
         let without = remove_block(before).map_err(failed)?;
         let with = dns.map(|dns| insert_block(before, &stub_zone(dns, &listen(before))));
@@ -170,6 +186,7 @@ async fn set_in_corefile(
             json!({"data": {"Corefile": with.unwrap_or(without)}}),
         ))
     };
+
     config_map.update(client, edit).await
 }
 

@@ -1,8 +1,8 @@
 //! A minimal parser for a Corefile: its tokens and its server blocks.
 //!
-//! The grammar is that of CoreDNS' `caddyfile` lexer. White space separates tokens. A token that begins with `"` ends
-//! at the next `"` without a `\` before it. `#` at the beginning of a token starts a comment. `{` and `}` are braces
-//! only if they are separate tokens.
+//! The grammar is that of CoreDNS' `caddyfile` lexer. White space separates tokens. A token that
+//! begins with `"` ends at the next `"` without a `\` before it. `#` at the beginning of a token
+//! starts a comment. `{` and `}` are braces only if they are separate tokens.
 
 use super::block::{Listen, ZONE};
 use super::edit::CorefileError;
@@ -21,20 +21,25 @@ pub(super) struct Token {
 /// Splits a Corefile into tokens.
 pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
     let mut tokens = Vec::new();
-    let (mut line, mut depth) = (1_usize, 0_usize);
+    let mut line = 1_usize;
+    let mut depth = 0_usize;
+
     let mut chars = corefile
         .strip_prefix('\u{feff}')
         .unwrap_or(corefile)
         .chars()
         .peekable();
+
     while let Some(char) = chars.next() {
         match char {
             '\n' => line += 1,
             char if char.is_whitespace() => {}
             '#' => while chars.next_if(|char| *char != '\n').is_some() {},
             _ => {
-                let (start, quoted) = (line, char == '"');
+                let start = line;
+                let quoted = char == '"';
                 let mut text = String::new();
+
                 if quoted {
                     let mut escaped = false;
                     loop {
@@ -42,6 +47,7 @@ pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
                             .next()
                             .ok_or(CorefileError::OpenQuote { line: start })?;
                         line += usize::from(char == '\n');
+
                         match char {
                             '"' if !escaped => break,
                             '\\' if !escaped => escaped = true,
@@ -57,51 +63,60 @@ pub(super) fn tokenize(corefile: &str) -> Result<Vec<Token>, CorefileError> {
                         text.push(char);
                     }
                 }
+
                 if !quoted && text == "}" {
                     depth = depth.checked_sub(1).ok_or(CorefileError::Braces { line })?;
                 }
+
                 tokens.push(Token {
                     text,
                     line: start,
                     depth,
                 });
+
                 if !quoted && tokens.last().is_some_and(|token| token.text == "{") {
                     depth += 1;
                 }
             }
         }
     }
+
     if depth > 0 {
         return Err(CorefileError::Braces { line });
     }
+
     Ok(tokens)
 }
 
-/// The tokens of each server block whose only key is the zone, from the key to the closing brace. Blocks that share a
-/// line with another block are left out.
+/// The tokens of each server block whose only key is the zone, from the key to the closing brace.
+/// Blocks that share a line with another block are left out.
 pub(super) fn zone_blocks(tokens: &[Token]) -> impl Iterator<Item = &[Token]> {
     (0..tokens.len()).filter_map(|start| {
         let (before, rest) = tokens.split_at_checked(start)?;
         let [key, brace, body @ ..] = rest else {
             return None;
         };
+
         let is_only_key = before
             .last()
             .is_none_or(|last| last.line < key.line && !last.text.ends_with(','));
         if key.depth > 0 || !is_only_key || brace.text != "{" || zone(&key.text) != ZONE {
             return None;
         }
+
         let (block, after) =
             rest.split_at_checked(body.iter().position(|token| token.depth == 0)? + 3)?;
         let last_line = block.last()?.line;
-        after
-            .first()
-            .is_none_or(|next| next.line > last_line)
-            .then_some(block)
+        if after.first().is_none_or(|next| next.line > last_line) {
+            Some(block)
+        } else {
+            None
+        }
     })
 }
 
-/// The first token that contains the zone or a subdomain of it, as key of a server block or argument of a plugin.
+/// The first token that contains the zone or a subdomain of it, as key of a server block or
+/// argument of a plugin.
 pub(super) fn find_zone(tokens: &[Token]) -> Option<&Token> {
     tokens.iter().find(|token| is_in_zone(&token.text))
 }
@@ -132,8 +147,8 @@ pub(super) fn has_reload(corefile: &str) -> bool {
     })
 }
 
-/// Whether the Corefile imports server blocks from files `*.server`. Providers that manage the Corefile themselves do so,
-/// and take these files from the ConfigMap `coredns-custom`.
+/// Whether the Corefile imports server blocks from files `*.server`. Providers that manage the
+/// Corefile themselves do so, and take these files from the ConfigMap `coredns-custom`.
 #[must_use]
 pub(super) fn imports_custom_servers(corefile: &str) -> bool {
     tokenize(corefile).is_ok_and(|tokens| {
@@ -153,24 +168,28 @@ pub(super) fn listen(corefile: &str) -> Listen {
         let (_, key) = key.text.split_once("://").unwrap_or(("", &key.text));
         key.trim_end_matches(',').strip_prefix(".:")?.parse().ok()
     };
+
     let keys = || {
         tokens
             .iter()
             .enumerate()
             .filter(|(_, token)| token.depth == 0)
     };
+
     let found = keys().find_map(|(index, key)| Some((index, port(key)?)));
     let (start, port) = found.unwrap_or((0, 53));
     let block = tokens
         .iter()
         .skip(start)
         .skip_while(|token| token.depth == 0);
+
     let block: Vec<&Token> = block.take_while(|token| token.depth > 0).collect();
     let mut lines = block.chunk_by(|one, other| one.line == other.line);
     let bind = lines.find_map(|line| match line {
         [first, arguments @ ..] if first.text == "bind" && first.depth == 1 => Some(arguments),
         _ => None,
     });
+
     let bind = bind
         .into_iter()
         .flatten()

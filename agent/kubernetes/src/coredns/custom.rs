@@ -1,5 +1,5 @@
-//! The stub zone in the ConfigMap `kube-system/coredns-custom`, for clusters whose provider manages the Corefile (AKS,
-//! k3s). A change of the Corefile itself would be reverted.
+//! The stub zone in the ConfigMap `kube-system/coredns-custom`, for clusters whose provider manages
+//! the Corefile (AKS, k3s). A change of the Corefile itself would be reverted.
 
 use kube::Client;
 use serde_json::{Value, json};
@@ -26,6 +26,7 @@ pub(super) async fn set(client: &Client, block: Option<&str>) -> Result<ZoneChan
             )
             .await?;
     }
+
     CONFIG_MAP
         .update(client, |config_map| edit(config_map, block))
         .await
@@ -34,6 +35,7 @@ pub(super) async fn set(client: &Client, block: Option<&str>) -> Result<ZoneChan
 fn edit(config_map: &Value, block: Option<&str>) -> Result<Edit, CoreDnsError> {
     let files = config_map.get("data").and_then(Value::as_object);
     let change = ZoneChange::between(files.and_then(|files| files.get(KEY)?.as_str()), block);
+
     if matches!(change, ZoneChange::Added | ZoneChange::Replaced) {
         // CoreDNS does not load a configuration with two server blocks for a zone.
         for (name, file) in files.into_iter().flatten().filter(|(name, _)| *name != KEY) {
@@ -48,5 +50,6 @@ fn edit(config_map: &Value, block: Option<&str>) -> Result<Edit, CoreDnsError> {
             }
         }
     }
+
     Ok((change, json!({"data": {KEY: block}})))
 }

@@ -1,8 +1,9 @@
-//! Adds the stub zone to a Corefile and removes it. The other text does not change: `remove_block(insert_block(text))`
-//! equals `text`.
+//! Adds the stub zone to a Corefile and removes it. The other text does not change:
+//! `remove_block(insert_block(text))` equals `text`.
 //!
-//! A server block for the zone is ours if it has the content of the stub zone, or follows our marker. Corefile
-//! migrations, as in `kubeadm upgrade`, drop comments. Earlier releases recognize only the markers.
+//! A server block for the zone is ours if it has the content of the stub zone, or follows our
+//! marker. Corefile migrations, as in `kubeadm upgrade`, drop comments. Earlier releases recognize
+//! only the markers.
 
 use std::net::Ipv4Addr;
 use std::ops::Range;
@@ -51,9 +52,9 @@ pub enum CorefileError {
     },
 }
 
-/// Adds `block` with its markers to the Corefile: in place of an existing one, else at the end. Line endings are those
-/// of the Corefile. An existing block that differs only in comments and white space stays, so that the agent does not
-/// compete with a tool that formats the Corefile.
+/// Adds `block` with its markers to the Corefile: in place of an existing one, else at the end.
+/// Line endings are those of the Corefile. An existing block that differs only in comments and
+/// white space stays, so that the agent does not compete with a tool that formats the Corefile.
 ///
 /// # Errors
 /// [`CorefileError`] if the operator must change the Corefile first.
@@ -61,6 +62,7 @@ pub(super) fn insert_block(corefile: &str, block: &str) -> Result<String, Corefi
     let tokens = tokenize(corefile)?;
     let existing = find_block(corefile, &tokens);
     let own = existing.as_ref().map_or(&[][..], |(own, _)| own);
+
     let others: Vec<Token> = tokens
         .iter()
         .filter(|token| !own.contains(token))
@@ -72,6 +74,7 @@ pub(super) fn insert_block(corefile: &str, block: &str) -> Result<String, Corefi
             token: token.text.clone(),
         });
     }
+
     if own
         .iter()
         .map(|token| &token.text)
@@ -79,31 +82,37 @@ pub(super) fn insert_block(corefile: &str, block: &str) -> Result<String, Corefi
     {
         return Ok(corefile.to_owned());
     }
+
     if !has_braces(&others) {
         return Err(CorefileError::NoBraces);
     }
+
     let end = if corefile.lines().next().is_some() && corefile.contains("\r\n") {
         "\r\n"
     } else {
         "\n"
     };
+
     let mut lines = vec![BEGIN_LINE];
     lines.extend(block.trim_end().lines());
     lines.push(END);
+
     let new = lines.join(end);
     Ok(match existing {
         Some((_, range)) => {
-            let (before, old) = (corefile.get(..range.start), corefile.get(range.clone()));
+            let before = corefile.get(..range.start);
+            let old = corefile.get(range.clone());
             let without_newline = old.is_some_and(|old| !old.ends_with('\n'));
             let after = corefile.get(range.end..).unwrap_or("");
+
             format!(
                 "{}{new}{}{after}",
                 before.unwrap_or(""),
                 if without_newline { "" } else { end }
             )
         }
-        // If the Corefile does not end with a newline, the block does not either. By this `remove_block` knows that the
-        // newline before the block was added.
+        // If the Corefile does not end with a newline, the block does not either. By this
+        // `remove_block` knows that the newline before the block was added.
         None if corefile.is_empty() || corefile.ends_with('\n') => format!("{corefile}{new}{end}"),
         None => format!("{corefile}{end}{new}"),
     })
@@ -122,13 +131,16 @@ pub(super) fn remove_block(corefile: &str) -> Result<String, CorefileError> {
     let Some((_, range)) = find_block(corefile, &tokens) else {
         return Ok(corefile.to_owned());
     };
+
     let mut before = corefile.get(..range.start).unwrap_or("");
     let after = corefile.get(range.end..).unwrap_or("");
+
     let block = corefile.get(range).unwrap_or("");
     if after.is_empty() && !block.ends_with('\n') {
         before = before.strip_suffix('\n').unwrap_or(before);
         before = before.strip_suffix('\r').unwrap_or(before);
     }
+
     Ok(format!("{before}{after}"))
 }
 
@@ -147,6 +159,7 @@ fn find_block<'a>(corefile: &str, tokens: &'a [Token]) -> Option<(&'a [Token], R
             .get(index)
             .is_some_and(|line| line.trim().starts_with(marker))
     };
+
     let offset = |index: usize| {
         lines
             .iter()
@@ -154,13 +167,20 @@ fn find_block<'a>(corefile: &str, tokens: &'a [Token]) -> Option<(&'a [Token], R
             .map(|line| line.len())
             .sum::<usize>()
     };
+
     zone_blocks(tokens).find_map(|block| {
         // Indexes from 0: the first line of the block, and the line after it.
-        let (start, end) = (block.first()?.line - 1, block.last()?.line);
+        let start = block.first()?.line - 1;
+        let end = block.last()?.line;
         let is_marked = start > 0 && has_marker(start - 1, BEGIN);
         let range =
             offset(start - usize::from(is_marked))..offset(end + usize::from(has_marker(end, END)));
-        (is_marked || is_stub_zone(block)).then_some((block, range))
+
+        if is_marked || is_stub_zone(block) {
+            Some((block, range))
+        } else {
+            None
+        }
     })
 }
 
@@ -182,6 +202,7 @@ fn fixed_words(block: &[Token]) -> Vec<&str> {
         .get(1..)
         .unwrap_or_default()
         .chunk_by(|one, other| one.line == other.line);
+
     let fixed = lines.flat_map(|line| match line {
         [plugin, ..] if plugin.text == "bind" => &[],
         [plugin, _, _] if plugin.text == "forward" => line.get(..2).unwrap_or_default(),

@@ -1,4 +1,5 @@
-//! The documents with which an operator adds the stub zone. Each one is YAML, and its comment says where it goes.
+//! The documents with which an operator adds the stub zone. Each one is YAML, and its comment says
+//! where it goes.
 
 use std::net::IpAddr;
 
@@ -54,8 +55,11 @@ spec:
 pub fn rke2_config(dns: IpAddr, listen: &Listen) -> String {
     let block = stub_zone(dns, listen);
     let (key, body) = block.split_once(' ').unwrap_or_default();
-    // The chart inserts the text into its ConfigMap as it is, so all lines but the first need that indentation, too.
+
+    // The chart inserts the text into its ConfigMap as it is, so all lines but the first need that
+    // indentation, too.
     let body = indent(body, 14);
+
     format!(
         "# Apply this resource with kubectl. If it already exists, or Rancher manages the cluster, add these values to the
 # existing values of the chart rke2-coredns instead.

@@ -45,10 +45,12 @@ impl Object<'_> {
             let Some(before) = self.read(client).await? else {
                 return Ok(ZoneChange::None);
             };
+
             let (change, patch) = edit(&before)?;
             if change == ZoneChange::None {
                 return Ok(change);
             }
+
             if let Some(after) = self.patch_version(client, &before, patch).await? {
                 tracing::info!(
                     object = self.what,
@@ -59,16 +61,16 @@ impl Object<'_> {
                 return Ok(change);
             }
         }
+
         Err(CoreDnsError::Contended(self.what))
     }
 
     /// Creates the object, unless another client has just done that.
     pub(super) async fn create(self, client: &Client, object: &Value) -> Result<(), CoreDnsError> {
         let (collection, _) = self.path.rsplit_once('/').unwrap_or_default();
-        let (path, body) = (
-            format!("{collection}?fieldManager={FIELD_MANAGER}"),
-            object.to_string(),
-        );
+        let path = format!("{collection}?fieldManager={FIELD_MANAGER}");
+        let body = object.to_string();
+
         let response = call::call(
             client,
             Method::POST,
@@ -78,9 +80,11 @@ impl Object<'_> {
             body.into_bytes(),
         )
         .await?;
+
         if response.status == StatusCode::CONFLICT {
             return Ok(());
         }
+
         self.check(&response, "change")
     }
 
@@ -109,25 +113,29 @@ impl Object<'_> {
         let metadata = patch
             .as_object_mut()
             .map(|patch| patch.entry("metadata").or_insert_with(|| json!({})));
+
         if let Some(Value::Object(metadata)) = metadata {
             metadata.insert(
                 "resourceVersion".to_owned(),
                 json!(version.pointer("/metadata/resourceVersion")),
             );
         }
+
         self.patch(client, &patch).await
     }
 
-    /// A write takes the changed field from its manager. If that manager uses server-side apply, as the add-ons of EKS
-    /// do, its next apply would fail with a conflict, so it gets the field back. A field that an operator has edited
-    /// keeps its conflict, which protects the edit.
+    /// A write takes the changed field from its manager. If that manager uses server-side apply, as
+    /// the add-ons of EKS do, its next apply would fail with a conflict, so it gets the field back.
+    /// A field that an operator has edited keeps its conflict, which protects the edit.
     async fn return_fields(
         self,
         client: &Client,
         before: &Value,
         after: &Value,
     ) -> Result<(), CoreDnsError> {
-        let (managers, remaining) = (managed_fields(before), managed_fields(after));
+        let managers = managed_fields(before);
+        let remaining = managed_fields(after);
+
         let applies = |manager: &&Value| {
             manager
                 .get("operation")
@@ -140,6 +148,7 @@ impl Object<'_> {
         {
             return Ok(());
         }
+
         let patch = json!({"metadata": {"managedFields": managers}});
         if self.patch_version(client, after, patch).await?.is_none() {
             tracing::warn!(
@@ -147,6 +156,7 @@ impl Object<'_> {
                 "concurrent change; the next server-side apply may report a conflict"
             );
         }
+
         Ok(())
     }
 
@@ -154,7 +164,9 @@ impl Object<'_> {
         if response.status.is_success() {
             return Ok(());
         }
-        let (status, message) = (response.status.as_u16(), response.error_status().message);
+
+        let status = response.status.as_u16();
+        let message = response.error_status().message;
         Err(CoreDnsError::Refused {
             verb,
             what: self.what,

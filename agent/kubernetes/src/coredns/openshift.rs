@@ -1,4 +1,5 @@
-//! The stub zone in `spec.servers` of OpenShift's DNS operator, which generates the Corefile and reverts edits of it.
+//! The stub zone in `spec.servers` of OpenShift's DNS operator, which generates the Corefile and
+//! reverts edits of it.
 
 use std::net::IpAddr;
 
@@ -21,18 +22,21 @@ pub(super) fn server(dns: IpAddr) -> Value {
     json!({"name": NAME, "zones": [ZONE], "forwardPlugin": {"upstreams": [upstream(dns)]}})
 }
 
-/// Forwards the zone to `dns`, or removes our entry. A merge patch replaces a list, so it repeats the other entries.
+/// Forwards the zone to `dns`, or removes our entry. A merge patch replaces a list, so it repeats
+/// the other entries.
 pub(super) fn edit(operator: &Value, dns: Option<IpAddr>) -> Result<Edit, CoreDnsError> {
     let is_ours =
         |server: &&Value| text(server, "/name") == Some(NAME) && list(server, "/zones") == [ZONE];
     let (ours, mut servers): (Vec<&Value>, Vec<&Value>) =
         list(operator, "/spec/servers").iter().partition(is_ours);
+
     let serves_zone = |server: &Value| {
         list(server, "/zones")
             .iter()
             .filter_map(Value::as_str)
             .any(is_in_zone)
     };
+
     if dns.is_some()
         && let Some(other) = servers.iter().find(|server| serves_zone(server))
     {
@@ -42,7 +46,9 @@ pub(super) fn edit(operator: &Value, dns: Option<IpAddr>) -> Result<Edit, CoreDn
             entry,
         });
     }
+
     let wanted = dns.map(server);
+
     // The API server adds defaults to an entry, so only the upstreams are compared.
     let upstreams = |server| list(server, "/forwardPlugin/upstreams");
     let change = ZoneChange::between(
@@ -50,6 +56,7 @@ pub(super) fn edit(operator: &Value, dns: Option<IpAddr>) -> Result<Edit, CoreDn
         wanted.as_ref().map(upstreams),
     );
     servers.extend(&wanted);
+
     Ok((
         change,
         json!({"spec": {"servers": (!servers.is_empty()).then_some(servers)}}),

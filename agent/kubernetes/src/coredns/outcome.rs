@@ -145,6 +145,7 @@ impl fmt::Display for EditResult {
             ZoneChange::Replaced => "updated the stub zone for clusterset.local",
             ZoneChange::Removed => "removed the stub zone for clusterset.local",
         })?;
+
         f.write_str(match self.restart {
             Restart::None => "",
             Restart::Reload => "; the cluster's DNS loads the change within about two minutes",

@@ -49,7 +49,8 @@ impl Configuration<'_> {
         })
     }
 
-    /// Restarts the pods, unless they were started with this configuration or never had the stub zone.
+    /// Restarts the pods, unless they were started with this configuration or never had the stub
+    /// zone.
     async fn restart_pods(
         self,
         client: &Client,
@@ -61,6 +62,7 @@ impl Configuration<'_> {
             .take(8)
             .map(|byte| format!("{byte:02x}"))
             .collect();
+
         let annotations = deployment.pointer("/spec/template/metadata/annotations");
         let started_with =
             annotations.and_then(|annotations| annotations.get(ANNOTATION)?.as_str());
@@ -69,6 +71,7 @@ impl Configuration<'_> {
         if never_had_zone || started_with.is_some_and(|started_with| started_with == hash) {
             return Ok(Restart::None);
         }
+
         let body = json!({"spec": {"template": {"metadata": {"annotations": {ANNOTATION: hash}}}}});
         DEPLOYMENT
             .patch(client, &body)

@@ -1,5 +1,6 @@
 mod backends;
 
+use agent_testkit::fake_api::objects::put;
 use http::Method;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -32,6 +33,7 @@ fn block_is_inserted_and_removed_without_other_changes() {
         (OTHER_PORT, OTHER_PORT_AFTER, "fd00::53"),
         (CRLF, CRLF_AFTER, "10.96.0.53"),
     ];
+
     for (before, after, dns) in golden {
         assert_eq!(insert(before, dns).unwrap(), after);
         assert_eq!(
@@ -63,6 +65,7 @@ fn block_is_recognized_after_a_migration() {
         insert(KUBEADM_MIGRATED, "10.96.0.53").unwrap(),
         KUBEADM_MIGRATED
     );
+
     assert_eq!(remove_block(KUBEADM_MIGRATED).unwrap(), others);
     assert_eq!(
         insert(KUBEADM_MIGRATED, "fd00::53").unwrap(),
@@ -79,6 +82,7 @@ fn block_is_recognized_by_its_content_or_its_marker() {
     let block = stub_zone("fd00::53".parse().unwrap(), &listen);
     let edited = block.replace("errors", "log");
     let other = "a.example {\n}\n";
+
     // The text after the main block, and what remains of it; `None`: all.
     let cases = [
         (block.clone(), Some("")),
@@ -101,6 +105,7 @@ fn block_is_recognized_by_its_content_or_its_marker() {
         (format!("a.example,\n{block}"), None),
         (format!("{} {other}", block.trim_end()), None),
     ];
+
     for (text, rest) in cases {
         let removed = remove_block(&format!("{KUBEADM}{text}")).unwrap();
         assert_eq!(
@@ -119,6 +124,7 @@ fn existing_stub_zone_is_an_error_with_its_line() {
         "dns://clusterset.local:53",
         "a.example, clusterset.local",
     ];
+
     for stanza in stanzas {
         let corefile = format!("{KUBEADM}{stanza} {{\n    forward . 10.0.0.1\n}}\n");
         let error = insert(&corefile, "10.96.0.53").unwrap_err();
@@ -128,22 +134,26 @@ fn existing_stub_zone_is_an_error_with_its_line() {
         assert_eq!(line, KUBEADM.lines().count() + 1, "{stanza}");
         assert!(error.to_string().contains("remove that block"));
     }
+
     let plugin = KUBEADM.replace("    loop\n", "    multicluster clusterset.local\n");
     assert!(matches!(
         insert(&plugin, "10.96.0.53"),
         Err(CorefileError::Taken { .. })
     ));
+
     // Comments and other names that end with the same text do not count.
     let harmless = KUBEADM.replace(
         "    loop\n",
         "    # clusterset.local\n    rewrite name a.notclusterset.local b\n",
     );
     assert!(insert(&harmless, "10.96.0.53").is_ok());
+
     // The reported line includes isthmus' own block.
     let below = format!("{KUBEADM_AFTER}clusterset.local {{\n}}\n");
     let Err(CorefileError::Taken { line, .. }) = insert(&below, "10.96.0.53") else {
         panic!("no error")
     };
+
     assert_eq!(line, KUBEADM_AFTER.lines().count() + 1);
 }
 
@@ -158,6 +168,7 @@ fn invalid_corefile_is_not_changed() {
         ),
         (".\nerrors\nforward . 10.0.0.1\n", CorefileError::NoBraces),
     ];
+
     for (corefile, error) in odd {
         assert_eq!(insert(corefile, "10.96.0.53"), Err(error), "{corefile}");
     }
@@ -205,15 +216,19 @@ proptest! {
 fn cluster(corefile: &str) -> FakeApiServer {
     let fake = FakeApiServer::new();
     fake.edit(|store| {
-        store.put(
+        put(
+            store,
             &key("configmaps", "kube-system/coredns"),
             json!({"data": {"Corefile": corefile, "other": "kept"}}),
         );
-        store.put(
+
+        put(
+            store,
             &key("deployments", "kube-system/coredns"),
             json!({"spec": {"template": {"metadata": {}}}}),
         );
     });
+
     fake
 }
 
@@ -229,8 +244,10 @@ fn corefile(fake: &FakeApiServer) -> Value {
 #[tokio::test(start_paused = true)]
 async fn corefile_is_edited_without_restart_if_coredns_reloads() {
     let fake = cluster(KUBEADM);
-    let (client, dns) = (fake.client(), "10.96.0.53".parse().unwrap());
+    let client = fake.client();
+    let dns = "10.96.0.53".parse().unwrap();
     let edited = apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap();
+
     assert_eq!(
         edited,
         EditResult {
@@ -238,17 +255,21 @@ async fn corefile_is_edited_without_restart_if_coredns_reloads() {
             restart: Restart::Reload
         }
     );
+
     assert_eq!(
         corefile(&fake),
         json!({"Corefile": KUBEADM_AFTER, "other": "kept"})
     );
+
     fake.clear_calls();
+
     let edited = apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap();
     assert_eq!(
         edited.to_string(),
         "the configuration of the cluster's DNS is up to date"
     );
     assert!(fake.calls().iter().all(|call| call.method == Method::GET));
+
     assert_eq!(
         remove(&client, RestartPolicy::IfNeeded)
             .await
@@ -256,6 +277,7 @@ async fn corefile_is_edited_without_restart_if_coredns_reloads() {
             .change,
         ZoneChange::Removed
     );
+
     assert_eq!(corefile(&fake)["Corefile"], KUBEADM);
     assert_eq!(
         remove(&client, RestartPolicy::IfNeeded)
@@ -269,7 +291,8 @@ async fn corefile_is_edited_without_restart_if_coredns_reloads() {
 #[tokio::test(start_paused = true)]
 async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
     let fake = cluster(OTHER_PORT);
-    let (client, dns) = (fake.client(), "fd00::53".parse().unwrap());
+    let client = fake.client();
+    let dns = "fd00::53".parse().unwrap();
     assert_eq!(
         remove(&client, RestartPolicy::IfNeeded).await.unwrap(),
         EditResult {
@@ -277,11 +300,13 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
             restart: Restart::None
         }
     );
+
     fake.inject(
         "deployments",
         1,
         Fault::Respond(403, r#"{"message":"no"}"#.into(), None),
     );
+
     let error = apply(&client, dns, RestartPolicy::IfNeeded)
         .await
         .unwrap_err();
@@ -289,6 +314,7 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
         error.to_string(),
         "the API server rejected the request to read Deployment kube-system/coredns (403): no"
     );
+
     assert_eq!(
         apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap(),
         EditResult {
@@ -296,6 +322,7 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
             restart: Restart::Rollout
         }
     );
+
     assert_eq!(
         apply(&client, dns, RestartPolicy::IfNeeded).await.unwrap(),
         EditResult {
@@ -303,6 +330,7 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
             restart: Restart::None
         }
     );
+
     let removed = remove(&client, RestartPolicy::IfNeeded).await.unwrap();
     assert_eq!(
         removed,
@@ -317,7 +345,8 @@ async fn coredns_without_reload_is_restarted_once_even_after_a_failure() {
 #[tokio::test(start_paused = true)]
 async fn forced_restart_happens_once_per_corefile() {
     let fake = cluster(KUBEADM);
-    let (client, dns) = (fake.client(), "10.96.0.53".parse().unwrap());
+    let client = fake.client();
+    let dns = "10.96.0.53".parse().unwrap();
     assert_eq!(
         apply(&client, dns, RestartPolicy::Always)
             .await
@@ -325,6 +354,7 @@ async fn forced_restart_happens_once_per_corefile() {
             .restart,
         Restart::Rollout
     );
+
     assert_eq!(
         apply(&client, dns, RestartPolicy::Always)
             .await
@@ -332,6 +362,7 @@ async fn forced_restart_happens_once_per_corefile() {
             .restart,
         Restart::None
     );
+
     assert_eq!(
         remove(&client, RestartPolicy::Always)
             .await
@@ -345,7 +376,9 @@ async fn forced_restart_happens_once_per_corefile() {
 async fn concurrent_change_is_kept() {
     let fake = cluster(KUBEADM);
     fake.set_latency(std::time::Duration::from_millis(10));
-    let (client, other) = (fake.client(), fake.clone());
+
+    let client = fake.client();
+    let other = fake.clone();
     let concurrent_change = async move {
         tokio::time::sleep(std::time::Duration::from_millis(15)).await;
         let path = key("configmaps", "kube-system/coredns");
@@ -353,6 +386,7 @@ async fn concurrent_change_is_kept() {
             store.change(&path, |value| value["data"]["Corefile"] = OTHER_PORT.into())
         });
     };
+
     let (edited, ()) = tokio::join!(
         apply(
             &client,
@@ -361,6 +395,7 @@ async fn concurrent_change_is_kept() {
         ),
         concurrent_change
     );
+
     assert_eq!(edited.unwrap().change, ZoneChange::Added);
     assert_eq!(corefile(&fake)["Corefile"], OTHER_PORT_AFTER);
 }
@@ -370,13 +405,23 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
     let managed = format!("{KUBEADM}import /etc/coredns/custom/*.server\n");
     let custom = key("configmaps", "kube-system/coredns-custom");
     let block = stub_zone("10.96.0.53".parse().unwrap(), &listen(KUBEADM));
+
     for exists in [false, true] {
         // An earlier release has written the zone into the Corefile.
         let fake = cluster(&insert(&managed, "10.96.0.53").unwrap());
+
         if exists {
-            fake.edit(|store| store.put(&custom, json!({"data": {"other.server": "a.b {\n}"}})));
+            fake.edit(|store| {
+                put(
+                    store,
+                    &custom,
+                    json!({"data": {"other.server": "a.b {\n}"}}),
+                )
+            });
         }
-        let (client, dns) = (fake.client(), "10.96.0.53".parse().unwrap());
+
+        let client = fake.client();
+        let dns = "10.96.0.53".parse().unwrap();
         assert_eq!(
             apply(&client, dns, RestartPolicy::IfNeeded)
                 .await
@@ -385,6 +430,7 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
             ZoneChange::Added
         );
         assert_eq!(corefile(&fake)["Corefile"], managed);
+
         let files = fake.edit(|store| store.get(&custom).unwrap()["data"].clone());
         assert_eq!(
             (
@@ -393,6 +439,7 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
             ),
             (&json!(block), exists)
         );
+
         assert_eq!(
             apply(&client, dns, RestartPolicy::IfNeeded)
                 .await
@@ -400,6 +447,7 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
                 .change,
             ZoneChange::None
         );
+
         let removed = remove(&client, RestartPolicy::IfNeeded).await.unwrap();
         assert_eq!(
             removed,
@@ -408,6 +456,7 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
                 restart: Restart::Reload
             }
         );
+
         let files = fake.edit(|store| store.get(&custom).unwrap()["data"].clone());
         assert_eq!(
             (
@@ -417,23 +466,28 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
             (None, exists)
         );
     }
+
     let fake = cluster(&managed);
     fake.edit(|store| {
-        store.put(
+        put(
+            store,
             &custom,
             json!({"data": {"own.server": "clusterset.local {\n}"}}),
         )
     });
+
     let error = apply(
         &fake.client(),
         "10.96.0.53".parse().unwrap(),
         RestartPolicy::IfNeeded,
     )
     .await;
+
     assert!(
         matches!(error, Err(CoreDnsError::Taken { .. })),
         "{error:?}"
     );
+
     let fake = cluster(&format!("{managed}clusterset.local {{\n}}\n"));
     let error = apply(
         &fake.client(),
@@ -441,6 +495,7 @@ async fn managed_cluster_gets_the_stub_zone_in_coredns_custom() {
         RestartPolicy::IfNeeded,
     )
     .await;
+
     assert!(
         matches!(
             error,
@@ -459,20 +514,24 @@ async fn missing_corefile_error_names_the_next_step() {
     )
     .await
     .unwrap_err();
+
     assert!(
         error.to_string().contains("isthmus-agent coredns print"),
         "{error}"
     );
+
     assert!(
         error
             .to_string()
             .contains("NAME-clusterset.NAMESPACE.svc.cluster.local"),
         "{error}"
     );
+
     // The DNS cache of the nodes gets the zone, too.
     let fake = cluster(KUBEADM);
     let node_local = key("configmaps", "kube-system/node-local-dns");
-    fake.edit(|store| store.put(&node_local, json!({"data": {"Corefile": KUBEADM}})));
+    fake.edit(|store| put(store, &node_local, json!({"data": {"Corefile": KUBEADM}})));
+
     apply(
         &fake.client(),
         "10.96.0.53".parse().unwrap(),
@@ -480,10 +539,12 @@ async fn missing_corefile_error_names_the_next_step() {
     )
     .await
     .unwrap();
+
     assert_eq!(
         fake.edit(|store| store.get(&node_local).unwrap()["data"]["Corefile"].clone()),
         KUBEADM_AFTER
     );
+
     let removed = remove(&FakeApiServer::new().client(), RestartPolicy::IfNeeded)
         .await
         .unwrap();

@@ -14,6 +14,7 @@ impl Observation {
     pub(super) fn holder(&mut self, lease: &Lease, now: Instant) -> Option<Replica> {
         let version = &lease.metadata.resource_version;
         self.0.take_if(|(seen, _)| seen != version);
+
         let (_, since) = self.0.get_or_insert_with(|| (version.clone(), now));
         let name = lease
             .spec
@@ -21,15 +22,21 @@ impl Observation {
             .holder_identity
             .clone()
             .filter(|name| !name.is_empty())?;
+
         let address = lease
             .metadata
             .annotations
             .as_ref()
             .and_then(|all| all.get(ADDRESS).cloned());
-        (now < *since + DURATION).then(|| Replica {
-            name,
-            address: address.unwrap_or_default(),
-        })
+
+        if now < *since + DURATION {
+            Some(Replica {
+                name,
+                address: address.unwrap_or_default(),
+            })
+        } else {
+            None
+        }
     }
 
     /// When the last version expires.
@@ -55,11 +62,14 @@ mod tests {
             )
             .unwrap()
         };
-        let (mut seen, start) = (Observation::default(), Instant::now());
+
+        let mut seen = Observation::default();
+        let start = Instant::now();
         let mut holder = |lease: Lease, after| {
             seen.holder(&lease, start + after)
                 .map(|replica| replica.name)
         };
+
         assert_eq!(
             holder(lease("1", "a"), std::time::Duration::ZERO).as_deref(),
             Some("a")
@@ -69,6 +79,7 @@ mod tests {
             holder(lease("2", "a"), DURATION * 3 / 2).as_deref(),
             Some("a")
         );
+
         assert_eq!(holder(lease("2", "a"), DURATION * 2), None);
         assert_eq!(
             holder(lease("3", ""), DURATION * 2),

@@ -1,4 +1,5 @@
-//! Keeps the EndpointSlices of virtual machines in line with their readiness, and with the selectors of Services.
+//! Keeps the EndpointSlices of virtual machines in line with their readiness, and with the
+//! selectors of Services.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,9 +28,11 @@ use super::{API, Entry, MachineEntry};
 use crate::call::{self, RequestError};
 use crate::write_errors::ErrorReporter;
 
-/// Time between two passes. They list what the watches of the agent drop: heartbeats, and the selectors of Services.
+/// Time between two passes. They list what the watches of the agent drop: heartbeats, and the
+/// selectors of Services.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// A machine is unready after this time without a heartbeat. Only time in which this agent could read the entry counts.
+/// A machine is unready after this time without a heartbeat. Only time in which this agent could
+/// read the entry counts.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(40);
 const SLICES: &str = "/apis/discovery.k8s.io/v1";
 
@@ -47,8 +50,9 @@ pub async fn run(
     let mut ready = Heartbeats::new();
     loop {
         let pass = async {
-            let (state, translation) =
-                (Arc::clone(&source.borrow()), translations.borrow().clone());
+            let state = Arc::clone(&source.borrow());
+            let translation = translations.borrow().clone();
+
             // Kubernetes deletes the slices of the last machine with its entry.
             let result = if state.loaded
                 && let Some(translation) = translation
@@ -62,12 +66,15 @@ pub async fn run(
             } else {
                 Ok(())
             };
+
             errors.set(result.as_ref().err().map(|error| chain(error)));
             if let Err(error) = result {
                 tracing::warn!(error = %chain(&error), "cannot update the EndpointSlices of machines, retrying");
             }
+
             sleep(INTERVAL).await;
         };
+
         tokio::select! {
             () = pass => {}
             () = drain.wait() => return,
@@ -88,15 +95,20 @@ async fn reconcile(
         &format!("{SLICES}/endpointslices?labelSelector={SLICE_MANAGED_BY}%3D{SLICE_MANAGER}"),
     )
     .await?;
+
     let mut existing: BTreeMap<_, EndpointSlice> = existing
         .into_iter()
         .map(|slice| (path(&slice), slice))
         .collect();
-    let (mut listed, mut services, mut result) = (None, Vec::<Service>::new(), Ok(()));
+    let mut listed = None;
+    let mut services = Vec::<Service>::new();
+    let mut result = Ok(());
+
     for (key, entry) in &objects.workload_entries {
         let Some(machine) = &entry.machine else {
             continue;
         };
+
         if listed.replace(&key.namespace) != Some(&key.namespace) {
             services = list(
                 client,
@@ -104,12 +116,14 @@ async fn reconcile(
             )
             .await?;
         }
+
         for service in &services {
             let Some(slice) =
                 endpoint_slice(mesh, service, key, entry, ready.contains_key(&machine.uid))
             else {
                 continue;
             };
+
             if existing
                 .remove(&path(&slice))
                 .is_none_or(|old| old.endpoints != slice.endpoints || old.ports != slice.ports)
@@ -124,6 +138,7 @@ async fn reconcile(
             }
         }
     }
+
     for path in existing.keys() {
         result = result.and(
             call::call(
@@ -139,6 +154,7 @@ async fn reconcile(
             .map(drop),
         );
     }
+
     result
 }
 
@@ -157,16 +173,19 @@ async fn ready_machines(client: &Client, mut last: Heartbeats) -> Result<Heartbe
         ) else {
             continue;
         };
+
         let [namespace, name, uid] = [
             entry.metadata.namespace,
             entry.metadata.name,
             entry.metadata.uid,
         ]
         .map(Option::unwrap_or_default);
+
         let since = last
             .remove(&uid)
             .filter(|(known, _)| *known == heartbeat)
             .map_or_else(Instant::now, |(_, since)| since);
+
         if since.elapsed() < HEARTBEAT_TIMEOUT {
             ready.insert(uid, (heartbeat, since));
         } else {
@@ -175,6 +194,7 @@ async fn ready_machines(client: &Client, mut last: Heartbeats) -> Result<Heartbe
                 machine = name,
                 "the machine is unready, because it has no connection to an agent"
             );
+
             MachineEntry {
                 namespace,
                 name,
@@ -184,6 +204,7 @@ async fn ready_machines(client: &Client, mut last: Heartbeats) -> Result<Heartbe
             .await?;
         }
     }
+
     Ok(ready)
 }
 
@@ -192,6 +213,7 @@ async fn list<T: DeserializeOwned>(client: &Client, path: &str) -> Result<Vec<T>
     struct List<T> {
         items: Vec<T>,
     }
+
     Ok(call::get(client, path)
         .await?
         .require_success()?

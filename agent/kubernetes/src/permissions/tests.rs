@@ -39,6 +39,7 @@ fn missing_permission_is_readable() {
         rule,
         verbs: vec!["list", "watch"],
     };
+
     assert_eq!(
         missing.to_string(),
         "list, watch of discovery.k8s.io/endpointslices in the whole cluster: reads the endpoints of exported Services; \

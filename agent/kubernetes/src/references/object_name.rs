@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// A DNS subdomain, as Kubernetes requires for the names of Secrets and ConfigMaps. Other text could change the path of a request.
+/// A DNS subdomain, as Kubernetes requires for the names of Secrets and ConfigMaps. Other text
+/// could change the path of a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ObjectName<'a>(&'a str);
 
@@ -13,7 +14,12 @@ impl<'a> ObjectName<'a> {
                 |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
             !label.is_empty() && label.bytes().all(is_allowed)
         };
-        (name.len() <= 253 && name.split('.').all(is_label)).then_some(Self(name))
+
+        if name.len() <= 253 && name.split('.').all(is_label) {
+            Some(Self(name))
+        } else {
+            None
+        }
     }
 
     /// The API path of the object with this name, for a resource of the core group.

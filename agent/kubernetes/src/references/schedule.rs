@@ -1,6 +1,7 @@
 //! Decides which reference to read next. Pure.
 //!
-//! Namespaces take turns. New references, refreshes and retries have separate slots, so reads that get no answer delay no others.
+//! Namespaces take turns. New references, refreshes and retries have separate slots, so reads that
+//! get no answer delay no others.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,7 +16,8 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(20);
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The same for each object, so that many objects cause about ten reads per second.
 const INTERVAL_PER_OBJECT: Duration = Duration::from_millis(100);
-/// Pause after a read without an answer, and before a missing object is read again: it is often created after the Gateway.
+/// Pause after a read without an answer, and before a missing object is read again: it is often
+/// created after the Gateway.
 const RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent reads of each [`Attempt`], and the share of one namespace.
 const MAX_RUNNING: usize = 16;
@@ -80,8 +82,10 @@ impl Schedule {
                     .insert((now, request.1));
             }
         }
+
         self.deadlines
             .retain(|(_, request)| self.wanted.contains(request));
+
         for queues in self.queues.values_mut() {
             queues.retain(|namespace, queue| {
                 queue.due.retain(|(_, reference)| {
@@ -91,6 +95,7 @@ impl Schedule {
                 queue.running > 0 || !queue.due.is_empty()
             });
         }
+
         self.rounds = rounds(&self.wanted);
         let needed: BTreeSet<_> = self.wanted.iter().map(|(_, reference)| reference).collect();
         last.into_iter()
@@ -108,15 +113,19 @@ impl Schedule {
         let (attempt, namespace) =
             due.map(|(_, attempt, namespace, _)| (attempt, namespace.clone()))?;
         self.turns += 1;
+
         let turn = self.turns;
         let queue = self.queue(attempt, &namespace);
+
         // The newest reference does not wait for the backlog of its namespace.
         let (_, reference) = if attempt == Attempt::First {
             queue.due.pop_last()
         } else {
             queue.due.pop_first()
         }?;
-        (queue.running, queue.turn) = (queue.running + 1, turn);
+
+        queue.running += 1;
+        queue.turn = turn;
         self.running.insert((namespace.clone(), reference.clone()));
         Some((attempt, (namespace, reference)))
     }
@@ -132,19 +141,24 @@ impl Schedule {
         let (namespace, reference) = request;
         self.running.remove(request);
         self.queue(attempt, namespace).running -= 1;
-        // An outage says nothing about one reference, and must not take the certificates from all gateways.
+
+        // An outage says nothing about one reference, and must not take the certificates from all
+        // gateways.
         if outcome == Outcome::Unreachable {
             self.postponed_until = Some(now + DEADLINE);
         }
+
         if !self.wanted.contains(request) {
             return false;
         }
+
         let round = self.rounds.get(namespace).copied().unwrap_or_default();
         let (next, pause) = match outcome {
             Outcome::Found => (Attempt::Refresh, INTERVAL.max(round)),
             Outcome::Missing => (Attempt::Refresh, RETRY.max(round)),
             Outcome::NoAnswer | Outcome::Unreachable => (Attempt::Retry, RETRY),
         };
+
         self.queue(next, namespace)
             .due
             .insert((now + pause, reference.clone()));
@@ -179,6 +193,7 @@ impl Schedule {
         let has_slot = |queues: &BTreeMap<_, Queue>| {
             queues.values().map(|queue| queue.running).sum::<usize>() < MAX_RUNNING
         };
+
         self.queues
             .iter()
             .filter(move |(_, queues)| has_slot(queues))
@@ -201,12 +216,14 @@ impl Schedule {
     }
 }
 
-/// Shares the rate of reads. For each namespace, another one counts with at most as many references as it has itself.
+/// Shares the rate of reads. For each namespace, another one counts with at most as many references
+/// as it has itself.
 fn rounds(wanted: &References) -> BTreeMap<Arc<str>, Duration> {
     let mut counts: BTreeMap<_, u32> = BTreeMap::new();
     for (namespace, _) in wanted {
         *counts.entry(namespace).or_default() += 1;
     }
+
     let round = |own: u32| {
         INTERVAL_PER_OBJECT.saturating_mul(counts.values().map(|other| own.min(*other)).sum())
     };

@@ -7,7 +7,8 @@ use kube::client::Body;
 
 use super::*;
 
-/// No answer comes for `slow-*`, and an error for `failing-*`. Other objects exist once `exists` is set. `unreachable` has no connection.
+/// No answer comes for `slow-*`, and an error for `failing-*`. Other objects exist once `exists` is
+/// set. `unreachable` has no connection.
 fn client(exists: Arc<AtomicBool>) -> Client {
     let server = tower::service_fn(move |request: http::Request<Body>| {
         let exists = exists.load(Ordering::Relaxed);
@@ -20,12 +21,14 @@ fn client(exists: Arc<AtomicBool>) -> Client {
                 _ if exists => 200,
                 _ => 404,
             };
+
             Ok(http::Response::builder()
                 .status(status)
                 .body(Body::from(b"{}".to_vec()))
                 .unwrap())
         }
     });
+
     Client::new(server, "demo")
 }
 
@@ -38,15 +41,18 @@ struct Reader {
 
 impl Reader {
     fn start() -> Self {
-        let (wanted, exists) = (watch::Sender::default(), Arc::<AtomicBool>::default());
-        let ((sender, contents), (trigger, watcher)) =
-            (watch::channel(Arc::default()), drain::channel());
+        let wanted = watch::Sender::default();
+        let exists = Arc::<AtomicBool>::default();
+        let (sender, contents) = watch::channel(Arc::default());
+        let (trigger, watcher) = drain::channel();
+
         tokio::spawn(run(
             client(exists.clone()),
             wanted.subscribe(),
             sender,
             watcher,
         ));
+
         Self {
             wanted,
             contents,
@@ -111,6 +117,7 @@ async fn reference_stays_unread_while_the_api_server_is_unreachable() {
 #[tokio::test]
 async fn invalid_name_is_an_error_without_a_request() {
     let client = client(Arc::default());
+
     for name in [
         "my-cert ",
         "../../shop/secrets/private",
@@ -164,6 +171,7 @@ fn revocation_list_follows_the_ca_certificates_or_makes_them_invalid() {
             ("cacert", CA.to_owned()),
             (key, list),
         ];
+
         let data = data.map(|(key, text)| (key.to_owned(), text)).into();
         assert_eq!(
             authorities_with_revocations(&data).ok(),

@@ -1,3 +1,4 @@
+use agent_testkit::fake_api::objects::put;
 use serde_json::json;
 
 use super::*;
@@ -20,16 +21,19 @@ fn entries(entries: &[(&str, &[u8])]) -> Entries {
 async fn save_keeps_keys_of_other_field_managers() {
     let (fake, store) = store();
     assert_eq!(store.load().await.unwrap(), None);
+
     store
         .save(&entries(&[("a.json", b"{}"), ("key.pem", &[0, 255, 10])]))
         .await
         .unwrap();
+
     let path = key("secrets", "isthmus-system/isthmus-agent");
     fake.edit(|store| {
         assert_eq!(store.get(&path).unwrap()["type"], "Opaque");
         store.change(&path, |value| value["data"]["theirs"] = "eA==".into());
     });
     store.save(&entries(&[("key.pem", b"new")])).await.unwrap();
+
     let loaded = store.load().await.unwrap().unwrap();
     assert_eq!(loaded, entries(&[("key.pem", b"new"), ("theirs", b"x")]));
 }
@@ -42,6 +46,7 @@ async fn invalid_entries_are_not_sent() {
         store.save(&entries(&[("a", &large)])).await,
         Err(SecretError::TooLarge { .. })
     ));
+
     for key in ["", "a/b", "a\"b", "ä"] {
         assert!(
             matches!(
@@ -51,7 +56,9 @@ async fn invalid_entries_are_not_sent() {
             "{key}"
         );
     }
+
     assert_eq!(fake.calls().len(), 0);
+
     let fits = vec![7; MAX_SECRET - 10];
     store.save(&entries(&[("a", &fits)])).await.unwrap();
     assert_eq!(
@@ -68,17 +75,20 @@ async fn errors_contain_no_secrets() {
     fake.inject("secrets", 1, Fault::Respond(422, quoted.clone(), None));
     let error = store.save(&secret).await.unwrap_err();
     assert!(!format!("{error:?} {error}").contains("aHVz"), "{error:?}");
+
     let path = key("secrets", "isthmus-system/isthmus-agent");
+
     for data in [
         json!({"a": "aHVz not base64"}),
         json!({"a": ["aHVz"]}),
         json!("aHVz"),
     ] {
-        fake.edit(|store| store.put(&path, json!({"data": data})));
+        fake.edit(|store| put(store, &path, json!({"data": data})));
         let error = store.load().await.unwrap_err();
         assert!(matches!(error, SecretError::Unreadable { .. }));
         assert!(!format!("{error:?} {error}").contains("aHVz"), "{error:?}");
     }
+
     fake.inject("secrets", 1, Fault::Respond(403, quoted, None));
     assert!(matches!(
         store.load().await,

@@ -81,14 +81,16 @@ impl Board {
             .all(|progress| progress.synced || progress.state == WatchState::NotServed)
     }
 
-    /// Whether there is nothing to wait for: every local kind was listed, is not served, or may not be read.
+    /// Whether there is nothing to wait for: every local kind was listed, is not served, or may not
+    /// be read.
     pub(super) fn is_settled(&self) -> bool {
         self.local()
             .all(|progress| progress.synced || is_out_of_reach(progress))
     }
 
-    /// Whether the pods are listed, or out of reach, and all security policies may be read. Without the pods, exports would change their
-    /// mTLS mode. Without the policies, workloads would be open.
+    /// Whether the pods are listed, or out of reach, and all security policies may be read. Without
+    /// the pods, exports would change their mTLS mode. Without the policies, workloads would be
+    /// open.
     pub(super) fn knows_pods_and_policies(&self) -> bool {
         self.0
             .get(&Pods::RESOURCE)
@@ -117,11 +119,13 @@ impl Board {
             &EndpointSlice::RESOURCE,
             &Pods::RESOURCE,
         ];
+
         // With the labels of a saved namespace, its pods could seem to have left ambient mode.
         let has_labels = self
             .0
             .get(&Namespace::RESOURCE)
             .is_none_or(|progress| progress.synced || is_out_of_reach(progress));
+
         has_labels
             && needed
                 .iter()

@@ -1,10 +1,11 @@
 //! Finds out which CRDs the API server has, and starts and stops the watches of their kinds.
 //!
-//! It asks at the start, when a watch receives 404, every minute, and every five seconds while a required CRD is
-//! missing. If a kind is missing, all its objects are gone. An API server that has just started may not serve its CRDs
-//! yet, so a missing kind is confirmed by a second request.
+//! It asks at the start, when a watch receives 404, every minute, and every five seconds while a
+//! required CRD is missing. If a kind is missing, all its objects are gone. An API server that has
+//! just started may not serve its CRDs yet, so a missing kind is confirmed by a second request.
 //!
-//! Reading order: this file (when) → [`served`] (which kinds) → [`schema`] (which fields of ServiceImport).
+//! Reading order: this file (when) → [`served`] (which kinds) → [`schema`] (which fields of
+//! ServiceImport).
 
 mod schema;
 mod served;
@@ -95,9 +96,11 @@ impl Discovery {
                     (Message::DiscoveryFailed(error), backoff.next_delay())
                 }
             };
+
             if self.out.send(message).await.is_err() {
                 return;
             }
+
             tokio::select! {
                 () = tokio::time::sleep(delay) => {}
                 () = self.rediscover.notified() => tokio::time::sleep(backoff.next_delay()).await,
@@ -105,8 +108,8 @@ impl Discovery {
         }
     }
 
-    /// Whether a required CRD is missing, or the schema of ServiceImport, which the API server publishes some seconds
-    /// after it serves the kind.
+    /// Whether a required CRD is missing, or the schema of ServiceImport, which the API server
+    /// publishes some seconds after it serves the kind.
     fn lacks_required(&self) -> bool {
         let Some(served) = &self.last else {
             return true;
@@ -122,6 +125,7 @@ impl Discovery {
                 .as_ref()
                 .is_none_or(|last| last.contains_key(kind))
         };
+
         if custom_kinds()
             .filter(expected)
             .any(|kind| !served.contains_key(kind))
@@ -134,21 +138,25 @@ impl Discovery {
             }
             served = confirmed;
         }
+
         self.start_watches(&served);
         for kind in custom_kinds().filter(|kind| !served.contains_key(kind)) {
             self.routes.set(kind, WatchPath::Off(OffReason::NotServed));
         }
+
         let version = |kind: &Resource| {
             let served = served.get(kind)?;
             [McsVersion::V1Beta1, McsVersion::V1Alpha1]
                 .into_iter()
                 .find(|version| version.as_str() == *served)
         };
+
         let imports = version(&ServiceImports::RESOURCE);
         let fields = match imports {
             Some(version) => self.schema.import_fields(&self.client, version).await,
             None => ImportFields::default(),
         };
+
         let capabilities = Capabilities {
             exports: version(&ServiceExport::RESOURCE),
             imports,
@@ -156,6 +164,7 @@ impl Discovery {
             import_lacks: fields.lacks,
             properties: served.contains_key(&ClusterProperties::RESOURCE),
         };
+
         self.last = Some(served);
         Ok(capabilities)
     }

@@ -51,12 +51,14 @@ impl FeedSenders {
         let (observed, observed_seen) = watch::channel(Arc::default());
         let (gateways, gateways_seen) = watch::channel(Arc::default());
         let (mesh, mesh_seen) = watch::channel(None);
+
         let feeds = Feeds {
             state: state_seen,
             observed: observed_seen,
             gateways: gateways_seen,
             mesh: mesh_seen,
         };
+
         (
             Self {
                 state,

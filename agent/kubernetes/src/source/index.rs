@@ -1,10 +1,11 @@
 //! All objects that the watches have received, and what is published of them. No clock, no I/O.
 //!
-//! The result does not depend on the order in which changes of different kinds arrive: it equals that of a fresh list
-//! of all kinds.
+//! The result does not depend on the order in which changes of different kinds arrive: it equals
+//! that of a fresh list of all kinds.
 //!
-//! Reading order: [`local`] (exported objects) → [`gateways`] (the addresses of the gateways) → [`problems`] (objects
-//! that cannot be decoded). [`mesh`]: what sidecars need. `observed` holds what the API server has of the objects that the controller writes.
+//! Reading order: [`local`] (exported objects) → [`gateways`] (the addresses of the gateways) →
+//! [`problems`] (objects that cannot be decoded). [`mesh`]: what sidecars need. `observed` holds
+//! what the API server has of the objects that the controller writes.
 
 mod gateways;
 mod local;
@@ -105,19 +106,21 @@ impl Index {
                 let mut gone = kind.keys(self);
                 gone.extend(self.problems.keys(kind.resource()));
                 gone.extend(self.mesh.route_keys(kind.resource()));
+
                 let mut touched = Touched::default();
                 for item in items {
                     gone.remove(&item.key);
                     touched = touched.and(self.set(kind, item));
                 }
+
                 gone.iter()
                     .fold(touched, |touched, key| touched.and(self.remove(kind, key)))
             }
         }
     }
 
-    /// Records that sidecars need the new endpoints of the Service that the slice belonged to, and of the one that it
-    /// belongs to now.
+    /// Records that sidecars need the new endpoints of the Service that the slice belonged to, and
+    /// of the one that it belongs to now.
     pub(super) fn slice_changed(&mut self, key: &ObjectKey, service: Option<&ServiceId>) {
         for service in self.local.slice_service(key).into_iter().chain(service) {
             self.mesh.endpoints_changed(service);
@@ -129,7 +132,8 @@ impl Index {
         self.apply(kind, Change::Replace(Vec::new()))
     }
 
-    /// An object that cannot be decoded keeps its last valid version. Without one, a security policy fails closed.
+    /// An object that cannot be decoded keeps its last valid version. Without one, a security
+    /// policy fails closed.
     fn set(
         &mut self,
         kind: KindRef,
@@ -141,13 +145,15 @@ impl Index {
         }: Item,
     ) -> Touched {
         self.mesh.set_route(kind.resource(), &key, route);
+
         match decoded {
             Ok(insert) => {
                 let problems = self.problems.clear(kind.resource(), &key);
                 insert(self).and(Touched::problems(problems))
             }
             Err(finding) => match finding.verdict {
-                // The other controller may understand it. The status of a route says what this one does not support.
+                // The other controller may understand it. The status of a route says what this one
+                // does not support.
                 Verdict::Unsupported if !kind.resource().is_of_istio() => {
                     Touched::problems(self.problems.clear(kind.resource(), &key))
                 }
@@ -156,11 +162,13 @@ impl Index {
                         !self.problems.fails_closed(kind.resource(), &key)
                             && kind.keys(self).contains(&key)
                     };
+
                     let fallback = if fallback.is_some() && has_valid_version() {
                         None
                     } else {
                         fallback
                     };
+
                     let invalid = Invalid {
                         cause: finding.to_string(),
                         fails_closed: fallback.is_some(),

@@ -1,9 +1,9 @@
 //! The watched kinds: how an object is decoded, and where the index keeps it.
 //!
-//! `table` handles every kind that the plan only needs as a typed object; such a kind is declared in `agent_objects`.
-//! The others have a file each: Services and EndpointSlices are reduced to what exports need, some kinds are written by
-//! the controller as well (`agent_mcs::observed`), and some locate the gateways or
-//! the sidecars.
+//! `table` handles every kind that the plan only needs as a typed object; such a kind is declared
+//! in `agent_objects`. The others have a file each: Services and EndpointSlices are reduced to what
+//! exports need, some kinds are written by the controller as well (`agent_mcs::observed`), and some
+//! locate the gateways or the sidecars.
 
 mod export;
 mod import;
@@ -80,6 +80,7 @@ pub(super) fn kinds() -> impl Iterator<Item = KindRef> {
         &Nodes,
         &Pods,
     ];
+
     special
         .into_iter()
         .chain(TABLE_KINDS.iter().map(|kind| -> KindRef { kind }))

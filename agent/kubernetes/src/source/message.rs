@@ -32,7 +32,6 @@ pub(super) enum Message {
     Off(KindRef, OffReason),
     /// What the API server serves.
     Capabilities(Capabilities),
-    /// The discovery failed.
     DiscoveryFailed(ApiServerError),
 }
 
@@ -79,6 +78,7 @@ impl Item {
         let document = Document::from_json(key.clone(), json);
         let decoded = kind.decode(&document);
         let route = RouteObject::read(kind.resource(), &document, decoded.as_ref().err());
+
         let fallback = decoded.as_ref().err().and_then(|_| {
             let replacement =
                 fail_closed(kind.resource(), &serde_json::from_str::<Value>(json).ok()?)?
@@ -86,6 +86,7 @@ impl Item {
             kind.decode(&Document::from_json(key.clone(), &replacement))
                 .ok()
         });
+
         Self {
             key,
             decoded,

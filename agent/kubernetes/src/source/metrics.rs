@@ -45,10 +45,12 @@ struct ByReason {
 impl Metrics {
     pub(super) fn register(registry: &mut Registry) -> Self {
         let registry = registry.sub_registry_with_prefix("isthmus_agent_kubernetes");
+
         // 10 µs to 10 s.
         let latency = Histogram::new(exponential_buckets(0.000_01, 4.0, 11));
         let help = "Time from the receipt of an event to its publication in this process";
         registry.register("publish_seconds", help, latency.clone());
+
         Self {
             states: register(
                 registry,
@@ -110,6 +112,7 @@ impl Metrics {
             ApiServerError::UnexpectedStatus { .. } => "answer",
             ApiServerError::InvalidResponse { .. } => "nonsense",
         };
+
         self.errors
             .get_or_create(&ByReason {
                 kind: kind.label(),

@@ -9,7 +9,8 @@ use super::status::WatchState;
 use crate::connect::ApiServerError;
 use crate::permissions;
 
-/// At most one problem for each kind. `stale` comes first, because it describes the effect of the others.
+/// At most one problem for each kind. `stale` comes first, because it describes the effect of the
+/// others.
 pub(super) fn of_watches(
     board: &Board,
     discovery: Option<&ApiServerError>,
@@ -27,7 +28,9 @@ pub(super) fn of_watches(
 fn of_watch(kind: &Resource, progress: &Progress) -> Option<Problem> {
     let (severity, reason, message) = match (progress.state, &progress.error) {
         (WatchState::NotServed, _) => {
-            let (name, group, effect) = (kind.name(), kind.group, kind.without_crd?);
+            let name = kind.name();
+            let group = kind.group;
+            let effect = kind.without_crd?;
             let message = format!(
                 "the CRD {name}.{group} is not installed: {effect}; enable its group in the chart value crds, or install it from deploy/crds"
             );
@@ -41,6 +44,7 @@ fn of_watch(kind: &Resource, progress: &Progress) -> Option<Problem> {
         }
         (_, error) => return error.as_ref().map(|error| failed(kind.plural, error)),
     };
+
     Some(Problem::of_object(severity, reason, kind.plural, message))
 }
 
@@ -51,6 +55,7 @@ fn failed(object: &str, error: &ApiServerError) -> Problem {
     } else {
         Severity::Error
     };
+
     Problem::of_object(
         severity,
         Reason::Unreachable,

@@ -25,7 +25,8 @@ use crate::connect::ApiServerError;
 
 /// How long the API server may fail at the start before the snapshot is used.
 const SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
-/// If the API server does not fail but is slow, the snapshot is used after this many times [`SNAPSHOT_DELAY`].
+/// If the API server does not fail but is slow, the snapshot is used after this many times
+/// [`SNAPSHOT_DELAY`].
 const SLOW_TICKS: u32 = 6;
 /// Maximum number of messages that go into one publication.
 const MAX_BATCH: usize = 4096;
@@ -85,8 +86,8 @@ impl Publisher {
         }
     }
 
-    /// Runs until every watch has ended. `routes` starts and stops the watch of Nodes; `live` receives every state for
-    /// the next snapshot.
+    /// Runs until every watch has ended. `routes` starts and stops the watch of Nodes; `live`
+    /// receives every state for the next snapshot.
     pub(super) async fn run(
         mut self,
         mut messages: mpsc::Receiver<Message>,
@@ -96,12 +97,16 @@ impl Publisher {
         for (kind, _) in self.board.iter() {
             self.metrics.state(kind, WatchState::Waiting);
         }
+
         let mut delay = tokio::time::interval(SNAPSHOT_DELAY);
         delay.tick().await;
+
         let mut ticks = 0;
+
         let mut batch = Vec::new();
         loop {
             let waiting = self.loaded == Loaded::No && self.snapshot.is_some();
+
             tokio::select! {
                 count = messages.recv_many(&mut batch, MAX_BATCH) => if count == 0 { return },
                 _ = delay.tick(), if waiting => {
@@ -113,6 +118,7 @@ impl Publisher {
                     self.loaded = Loaded::FromSnapshot;
                 }
             }
+
             let mut received = Vec::new();
             let mut touched = Touched::local(batch.is_empty());
             for message in batch.drain(..) {
@@ -121,6 +127,7 @@ impl Publisher {
                 }
                 touched = touched.and(self.apply(message));
             }
+
             self.publish(touched, &routes, &live);
             for at in received {
                 self.metrics.published(at.elapsed());
@@ -157,6 +164,7 @@ impl Publisher {
                         "listing again: the last version has expired"
                     );
                 }
+
                 self.set_state(kind.resource(), WatchState::Listing);
                 Touched::default()
             }
@@ -188,20 +196,24 @@ impl Publisher {
 
     fn apply_failure(&mut self, kind: &'static Resource, error: ApiServerError) -> Touched {
         self.metrics.error(kind, &error);
+
         // If connections are refused, there is no API server to wait for.
         let use_snapshot =
             error.is_refused() && self.loaded == Loaded::No && self.snapshot.is_some();
         if use_snapshot {
             self.loaded = Loaded::FromSnapshot;
         }
+
         let denied = matches!(error, ApiServerError::Forbidden { .. });
         let state = if denied {
             WatchState::Denied
         } else {
             WatchState::Failing
         };
+
         let is_new = self.board.get_mut(kind).state != state;
         self.set_state(kind, state).error = Some(error);
+
         // The published namespaces depend on the permission to read them.
         let namespaces = is_new && *kind == Namespace::RESOURCE;
         Touched {
@@ -232,17 +244,21 @@ impl Publisher {
             self.board.get_mut(kind.resource()).objects = objects;
             self.metrics.objects(kind.resource(), objects);
         }
+
         self.status.set(&self.board);
+
         // Gateways first: a reader that sees a complete state must not miss them.
         if touched.gateways {
             self.feeds
                 .gateways
                 .send_replace(Arc::new(self.index.gateways.current()));
         }
+
         let has_mesh = self.index.mesh.is_enabled() && self.board.is_mesh_listed();
         let mesh = has_mesh
             .then(|| self.index.mesh.update(&self.index.local))
             .flatten();
+
         if touched.gateways || mesh.is_some() {
             let nodes = &Nodes::RESOURCE;
             let needed = self.index.gateways.needs_nodes() || self.index.mesh.is_enabled();
@@ -253,18 +269,22 @@ impl Publisher {
             };
             routes.set(nodes, route);
         }
+
         if let Some(mesh) = mesh {
             self.feeds.mesh.send_replace(Some(Arc::new(mesh)));
         }
+
         let now_live = self.loaded != Loaded::Live
             && self.board.is_settled()
             && (!self.index.mesh.is_enabled() || self.board.knows_pods_and_policies());
         if now_live {
             self.loaded = Loaded::Live;
         }
+
         if self.loaded == Loaded::Live && self.board.is_listed() {
             self.snapshot = None;
         }
+
         let problems_changed = (touched.problems || touched.gateways || now_live || touched.local)
             && self.update_problems();
         if touched.local || now_live || problems_changed {
@@ -274,11 +294,11 @@ impl Publisher {
             }
             self.feeds.state.send_replace(state);
         }
-        let (capabilities, complete) = (
-            self.capabilities(),
-            self.served.is_some() && self.board.is_complete(),
-        );
+
+        let capabilities = self.capabilities();
+        let complete = self.served.is_some() && self.board.is_complete();
         let observed = &mut self.index.observed;
+
         if touched.observed
             || observed.capabilities != capabilities
             || observed.complete != complete
@@ -300,9 +320,11 @@ impl Publisher {
         } else {
             LocalObjects::default()
         };
+
         if loaded && self.board.is_denied(&Namespace::RESOURCE) && objects.namespaces.is_empty() {
             objects.namespaces = self.used_namespaces();
         }
+
         SourceState {
             objects,
             problems: self.problems.clone(),
@@ -317,6 +339,7 @@ impl Publisher {
         } else {
             self.snapshot.as_ref()
         };
+
         let stale = used_snapshot.map(|snapshot| {
             format!(
                 "not all kinds could be listed since the start; for the others a snapshot is used that was {} s old \
@@ -324,17 +347,20 @@ impl Publisher {
                 snapshot.age_at_start.as_secs()
             )
         });
+
         let mut problems = problems::of_watches(&self.board, self.discovery_error.as_ref(), stale);
         problems.extend(self.index.problems.report());
         if problems == self.problems {
             return false;
         }
+
         for problem in Problem::added(&problems, &self.problems) {
             match problem.severity {
                 Severity::Error => tracing::error!(%problem, "problem with the API server"),
                 Severity::Warning => tracing::warn!(%problem, "problem with the API server"),
             }
         }
+
         self.problems = problems;
         true
     }
@@ -342,6 +368,7 @@ impl Publisher {
     /// What is served and may be read.
     fn capabilities(&self) -> Capabilities {
         let readable = |kind| !self.board.is_denied(kind);
+
         let served = self.served.clone().unwrap_or_default();
         Capabilities {
             exports: if readable(&ServiceExport::RESOURCE) {

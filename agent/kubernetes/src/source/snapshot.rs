@@ -1,7 +1,7 @@
 //! The cluster's objects on disk, for a start without an API server.
 //!
-//! The first line of the file is a JSON object with type, version, time and the SHA-256 of the second line, which is
-//! [`LocalObjects`] as JSON. The file contains no Secrets.
+//! The first line of the file is a JSON object with type, version, time and the SHA-256 of the
+//! second line, which is [`LocalObjects`] as JSON. The file contains no Secrets.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -65,20 +65,24 @@ pub(super) fn read(path: &Path) -> Result<Option<Snapshot>, SnapshotError> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
+
     let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
     let (Some(head), Some(body)) = (parts.next(), parts.next()) else {
         return Err(SnapshotError::Damaged);
     };
+
     let head: Head = serde_json::from_slice(head).map_err(|_| SnapshotError::Damaged)?;
     if head.what != WHAT {
         return Err(SnapshotError::Damaged);
     }
+
     if head.version != VERSION {
         return Err(SnapshotError::Version(head.version));
     }
     if head.sha256 != digest(body) {
         return Err(SnapshotError::Damaged);
     }
+
     let objects = serde_json::from_slice(body).map_err(SnapshotError::Contents)?;
     let written = UNIX_EPOCH + Duration::from_millis(head.written_unix_millis);
     Ok(Some(Snapshot {
@@ -96,12 +100,14 @@ pub(super) fn write(path: &Path, objects: &LocalObjects) -> Result<(), FileError
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
+
     let head = Head {
         what: WHAT.to_owned(),
         version: VERSION,
         written_unix_millis: u64::try_from(now.as_millis()).unwrap_or(u64::MAX),
         sha256: digest(&body),
     };
+
     let mut bytes = serde_json::to_vec(&head).unwrap_or_default();
     bytes.push(b'\n');
     bytes.extend_from_slice(&body);
@@ -120,6 +126,7 @@ pub(super) async fn keep(
             changed = live.changed() => changed.is_err(),
             () = drain.wait() => true,
         };
+
         let state = live.borrow_and_update().clone();
         if let Some(state) = state
             && written
@@ -127,6 +134,7 @@ pub(super) async fn keep(
                 .is_none_or(|last| !Arc::ptr_eq(last, &state))
         {
             written = Some(Arc::clone(&state));
+
             let path = path.clone();
             match tokio::task::spawn_blocking(move || write(&path, &state.objects)).await {
                 Ok(Ok(())) => {}
@@ -137,9 +145,11 @@ pub(super) async fn keep(
                 Err(_) => return,
             }
         }
+
         if draining {
             return;
         }
+
         tokio::select! {
             () = tokio::time::sleep(PAUSE) => {}
             () = drain.wait() => {}

@@ -6,7 +6,6 @@ use serde::Serialize;
 
 use super::board::Board;
 
-/// The state of a watch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WatchState {
@@ -59,7 +58,6 @@ impl WatchState {
 pub struct WatchStatus {
     /// The kind: `endpoint_slices`.
     pub kind: String,
-    /// The state.
     pub state: WatchState,
     /// Whether a list was completed.
     pub synced: bool,
@@ -77,6 +75,7 @@ pub struct WatchStatus {
 #[derive(Debug, Clone, Default)]
 pub struct SourceStatus {
     board: Arc<Mutex<Board>>,
+    heartbeat_problem: Arc<Mutex<Option<String>>>,
 }
 
 impl SourceStatus {
@@ -94,7 +93,24 @@ impl SourceStatus {
             objects: progress.objects,
             problem: progress.error.as_ref().map(ToString::to_string),
         });
+
         statuses.collect()
+    }
+
+    /// Why the last periodic read has failed. The objects may then be stale, even if all watches
+    /// are established.
+    pub fn heartbeat_problem(&self) -> Option<String> {
+        self.heartbeat_problem
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub(super) fn set_heartbeat_problem(&self, problem: Option<String>) {
+        *self
+            .heartbeat_problem
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = problem;
     }
 
     pub(super) fn set(&self, board: &Board) {

@@ -14,7 +14,8 @@ pub(super) type Key = [u8; 32];
 /// A pending review, shared by all callers that wait for it.
 pub(super) type PendingReview = Shared<BoxFuture<'static, ReviewOutcome>>;
 
-/// Maximum time for which a valid token is cached. A token of a deleted pod may be accepted for this long.
+/// Maximum time for which a valid token is cached. A token of a deleted pod may be accepted for
+/// this long.
 pub(super) const MAX_VALID: Duration = Duration::from_secs(60);
 /// The same while the API server is down.
 const MAX_STALE: Duration = Duration::from_secs(3_600);
@@ -22,7 +23,8 @@ const MAX_STALE: Duration = Duration::from_secs(3_600);
 pub(super) const INVALID: Duration = Duration::from_secs(5);
 /// Maximum number of finished reviews, and of pending ones.
 pub(super) const MAX_ENTRIES: usize = 16_384;
-/// A token that is in use is reviewed again this long before its entry expires, so that no request waits.
+/// A token that is in use is reviewed again this long before its entry expires, so that no request
+/// waits.
 const REFRESH_AHEAD: Duration = Duration::from_secs(10);
 
 /// A finished review.
@@ -67,6 +69,7 @@ pub(super) struct ReviewCache {
 impl ReviewCache {
     pub(super) fn find(&mut self, key: &Key) -> CachedReview {
         let now = Instant::now();
+
         match self.finished.get_mut(key) {
             Some(FinishedReview {
                 result: Ok(account),
@@ -89,11 +92,12 @@ impl ReviewCache {
             }
             _ => self.remove(key),
         }
+
         CachedReview::None
     }
 
-    /// Adds a pending review, and returns the one to wait for: an existing one of the same token, if there is one. If
-    /// the cache is full, the review is not shared.
+    /// Adds a pending review, and returns the one to wait for: an existing one of the same token,
+    /// if there is one. If the cache is full, the review is not shared.
     pub(super) fn insert_pending(&mut self, key: Key, new: PendingReview) -> PendingReview {
         if let Some(review) = self.pending.get(&key) {
             return review.clone();
@@ -112,6 +116,7 @@ impl ReviewCache {
             .pending
             .get(key)
             .is_some_and(|cached| cached.ptr_eq(review));
+
         if is_last && is_cached {
             self.pending.remove(key);
         }
@@ -133,14 +138,17 @@ impl ReviewCache {
         let Some(cache_for) = cache_for.filter(|duration| !duration.is_zero()) else {
             return;
         };
+
         let now = Instant::now();
         self.remove(&key);
+
         if self.finished.len() >= MAX_ENTRIES {
             let Some(victim) = self.select_victim(result.is_ok(), now) else {
                 return;
             };
             self.remove(&victim);
         }
+
         let entry = self.owners.insert(
             result
                 .as_ref()
@@ -148,8 +156,10 @@ impl ReviewCache {
                 .map(|account| account.namespace.clone()),
             key,
         );
+
         let refresh_at = now + cache_for.checked_sub(REFRESH_AHEAD).unwrap_or(cache_for);
         let token_expires = now + remaining.min(MAX_STALE);
+
         self.finished.insert(
             key,
             FinishedReview {
@@ -162,7 +172,8 @@ impl ReviewCache {
         );
     }
 
-    /// An expired review, an invalid token, or for a valid token the oldest one of the namespace with the most.
+    /// An expired review, an invalid token, or for a valid token the oldest one of the namespace
+    /// with the most.
     fn select_victim(&self, is_for_valid: bool, now: Instant) -> Option<Key> {
         let oldest_of = |owner| self.owners.owned_by(owner).next().map(|(_, key)| *key);
         let has_expired = |key: &Key| {
@@ -170,12 +181,14 @@ impl ReviewCache {
                 .get(key)
                 .is_some_and(|old| now >= old.expires.max(old.token_expires))
         };
+
         let expired = self
             .owners
             .iter()
             .next()
             .map(|(_, key)| *key)
             .filter(has_expired);
+
         match expired.or_else(|| oldest_of(&None)) {
             None if is_for_valid => oldest_of(self.owners.largest_owner()?),
             found => found,
@@ -188,7 +201,8 @@ impl ReviewCache {
         }
     }
 
-    /// Keeps a stale result for a short time, so that not every request waits for an API server that is down.
+    /// Keeps a stale result for a short time, so that not every request waits for an API server
+    /// that is down.
     pub(super) fn extend(&mut self, key: &Key) {
         if let Some(review) = self
             .finished

@@ -1,27 +1,23 @@
-//! The expiry time of a token. The signature is not checked, so the time may only be used to shorten caching.
+//! The expiry time of a token. The signature is not checked, so the time may only be used to
+//! shorten caching.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serde::Deserialize;
+use federation_kit::request_headers::unverified_expiry;
 
-#[derive(Deserialize)]
-struct Claims {
-    exp: u64,
-}
-
-/// The time until `exp` (RFC 7519), zero if it has passed. `None` if the token is not a JWT or has no `exp`.
+/// The time until `exp` (RFC 7519), zero if it has passed. `None` if the token is not a JWT or has
+/// no `exp`.
 pub(super) fn remaining(token: &str) -> Option<Duration> {
-    let payload = token.split('.').nth(1)?;
-    let payload = URL_SAFE_NO_PAD.decode(payload.trim_end_matches('=')).ok()?;
-    let Claims { exp } = serde_json::from_slice(&payload).ok()?;
+    let exp = unverified_expiry(token)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
     Some(Duration::from_secs(exp).saturating_sub(now))
 }
 
 #[cfg(test)]
 pub(super) fn token_that_expires_in(left: Duration) -> String {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let claims = format!(r#"{{"exp":{}}}"#, (now + left).as_secs());
     format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims))

@@ -3,11 +3,11 @@
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::fake_api::{
+use crate::support::Running;
+use agent_testkit::fake_api::{
     EXPORTS, FakeApi, Fault, IMPORTS, NAMESPACES, OLD_EXPORTS, POLICIES, PROPERTIES, SERVICES,
     SLICES, service, slice,
 };
-use crate::support::Running;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_are_listed_once_and_then_watched() {
@@ -17,6 +17,7 @@ async fn objects_are_listed_once_and_then_watched() {
     api.put(SLICES, slice("private", "10.0.0.2"));
     let source = Running::start(&api).await;
     source.sees("echo", "10.0.0.1").await;
+
     let state = source.state();
     assert!(state.problems.is_empty(), "{:?}", state.problems);
     assert_eq!(
@@ -24,12 +25,14 @@ async fn objects_are_listed_once_and_then_watched() {
         1,
         "only exported Services are published"
     );
+
     api.put(SLICES, slice("echo", "10.0.0.9"));
     source.sees("echo", "10.0.0.9").await;
     api.put(
         EXPORTS,
         json!({"metadata": {"namespace": "demo", "name": "private"}}),
     );
+
     source.sees("private", "10.0.0.2").await;
     api.delete(EXPORTS, "demo", "echo");
     source.exports(1).await;
@@ -37,6 +40,7 @@ async fn objects_are_listed_once_and_then_watched() {
         NAMESPACES,
         json!({"metadata": {"name": "demo", "deletionTimestamp": "2026-01-01T00:00:00Z"}}),
     );
+
     source
         .until(|state| state.objects.namespaces.is_empty())
         .await;
@@ -51,6 +55,7 @@ async fn objects_are_listed_once_and_then_watched() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
     let cut_line = "{\"type\":\"ADDED\",\"object\":{\"metadata\":{\"name\":\"ec".to_owned();
+
     // The deleted object of an interrupted list must not stay.
     let deleted = "{\"type\":\"ADDED\",\"object\":{\"metadata\":\
         {\"namespace\":\"demo\",\"name\":\"deleted\",\"resourceVersion\":\"1\"}}}\n"
@@ -59,6 +64,7 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
     let busy =
         "{\"type\":\"ERROR\",\"object\":{\"code\":429,\"details\":{\"retryAfterSeconds\":1}}}\n"
             .to_owned();
+
     let cases: Vec<(&str, Vec<Fault>)> = vec![
         ("error", vec![Fault::status(500, None)]),
         (
@@ -106,19 +112,23 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
         ("429 as event", vec![Fault::stream(busy)]),
         ("empty response", vec![Fault::stream(String::new())]),
     ];
+
     // Each case has its own server and runs in parallel, so that backoffs do not add up.
     let mut running = JoinSet::new();
+
     for (case, faults) in cases {
         running.spawn(async move {
             let api = FakeApi::start().await;
             api.export("echo");
             let source = Running::start(&api).await;
             source.sees("echo", "10.0.0.1").await;
+
             for path in [SERVICES, SLICES, EXPORTS, NAMESPACES] {
                 faults
                     .iter()
                     .for_each(|fault| api.inject(path, 1, fault.clone()));
             }
+
             api.cut();
             api.put(SLICES, slice("echo", "10.0.0.2"));
             source.sees("echo", "10.0.0.2").await;
@@ -130,6 +140,7 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
             assert_eq!(source.least_exports(), 1, "{case}: an export was withdrawn");
         });
     }
+
     running.join_all().await;
 }
 
@@ -138,21 +149,25 @@ async fn list_after_410_removes_deleted_objects() {
     let api = FakeApi::start().await;
     api.export("echo");
     api.export("gone");
+
     let source = Running::start(&api).await;
     source.exports(2).await;
     for path in [SERVICES, SLICES, EXPORTS] {
         api.inject(path, usize::MAX, Fault::status(500, None));
     }
+
     api.cut();
     api.delete(EXPORTS, "demo", "gone");
     api.delete(SERVICES, "demo", "gone");
     api.expire_versions();
     source.until(|state| !state.problems.is_empty()).await;
+
     assert_eq!(
         source.state().objects.exports.len(),
         2,
         "failed requests withdraw nothing"
     );
+
     api.clear_faults();
     source.exports(1).await;
     source.sees("echo", "10.0.0.1").await;
@@ -165,17 +180,21 @@ async fn server_without_streaming_lists_is_asked_for_pages() {
         shared.streaming = false;
         shared.page = 2;
     });
+
     for index in 0..7 {
         api.export(&format!("echo-{index}"));
     }
+
     // The first request fails.
     api.inject(SERVICES, 1, Fault::status(422, None));
     let source = Running::start(&api).await;
     source.exports(7).await;
     assert_eq!(source.state().objects.services.len(), 7);
     assert!(api.count("/api/v1/services?limit=500&continue=6") > 0);
+
     api.export("later");
     source.sees("later", "10.0.0.1").await;
+
     // After an expired version the pages are read again.
     api.expire_versions();
     api.cut();
@@ -192,6 +211,7 @@ async fn missing_permission_is_reported_with_its_rule() {
     let source = Running::start(&api).await;
     source.sees("echo", "10.0.0.1").await;
     source.until(|state| state.problems.len() == 1).await;
+
     let problem = source.state().problems.first().unwrap().to_string();
     assert!(
         problem.contains(
@@ -199,6 +219,7 @@ async fn missing_permission_is_reported_with_its_rule() {
         ),
         "{problem}"
     );
+
     let observed = source.observed(|observed| observed.complete).await;
     assert!(!observed.capabilities.properties && observed.capabilities.exports.is_some());
 }
@@ -218,11 +239,13 @@ async fn crds_can_be_installed_removed_and_upgraded() {
     let api = FakeApi::start().await;
     api.set(|shared| shared.served.clear());
     api.export("echo");
+
     let source = Running::start(&api).await;
     source
         .until(|state| state.loaded && state.problems.len() == 4)
         .await;
     assert_eq!(source.state().objects.exports.len(), 0);
+
     assert!(
         source
             .state()
@@ -230,6 +253,7 @@ async fn crds_can_be_installed_removed_and_upgraded() {
             .iter()
             .all(|problem| problem.to_string().contains("is not installed"))
     );
+
     // No watch reports a new CRD: the discovery finds it.
     api.put(
         OLD_EXPORTS,
@@ -237,12 +261,15 @@ async fn crds_can_be_installed_removed_and_upgraded() {
     );
     api.set(|shared| shared.served.push(OLD_EXPORTS));
     source.sees("echo", "10.0.0.1").await;
-    // Removed: the watch receives 404, and the discovery confirms it. Then a newer version is installed.
+
+    // Removed: the watch receives 404, and the discovery confirms it. Then a newer version is
+    // installed.
     api.set(|shared| shared.served.clear());
     api.cut();
     source
         .until(|state| state.objects.exports.is_empty() && state.problems.len() == 4)
         .await;
+
     api.set(|shared| shared.served = vec![EXPORTS, IMPORTS, PROPERTIES, POLICIES]);
     source.sees("echo", "10.0.0.1").await;
     source.until(|state| state.problems.is_empty()).await;
@@ -252,19 +279,23 @@ async fn crds_can_be_installed_removed_and_upgraded() {
 async fn invalid_object_keeps_its_last_version_and_is_reported() {
     let api = FakeApi::start().await;
     api.export("echo");
+
     let source = Running::start(&api).await;
     source.sees("echo", "10.0.0.1").await;
     api.put(
         EXPORTS,
         json!({"metadata": {"namespace": "demo", "name": "echo"}, "spec": {"exportedLabels": 7}}),
     );
+
     api.put(
         SERVICES,
         json!({"metadata": {"namespace": "demo", "name": "other"}, "spec": {"ports": "none"}}),
     );
     source.until(|state| state.problems.len() == 2).await;
+
     let state = source.state();
     assert_eq!(state.objects.exports.len(), 1);
+
     let problems: Vec<String> = state.problems.iter().map(ToString::to_string).collect();
     assert!(
         problems
@@ -272,12 +303,14 @@ async fn invalid_object_keeps_its_last_version_and_is_reported() {
             .any(|text| text.starts_with("ServiceExport demo/echo: is invalid")),
         "{problems:?}"
     );
+
     assert!(
         problems
             .iter()
             .any(|text| text.starts_with("Service demo/other: is invalid")),
         "{problems:?}"
     );
+
     api.export("echo");
     api.delete(SERVICES, "demo", "other");
     source.until(|state| state.problems.is_empty()).await;
@@ -289,6 +322,7 @@ async fn streaming_list_with_an_error_event_falls_back_to_pages() {
     api.export("echo");
     let unsupported = json!({"type": "ERROR", "object": {"code": 500, "message": "RequestWatchProgress is disabled"}});
     api.inject(SERVICES, 1, Fault::stream(format!("{unsupported}\n")));
+
     let source = Running::start(&api).await;
     source
         .until(|state| !state.objects.services.is_empty())
@@ -302,6 +336,7 @@ async fn too_large_resource_version_starts_a_new_list() {
     api.export("echo");
     let source = Running::start(&api).await;
     source.sees("echo", "10.0.0.1").await;
+
     let lists = api.count("sendInitialEvents");
     let behind = json!({"type": "ERROR", "object": {"code": 504, "message": "Timeout: Too large resource version: 9, current: 2"}});
     api.inject(SLICES, 1, Fault::stream(format!("{behind}\n")));

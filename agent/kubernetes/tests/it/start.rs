@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use agent_kubernetes::source::WatchState;
 use agent_objects::source_state::Reason;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
-use crate::fake_api::{EXPORTS, FakeApi, Fault, NODES, SERVICES, SLICES, kubeconfig, slice};
 use crate::support::Running;
+use agent_testkit::fake_api::{
+    EXPORTS, FakeApi, Fault, NODES, SERVICES, SLICES, kubeconfig, slice,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_is_used_until_the_api_server_responds() {
@@ -81,17 +83,20 @@ async fn damaged_snapshot_is_renamed() {
         .unwrap()
         .local_addr()
         .unwrap();
+
     let directory = Arc::new(TempDir::new().unwrap());
     std::fs::write(
         directory.path().join("kubeconfig"),
         kubeconfig(&format!("http://{gone}")),
     )
     .unwrap();
+
     std::fs::write(directory.path().join("snapshot"), "nonsense").unwrap();
     let source = Running::start_in(Arc::clone(&directory), None).await;
     source.until(|state| !state.problems.is_empty()).await;
     assert!(!source.state().loaded);
     assert!(directory.path().join("snapshot.damaged").exists());
+
     let refused = source.state().problems.first().unwrap().to_string();
     assert!(refused.contains("refuses connections"), "{refused}");
 }
@@ -105,14 +110,17 @@ async fn nodes_are_watched_only_for_a_node_port_service() {
     };
     api.put(SERVICES, gateway("ClusterIP"));
     api.put(SLICES, slice("gateway", "10.0.0.3"));
+
     api.put(
         NODES,
         json!({"metadata": {"name": "n"},
                "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}],
                           "conditions": [{"type": "Ready", "status": "True"}]}}),
     );
+
     let directory = Arc::new(TempDir::new().unwrap());
     api.kubeconfig(directory.path());
+
     let source = Running::start_in(directory, Some("demo/gateway")).await;
     let mut gateways = source.feeds.gateways.clone();
     let mut published = async |address: &str| {
@@ -121,17 +129,21 @@ async fn nodes_are_watched_only_for_a_node_port_service() {
                 .iter()
                 .any(|one| one.address.to_string() == address)
         });
+
         tokio::time::timeout(std::time::Duration::from_secs(60), seen)
             .await
             .unwrap()
             .unwrap();
     };
+
     published("10.0.0.3:15443").await;
     assert_eq!(api.count(NODES), 0);
+
     api.put(SERVICES, gateway("NodePort"));
     published("192.0.2.1:31443").await;
     api.put(SERVICES, gateway("ClusterIP"));
     published("10.0.0.3:15443").await;
+
     let stopped = eventually(std::time::Duration::from_secs(60), async || {
         let watches = source.status.watches();
         watches

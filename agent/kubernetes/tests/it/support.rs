@@ -12,7 +12,7 @@ use federation_kit::drain::{self, DrainTrigger};
 use prometheus_client::registry::Registry;
 use tempfile::TempDir;
 
-use crate::fake_api::FakeApi;
+use agent_testkit::fake_api::FakeApi;
 
 /// Timeout of a failing test.
 const HANG: Duration = Duration::from_secs(60);
@@ -44,18 +44,23 @@ impl Running {
         })
         .await
         .unwrap();
+
         let options = SourceOptions {
             gateway_service: gateway.map(|id| id.parse().unwrap()),
             sidecars: false,
             snapshot: directory.path().join("snapshot"),
         };
+
         let (source, feeds) =
             KubernetesSource::open(client, options, &mut Registry::default()).unwrap();
         let status = source.status();
         let (trigger, watcher) = drain::channel();
         tokio::spawn(source.run(watcher));
+
         let least = Arc::new(AtomicUsize::new(usize::MAX));
-        let (mut states, lowest) = (feeds.state.clone(), Arc::clone(&least));
+        let mut states = feeds.state.clone();
+        let lowest = Arc::clone(&least);
+
         tokio::spawn(async move {
             while states.wait_for(|state| state.loaded).await.is_ok() {
                 lowest.fetch_min(
@@ -67,6 +72,7 @@ impl Running {
                 }
             }
         });
+
         Self {
             feeds,
             status,
@@ -97,6 +103,7 @@ impl Running {
             let seen = tokio::time::timeout(HANG, states.wait_for(|state| is(state)))
                 .await
                 .is_ok();
+
             if !seen {
                 panic!(
                     "{caller}: not within {HANG:?}; the last state is {:#?}",
@@ -131,6 +138,7 @@ impl Running {
                 .get(&id)
                 .into_iter()
                 .flat_map(|slices| slices.values());
+
             let mut endpoints = slices.flat_map(|slice| slice.endpoints.iter().flatten());
             let served =
                 endpoints.any(|endpoint| endpoint.addresses.iter().any(|found| found == address));

@@ -17,6 +17,7 @@ fn problems(files: &[(String, Vec<u8>)]) -> Vec<String> {
             message,
             ..
         } = problem;
+
         format!(
             "{} {file}:{} {}: {message}",
             reason.as_str(),
@@ -24,6 +25,7 @@ fn problems(files: &[(String, Vec<u8>)]) -> Vec<String> {
             field.unwrap_or_default()
         )
     };
+
     analyze(files, MeshSettings::default())
         .problems
         .into_iter()
@@ -44,12 +46,14 @@ fn only_what_concerns_isthmus_is_reported() {
     let others = "services: {db: {image: postgres}}\n---\napiVersion: apps/v1\nkind: Deployment\n---\n\
                   apiVersion: networking.istio.io/v1\nkind: ProxyConfig\nmetadata: {name: web}\n";
     let invalid = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: web}\nspec:\n  mtls: {mode: STRCT}\n";
+
     let files = [
         file("a.yaml", export),
         file("b.yaml", export),
         file("c.yaml", others),
         file("d.yaml", invalid),
     ];
+
     assert_eq!(analyze(&files, MeshSettings::default()).objects, 2);
     assert_problems(
         &files,
@@ -69,6 +73,7 @@ fn ingress_of_istio_is_reported() {
         );
         file("a.yaml", &text)
     };
+
     assert_problems(
         &[ingress("istio"), ingress("nginx")],
         &["not_supported a.yaml:1 kind: no gateway serves"],
@@ -126,6 +131,7 @@ fn http_route(rules: &str) -> String {
 #[test]
 fn routing_documents_are_compared_with_other_objects() {
     let to_web = "  - route: [{destination: {host: web}}]\n";
+
     let rule = "apiVersion: networking.istio.io/v1\nkind: DestinationRule\nmetadata: {name: z}\nspec:\n  host: ";
     let cases = [
         (virtual_service("web", to_web), &[][..]),
@@ -215,6 +221,7 @@ fn routing_documents_are_compared_with_other_objects() {
             &["hidden_rule a.yaml:9 spec.rules[2]: never applies, because spec.rules[1] matches"],
         ),
     ];
+
     for (document, expected) in cases {
         assert_problems(
             &[file("a.yaml", &document), file("services.yaml", SERVICES)],
@@ -231,6 +238,7 @@ fn errors_in_routes_of_gateways_are_warnings() {
              spec:\n  parentRefs: [{{name: public}}]\n  rules:\n  - {rule}\n"
         )
     };
+
     for (rule, code) in [
         ("sessionPersistence: {}", Reason::Field),
         (
@@ -260,13 +268,16 @@ kind: DestinationRule
 metadata: {name: a}
 spec: {host: api.example.com, subsets: [{name: v1, labels: {version: v1}}]}
 ";
+
     let route = |to: &str| format!("  - route:\n    - destination: {to}\n");
     let rule = |host: &str, namespace: &str| {
         format!(
             "apiVersion: networking.istio.io/v1\nkind: DestinationRule\nmetadata: {{name: z, namespace: {namespace}}}\nspec:\n  host: {host}\n"
         )
     };
+
     let other_entry = "apiVersion: networking.istio.io/v1\nkind: ServiceEntry\nmetadata: {name: b}\nspec:\n  hosts: [example.com]\n  resolution: DNS\n  ports: [{number: 80, name: http, protocol: HTTP}]\n";
+
     for (document, expected) in [
         (
             virtual_service(
@@ -330,16 +341,19 @@ fn policies_are_compared_with_other_objects() {
             "apiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {{name: {name}}}\nspec:\n  {spec}\n---\n"
         )
     };
+
     let web = "selector: {matchLabels: {app: web}}";
     let from = "rules: [{from: [{source: {namespaces: [shop]}}]}]";
     let service = "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 80}]}}\n---\n";
     let strict = "{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: default}, spec: {mtls: {mode: STRICT}}}\n---\n";
     let tokens = "apiVersion: security.istio.io/v1\nkind: RequestAuthentication\nmetadata: {name: a}\nspec:\n  \
                   jwtRules: [{issuer: 'https://id.example.com'}]\n---\n";
+
     let required = policy(
         "b",
         "rules: [{from: [{source: {requestPrincipals: ['*']}}]}]",
     );
+
     let cases = [
         (policy("a", &format!("{from}\n  {web}")), &[][..]),
         (
@@ -374,6 +388,7 @@ fn policies_are_compared_with_other_objects() {
         ),
         (format!("{service}{}", policy("a", from)), &[]),
     ];
+
     for (text, expected) in cases {
         assert_problems(&[file("a.yaml", &text)], expected);
     }

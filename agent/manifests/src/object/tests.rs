@@ -90,6 +90,7 @@ fn every_error_has_line_and_field() {
             "11 items[0].spec.ports[0].port: 0 is not",
         ),
     ];
+
     for (document, expected) in cases {
         let found = error(&document);
         assert!(
@@ -132,11 +133,13 @@ addressType: IPv4
 endpoints: []
 ",
     );
+
     let keys: Vec<String> = found
         .objects
         .iter()
         .map(|found| found.id.to_string())
         .collect();
+
     assert_eq!(
         keys,
         [
@@ -146,6 +149,7 @@ endpoints: []
         ]
     );
     assert!(found.errors.is_empty(), "{:?}", found.errors);
+
     let warnings: Vec<String> = found.warnings.iter().map(text).collect();
     assert_eq!(
         warnings,
@@ -167,13 +171,16 @@ fn objects_are_read_as_kubectl_reads_them() {
          - {{addresses: [10.0.0.1], conditions: {{ready: yes, serving: On}}}}\n\
          - {{addresses: [10.0.0.2], conditions: {{ready: No}}}}\n"
     );
+
     let found = contents(&text);
     assert_eq!(found.errors, []);
+
     let keys: Vec<String> = found
         .objects
         .iter()
         .map(|found| found.id.to_string())
         .collect();
+
     assert_eq!(
         keys,
         [
@@ -181,10 +188,12 @@ fn objects_are_read_as_kubectl_reads_them() {
             format!("EndpointSlice default/{name}")
         ]
     );
+
     let mut objects = agent_objects::LocalObjects::default();
     for Found { id, object, .. } in found.objects {
         object.store(&id.key, &mut objects);
     }
+
     let slices = objects.slices.values().next().unwrap();
     let endpoints = slices
         .values()
@@ -193,6 +202,7 @@ fn objects_are_read_as_kubectl_reads_them() {
         .endpoints
         .clone()
         .unwrap_or_default();
+
     let ready: Vec<_> = endpoints
         .into_iter()
         .map(|endpoint| endpoint.conditions.unwrap().ready)
@@ -208,7 +218,9 @@ fn endpoints_are_read_as_endpoint_slices() {
     for Found { id, object, .. } in contents(text).objects {
         object.store(&id.key, &mut objects);
     }
+
     let slices = &objects.slices[&"default/echo".parse().unwrap()];
+
     let ready =
         |slice: &k8s_openapi::api::discovery::v1::EndpointSlice| -> Vec<(String, Option<bool>)> {
             let endpoints = slice.endpoints.iter().flatten();
@@ -221,12 +233,12 @@ fn endpoints_are_read_as_endpoint_slices() {
                 })
                 .collect()
         };
+
     let found: Vec<_> = slices.values().map(|slice| ready(slice)).collect();
-    let (first, second, third) = (
-        "10.0.0.1".to_owned(),
-        "10.0.0.2".to_owned(),
-        "fd00::1".to_owned(),
-    );
+    let first = "10.0.0.1".to_owned();
+    let second = "10.0.0.2".to_owned();
+    let third = "fd00::1".to_owned();
+
     assert_eq!(
         found,
         [
@@ -234,6 +246,7 @@ fn endpoints_are_read_as_endpoint_slices() {
             vec![(third, Some(true))]
         ]
     );
+
     let wrong = error(&text.replace("10.0.0.2", "10.0.0"));
     assert!(
         wrong.ends_with("subsets[0].notReadyAddresses[0].ip: \"10.0.0\" is not an IP address"),

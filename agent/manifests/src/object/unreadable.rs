@@ -7,7 +7,8 @@ use agent_objects::DEFAULT_NAMESPACE;
 use super::{Contents, Found, SECURITY_API};
 use crate::{limits, yaml};
 
-/// A policy that denies all clients, for each namespace that a YAML document names together with the security API.
+/// A policy that denies all clients, for each namespace that a YAML document names together with
+/// the security API.
 pub(super) fn deny_all(text: &str) -> Vec<Found> {
     let mut namespaces = BTreeSet::new();
     for document in text.split("\n---") {
@@ -18,6 +19,7 @@ pub(super) fn deny_all(text: &str) -> Vec<Found> {
         let words = lines
             .flat_map(|line| line.split(is_separator))
             .filter(|word| !word.is_empty());
+
         if words.clone().any(|word| word == SECURITY_API) {
             let mut named = words
                 .clone()
@@ -27,6 +29,7 @@ pub(super) fn deny_all(text: &str) -> Vec<Found> {
             namespaces.extend(named);
         }
     }
+
     let policy = |namespace| {
         let policy = serde_json::json!({
             "apiVersion": "security.istio.io/v1",
@@ -36,6 +39,7 @@ pub(super) fn deny_all(text: &str) -> Vec<Found> {
         });
         Contents::of(&yaml::documents(policy.to_string().as_bytes()).unwrap_or_default()).objects
     };
+
     namespaces
         .into_iter()
         .take(limits::MAX_DOCUMENTS)
@@ -76,6 +80,7 @@ mod tests {
                 replacements,
                 ..
             } = Contents::parse(text.as_bytes());
+
             let closed: Vec<&str> = replacements
                 .iter()
                 .map(|found| &*found.id.key.namespace)

@@ -7,7 +7,8 @@ use agent_translate::analysis::AnalysisFinding;
 
 use super::Verdict;
 
-/// The missing object can be in another file or in the cluster. If it does not exist, Istio lacks it too.
+/// The missing object can be in another file or in the cluster. If it does not exist, Istio lacks
+/// it too.
 const OF_PARTIAL_INPUT: [Reason; 9] = [
     Reason::EmptySubset,
     Reason::InvalidCertificate,
@@ -46,6 +47,7 @@ pub(super) fn verdict(finding: &AnalysisFinding) -> Option<Verdict> {
         message,
         ..
     } = finding;
+
     match reason {
         Reason::QuotaExceeded => Some(Verdict::Unsupported),
         Reason::UnsupportedBackend if field.to_string().ends_with(".kind") => {

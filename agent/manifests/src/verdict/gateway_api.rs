@@ -1,4 +1,5 @@
-//! What valid resources of the Gateway API do differently than in Istio. The table of fields has only Istio's kinds.
+//! What valid resources of the Gateway API do differently than in Istio. The table of fields has
+//! only Istio's kinds.
 
 use agent_objects::listener::TerminateMode;
 use agent_policy::ENVOY_PORTS;
@@ -14,11 +15,13 @@ pub(super) fn add_differences(object: &Value, comparison: &mut Comparison) {
     let Some(spec) = object.get("spec") else {
         return;
     };
+
     for field in WITHOUT_EFFECT {
         if spec.get(field).is_some_and(|scope| scope == "All") {
             comparison.add(Verdict::Differs, format!("spec.{field}: has no effect"));
         }
     }
+
     match text(object, "/kind") {
         "BackendTLSPolicy" => comparison.add(
             Verdict::Differs,
@@ -45,37 +48,48 @@ fn gateway(spec: &Value, comparison: &mut Comparison) {
         let detail = "spec.addresses: only one IPAddress is supported; for a Deployment of your own, use an Istio Gateway";
         comparison.add(Verdict::Unsupported, detail);
     }
+
     if spec.pointer("/infrastructure/parametersRef").is_some() {
         let detail = "spec.infrastructure.parametersRef: only replicas, resources, the node selector and settings of the Service are supported";
         comparison.add(Verdict::Differs, detail);
     }
+
     let is_waypoint = text(spec, "/gatewayClassName").ends_with("-waypoint");
+
     for (index, listener) in list(spec, "/listeners").iter().enumerate() {
         let mut differs = |detail: &str| {
             comparison.add(Verdict::Differs, format!("spec.listeners[{index}]{detail}"))
         };
+
         let protocols: &[&str] = if is_waypoint {
             &["HBONE", "isthmus.dev/mesh"]
         } else {
             &["HTTP", "HTTPS", "TLS", "TCP", "UDP"]
         };
+
         if !protocols.contains(&text(listener, "/protocol")) {
             differs(".protocol: is not supported, so the listener is not accepted");
         }
+
         if ENVOY_PORTS
             .iter()
             .any(|port| listener.get("port").is_some_and(|own| *own == *port))
         {
             differs(".port: Envoy itself uses it, so the listener is not accepted");
         }
+
         for (name, value) in listener
             .pointer("/tls/options")
             .and_then(Value::as_object)
             .into_iter()
             .flatten()
         {
-            let mode =
-                (name == TerminateMode::OPTION).then(|| TerminateMode::parse(text(value, "")));
+            let mode = if name == TerminateMode::OPTION {
+                Some(TerminateMode::parse(text(value, "")))
+            } else {
+                None
+            };
+
             match mode {
                 Some(TerminateMode::Unknown) => {
                     differs(&format!(

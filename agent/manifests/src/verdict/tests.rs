@@ -49,6 +49,7 @@ fn route_to_an_inference_pool_is_unsupported_in_each_definition() {
             &format!("{{parentRefs: [{{name: edge}}], rules: [{{backendRefs: [{backend}]}}]}}"),
         )
     };
+
     let pool =
         route("{group: inference.networking.k8s.io, kind: InferencePool, name: pool, port: 80}");
     let documents = [pool.clone(), route("{name: cart, port: 80}"), pool];
@@ -69,6 +70,7 @@ fn service_entry_that_another_one_hides_differs() {
         );
         istio("ServiceEntry", name, &spec)
     };
+
     assert_verdicts(
         &[entry("a"), entry("b")],
         &[Verdict::Same, Verdict::Differs],
@@ -84,6 +86,7 @@ fn table_of_fields_decides_between_differs_and_unsupported() {
             &format!("{{host: {name}, trafficPolicy: {policy}}}"),
         )
     };
+
     let documents = [
         rule(
             "a",
@@ -124,10 +127,12 @@ fn only_filters_with_the_standard_metrics_are_not_needed() {
         let value = json!({"name": "istio.stats", "typed_config": {"value": {"config": config}}});
         json!({"applyTo": "HTTP_FILTER", "patch": {"operation": "INSERT_BEFORE", "value": value}})
     };
+
     let standard = stats(json!({"dimensions": {"source_cluster": "a"}}));
     let filters = json!({"filters": [{"name": "istio.metadata_exchange"}]});
     let exchange = json!({"applyTo": "CLUSTER", "patch": {"operation": "MERGE", "value": filters}});
     let removal = json!({"applyTo": "HTTP_FILTER", "patch": {"operation": "REMOVE"}});
+
     for (patches, is_built_in) in [
         (json!([standard, exchange]), true),
         (
@@ -141,6 +146,7 @@ fn only_filters_with_the_standard_metrics_are_not_needed() {
             "a",
             &json!({"configPatches": patches}).to_string(),
         );
+
         assert_eq!(
             results(&[filter])[0].result == Verdict::NotNeeded,
             is_built_in,

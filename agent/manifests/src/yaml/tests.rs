@@ -24,6 +24,7 @@ fn syntax_error_has_position() {
         ("a: .nan\n", "1:4"),
         (&deep, "1:6"),
     ];
+
     let wrong = cases
         .into_iter()
         .map(|(text, expected)| (text, expected, error(text)));
@@ -37,6 +38,7 @@ fn syntax_error_has_position() {
 fn lines_are_counted_across_documents() {
     let documents = documents(b"# comment\na: 1\n---\n# more\nb:\n  c: [1, x]\n---\n").unwrap();
     assert_eq!(documents.len(), 2);
+
     let path = FieldPath::of(&["b", "c"]).index(1);
     assert_eq!(
         documents[1].position_of(&path),
@@ -46,6 +48,7 @@ fn lines_are_counted_across_documents() {
         }
     );
     assert_eq!(path.to_string(), "b.c[1]");
+
     let missing = FieldPath::of(&["b", "nothing", "x"]);
     assert_eq!(
         documents[1].position_of(&missing).line,
@@ -64,11 +67,13 @@ fn anchor_bomb_is_rejected_and_plain_anchor_is_not() {
             vec![previous; 9].join(", ")
         ));
     }
+
     assert!(
         error(&bomb).contains("anchors that multiply"),
         "{}",
         error(&bomb)
     );
+
     let valid = documents(b"a: &a {x: 1}\nb: *a\n").unwrap();
     assert_eq!(
         valid[0].get("b").unwrap().to_json(),
@@ -101,6 +106,7 @@ fn utf16_and_byte_order_marks_are_accepted() {
             .flat_map(unit)
             .collect()
     };
+
     for bytes in [
         utf16(u16::to_le_bytes),
         utf16(u16::to_be_bytes),
@@ -111,6 +117,7 @@ fn utf16_and_byte_order_marks_are_accepted() {
             serde_json::json!({"a": 1})
         );
     }
+
     let error = documents(&[0xFF, 0xFE, b'a', 0, b'\n', 0, 0, 0xD8]).unwrap_err();
     assert_eq!(
         (error.message.as_str(), error.position.unwrap().line),
@@ -130,6 +137,7 @@ fn json_objects_need_no_separator() {
             serde_json::json!({"c": 3})
         ]
     );
+
     assert_eq!(found[1].position_of(&FieldPath::of(&["b"])).line, 3);
     assert_eq!(
         error("{\"a\": 1}\n{\"b\": 1, \"b\": 2}\n")

@@ -35,6 +35,7 @@ fn not_text(message: &str, before: &str) -> Diagnostic {
         line: number(newlines(before)),
         column: number(line.chars().count()),
     };
+
     Diagnostic {
         reason: Reason::NotText,
         position: Some(position),
@@ -47,15 +48,19 @@ fn newlines(text: &str) -> usize {
     text.bytes().filter(|byte| *byte == b'\n').count()
 }
 
-/// The objects of a JSON text that has several without a separator, as `kubectl` reads them, each with the number of
-/// lines before it. `None` for all other texts, and for too many objects: the YAML parser then reports the second one.
+/// The objects of a JSON text that has several without a separator, as `kubectl` reads them, each
+/// with the number of lines before it. `None` for all other texts, and for too many objects: the
+/// YAML parser then reports the second one.
 pub(super) fn json_objects(text: &str) -> Option<Vec<(u64, &str)>> {
     if !text.trim_start().starts_with('{') {
         return None;
     }
+
     let mut objects = Vec::new();
-    let (mut begin, mut line) = (0, 0);
+    let mut begin = 0;
+    let mut line = 0;
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+
     while let Some(object) = stream.next() {
         object.ok()?;
         if objects.len() == MAX_DOCUMENTS {
@@ -66,5 +71,10 @@ pub(super) fn json_objects(text: &str) -> Option<Vec<(u64, &str)>> {
         line += u64::try_from(newlines(part)).unwrap_or(0);
         begin = stream.byte_offset();
     }
-    (objects.len() > 1).then_some(objects)
+
+    if objects.len() > 1 {
+        Some(objects)
+    } else {
+        None
+    }
 }

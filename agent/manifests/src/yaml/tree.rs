@@ -122,6 +122,7 @@ impl Node {
                 None => break,
             }
         }
+
         node.position
     }
 }

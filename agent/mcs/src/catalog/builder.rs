@@ -12,7 +12,8 @@ use super::{
     CatalogService, ClustersetCatalog, ExportValidity, Exporter, Freshness, MergedService,
 };
 
-/// Keeps the last catalog and its inputs, so that only services with a changed export are merged again.
+/// Keeps the last catalog and its inputs, so that only services with a changed export are merged
+/// again.
 #[derive(Debug, Default)]
 pub struct CatalogBuilder {
     last: Arc<ClustersetCatalog>,
@@ -33,13 +34,14 @@ enum OwnExport {
     Valid(Arc<LocalExport>),
     /// The ServiceExport is invalid, so there is no export.
     Invalid,
-    /// The ServiceExport was not checked yet. The federation's copy is used while the ServiceExport exists.
+    /// The ServiceExport was not checked yet. The federation's copy is used while the ServiceExport
+    /// exists.
     Unchecked,
 }
 
 impl CatalogBuilder {
-    /// Builds the catalog for the controller of `cluster`. An unchanged catalog keeps its pointer. `confirmed` is
-    /// whether a server has confirmed `view` since the start.
+    /// Builds the catalog for the controller of `cluster`. An unchanged catalog keeps its pointer.
+    /// `confirmed` is whether a server has confirmed `view` since the start.
     pub fn build(
         &mut self,
         cluster: &ClusterId,
@@ -63,9 +65,11 @@ impl CatalogBuilder {
             services: self.services(cluster, view, local),
             own_exports: own_exports(view, local),
         };
+
         if *self.last != catalog {
             self.last = Arc::new(catalog);
         }
+
         Arc::clone(&self.last)
     }
 
@@ -78,23 +82,25 @@ impl CatalogBuilder {
         let mut before = SortedLookup::new(std::mem::take(&mut self.inputs));
         let mut last = SortedLookup::new(&self.last.services);
         let mut vips = SortedLookup::new(&view.vips);
-        let (mut valid, mut invalid) = (
-            SortedLookup::new(&local.exports),
-            SortedLookup::new(&local.invalid),
-        );
-        let (mut all_inputs, mut services) = (Vec::new(), Vec::new());
+        let mut valid = SortedLookup::new(&local.exports);
+        let mut invalid = SortedLookup::new(&local.invalid);
+        let mut all_inputs = Vec::new();
+        let mut services = Vec::new();
+
         for (id, exporters) in &view.exports {
             let own = match (valid.take(id), invalid.take(id)) {
                 (Some(own), _) => OwnExport::Valid(Arc::clone(own)),
                 (None, Some(_)) => OwnExport::Invalid,
                 (None, None) => OwnExport::Unchecked,
             };
+
             let inputs = ServiceInputs {
                 exporters: Arc::clone(exporters),
                 own,
             };
             let vip = vips.take(id).copied();
             let last = last.take(id);
+
             let service = match (last, before.take(id)) {
                 (Some(last), Some(before)) if before.same_pointers(&inputs) => CatalogService {
                     vip,
@@ -102,9 +108,11 @@ impl CatalogBuilder {
                 },
                 _ => build_service(cluster, &inputs, last, vip),
             };
+
             all_inputs.push((id.clone(), inputs));
             services.push((id.clone(), service));
         }
+
         // Collecting sorted pairs builds the maps in one pass.
         self.inputs = all_inputs.into_iter().collect();
         services.into_iter().collect()
@@ -131,6 +139,7 @@ fn build_service(
 ) -> CatalogService {
     let unchecked =
         matches!(inputs.own, OwnExport::Unchecked) && inputs.exporters.contains_key(cluster);
+
     // An equal result keeps the old pointer.
     let reuse = |last: Option<&Arc<MergedService>>, new: Option<MergedService>| {
         let new = new?;
@@ -139,6 +148,7 @@ fn build_service(
                 .map_or_else(|| Arc::new(new), Arc::clone),
         )
     };
+
     CatalogService {
         vip,
         merged: reuse(
@@ -164,6 +174,7 @@ fn merge(
         .map(AsRef::as_ref)
         .filter_map(visible)
         .collect();
+
     let import = Import::merge(exports.iter().map(AsRef::as_ref))?;
     let exporters = exports.into_iter().map(exporter).collect();
     Some(MergedService { import, exporters })
@@ -176,11 +187,17 @@ fn visible_export<'a>(
     with_unchecked: bool,
 ) -> Option<Cow<'a, Export>> {
     if export.cluster != *cluster {
-        return export.visible_to(cluster).then_some(Cow::Borrowed(export));
+        return if export.visible_to(cluster) {
+            Some(Cow::Borrowed(export))
+        } else {
+            None
+        };
     }
+
     match own {
         OwnExport::Valid(own) => {
-            let (first_seen, generation) = (export.first_seen, export.generation);
+            let first_seen = export.first_seen;
+            let generation = export.generation;
             Some(Cow::Owned(Export {
                 first_seen,
                 generation,
@@ -201,6 +218,7 @@ fn exporter(export: Cow<'_, Export>) -> Exporter {
         endpoints,
         ..
     } = export.into_owned();
+
     Exporter {
         cluster,
         ports,
@@ -220,6 +238,7 @@ fn own_exports(view: &FederationView, local: &LocalView) -> BTreeMap<ServiceId, 
         };
         (id.clone(), validity(reason.clone()))
     });
+
     let valid = local
         .exports
         .keys()

@@ -37,6 +37,7 @@ fn unchanged(before: &str, after: &str) -> bool {
         );
         catalog
     };
+
     Arc::ptr_eq(&build(before), &build(after))
 }
 
@@ -47,12 +48,12 @@ fn catalog_ignores_endpoints_behind_a_vip() {
             "{{cluster: west, service: demo/echo, ports: [':80/TCP'], {kind}endpoints: [{endpoints}]}}"
         )
     };
+
     let vip = "{cluster: west, service: demo/echo, ports: [':80/TCP']";
     let own = "{cluster: east, service: demo/echo, ports: [':80/TCP']";
-    let (one, two) = (
-        "{address: 10.0.0.1}",
-        "{address: 10.0.0.1}, {address: 10.0.0.2}",
-    );
+    let one = "{address: 10.0.0.1}";
+    let two = "{address: 10.0.0.1}, {address: 10.0.0.2}";
+
     for (before, after, same) in [
         (format!("{vip}}}"), format!("{vip}}}"), true),
         (
@@ -97,6 +98,7 @@ fn catalog_ignores_generations_and_endpoint_counts() {
     let (mut view, local) = views(&federation(
         "{cluster: west, service: demo/echo, ports: [':80/TCP']}",
     ));
+
     let mut builder = CatalogBuilder::default();
     let before = builder.build(&here(), &view, &local, true);
     let exporters = Arc::make_mut(view.exports.get_mut(&echo()).unwrap());
@@ -104,6 +106,7 @@ fn catalog_ignores_generations_and_endpoint_counts() {
     export.generation.0 += 1;
     export.localities[0].ready += 3;
     view.revision.0 += 1;
+
     assert!(Arc::ptr_eq(
         &before,
         &builder.build(&here(), &view, &local, true)
@@ -118,6 +121,7 @@ fn unchecked_own_export_is_kept_separate() {
     let (view, local) = views(&federation(yaml));
     let catalog = CatalogBuilder::default().build(&here(), &view, &local, true);
     let service = &catalog.services[&echo()];
+
     let exporters = |merged: &Option<Arc<MergedService>>| -> Vec<String> {
         let merged = merged.as_ref().unwrap();
         merged
@@ -126,6 +130,7 @@ fn unchecked_own_export_is_kept_separate() {
             .map(|exporter| exporter.cluster.to_string())
             .collect()
     };
+
     assert_eq!(exporters(&service.merged), ["west"]);
     assert_eq!(exporters(&service.merged_with_unchecked), ["east", "west"]);
 }
@@ -136,8 +141,10 @@ proptest! {
     fn catalog_does_not_depend_on_the_previous_one(
         steps in vec((select(vec!["east", "south", "west"]), 0..3_u32, any::<[bool; 6]>()), 1..16),
     ) {
-        let (mut view, mut local) = (FederationView::default(), LocalView::default());
-        let (mut builder, east) = (CatalogBuilder::default(), testing::parse("east"));
+        let mut view = FederationView::default();
+        let mut local = LocalView::default();
+        let mut builder = CatalogBuilder::default();
+        let east = testing::parse("east");
         for (name, service, [exists, is_headless, is_ready, is_private, is_offered, is_expired]) in steps {
             let mut cluster = testing::cluster(name);
             if is_expired {

@@ -6,11 +6,13 @@ use federation_model::export::{InternalTrafficPolicy, SessionAffinity};
 use federation_model::import::Conflict;
 use federation_model::{ClusterId, ExportKind, Import};
 
-/// `Conflicting type. Using "ClusterSetIP" from oldest service export in "east". 1/2 clusters disagree.`
+/// `Conflicting type. Using "ClusterSetIP" from oldest service export in "east". 1/2 clusters
+/// disagree.`
 pub(super) fn message(import: &Import, own: &ClusterId) -> String {
     let oldest = import.oldest().unwrap_or(own);
     let all = import.exporters.len();
     let mut message = String::new();
+
     for (conflict, disagree) in &import.conflicts {
         let (what, using) = describe(*conflict, import);
         let from = match conflict {
@@ -18,17 +20,20 @@ pub(super) fn message(import: &Import, own: &ClusterId) -> String {
             _ => format!("{using} from oldest service export in \"{oldest}\""),
         };
         let separator = if message.is_empty() { "" } else { " " };
+
         let _ = write!(
             message,
             "{separator}Conflicting {what}. Using {from}. {}/{all} clusters disagree.",
             disagree.len()
         );
     }
+
     message
 }
 
 fn describe(conflict: Conflict, import: &Import) -> (&'static str, String) {
     let quoted = |text: &str| format!("\"{text}\"");
+
     match conflict {
         Conflict::PortConflict => ("ports", "all compatible ones, otherwise those".to_owned()),
         Conflict::TypeConflict => (

@@ -11,8 +11,8 @@ use crate::input::Input;
 use crate::observed::{ObjectName, ObservedObjects};
 use crate::{metadata, names};
 
-/// The derived Service of an import. It does not depend on which clusters are alive. `None` if the import has no VIP or only SCTP
-/// ports, and for a headless import in a cluster that uses VIPs.
+/// The derived Service of an import. It does not depend on which clusters are alive. `None` if the
+/// import has no VIP or only SCTP ports, and for a headless import in a cluster that uses VIPs.
 pub(super) fn derived(
     service: &ImportedService<'_>,
     input: &Input,
@@ -20,6 +20,7 @@ pub(super) fn derived(
 ) -> Option<(ObjectName, DerivedContent)> {
     let mode = input.plan.pod_access.mode;
     let name = choose_name(service.id, mode, observed);
+
     let headless = DerivedContent {
         import: service.id.clone(),
         kind: DerivedKind::Headless,
@@ -29,38 +30,50 @@ pub(super) fn derived(
         selector: false,
         vips: Vec::new(),
     };
+
     if service.import.kind == ExportKind::Headless {
-        return (mode != AddressMode::Vip).then_some((name, headless));
+        return if mode == AddressMode::Vip {
+            None
+        } else {
+            Some((name, headless))
+        };
     }
+
     let forwarded = service
         .import
         .ports
         .iter()
         .filter(|merged| merged.port.protocol != Protocol::Sctp);
+
     let mut ports: Vec<ServicePort> = forwarded.map(|merged| derived_port(&merged.port)).collect();
     ports.sort_by_key(|port| (port.port, port.protocol));
     let vips = vips(service, input);
     if ports.is_empty() || vips.is_empty() {
         return None;
     }
+
     let existing = observed
         .derived
         .get(&name)
         .and_then(|existing| existing.content.as_ref());
     let had_vips = existing.is_some_and(|existing| existing.kind == DerivedKind::LoadBalancer);
     let access = input.access(service.id);
+
     let has_vips = match mode {
         _ if access.withheld == Some(Withheld::Vips) => false,
         AddressMode::ClusterIp { keep_vips } => keep_vips && had_vips,
         AddressMode::Vip => true,
     };
+
     let (kind, vips) = if has_vips {
         (DerivedKind::LoadBalancer, vips)
     } else {
         (DerivedKind::ClusterIp, Vec::new())
     };
+
     let is_direct = access.local_path != LocalPath::Gateway;
     let session_affinity = service.import.session_affinity;
+
     Some((
         name,
         DerivedContent {
@@ -80,6 +93,7 @@ fn choose_name(import: &ServiceId, mode: AddressMode, observed: &ObservedObjects
     let is_managed =
         |name: &ObjectName| observed.derived.get(name).map(|existing| existing.managed);
     let has_hashed = is_managed(&hashed) == Some(true);
+
     match names::readable_name(import) {
         Some(readable)
             if !has_hashed && is_managed(&readable).unwrap_or(mode != AddressMode::Vip) =>

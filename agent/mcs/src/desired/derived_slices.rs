@@ -1,4 +1,5 @@
-//! The EndpointSlices of a derived Service: the local gateways, or the endpoints that clients reach directly.
+//! The EndpointSlices of a derived Service: the local gateways, or the endpoints that clients reach
+//! directly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +13,8 @@ use crate::input::Input;
 use crate::names;
 use crate::observed::ObjectName;
 
-/// A Service usually has one slice for each IP family. It keeps its name when it changes between gateways and pods, so that
-/// kube-proxy never sees the Service without endpoints.
+/// A Service usually has one slice for each IP family. It keeps its name when it changes between
+/// gateways and pods, so that kube-proxy never sees the Service without endpoints.
 pub(super) fn add(
     slices: &mut BTreeMap<ObjectName, DesiredSlice>,
     name: &ObjectName,
@@ -25,23 +26,29 @@ pub(super) fn add(
         .direct
         .get(&derived.import)
         .map_or(&[][..], AsRef::as_ref);
+
     // Clients can have cached an address of an IP family that the pods lack.
     let is_changing = input.access(&derived.import).local_path == LocalPath::BecomingDirect;
+
     for family in input.families.iter().copied() {
         let pods = || {
             direct
                 .iter()
                 .filter(|pod| !is_changing || IpFamily::of(pod.address) == family)
         };
+
         let is_direct = |port: &ServicePort| {
             pods().any(|pod| pod.ports.contains_key(&(port.port, port.protocol)))
         };
+
         let forwarded: Vec<&ServicePort> = derived
             .ports
             .iter()
             .filter(|port| !is_direct(port))
             .collect();
+
         let mut contents = direct_slices(name, derived, direct, family);
+
         if !forwarded.is_empty()
             && let Some(addresses) = gateways.get(&family)
         {
@@ -49,6 +56,7 @@ pub(super) fn add(
                 .iter()
                 .filter_map(|port| gateway_port(&derived.import, port, input))
                 .collect();
+
             let role = SliceRole::Derived {
                 service: name.name.clone(),
             };
@@ -56,6 +64,7 @@ pub(super) fn add(
                 .iter()
                 .map(|address| gateway(*address, true))
                 .collect();
+
             contents.insert(
                 0,
                 SliceContent {
@@ -66,6 +75,7 @@ pub(super) fn add(
                 },
             );
         }
+
         for (index, content) in contents.into_iter().enumerate() {
             let slice = DesiredSlice {
                 import: derived.import.clone(),
@@ -96,29 +106,34 @@ fn direct_slices(
         if IpFamily::of(*address) != family || !is_valid_endpoint(*address) {
             continue;
         }
+
         let target = |port: &ServicePort| {
             Some(SlicePort {
                 port: *ports.get(&(port.port, port.protocol))?,
                 ..exported_port(port)
             })
         };
+
         let endpoint = SliceEndpoint {
             address: *address,
             ready: true,
             hostname: hostname.clone(),
             zone: None,
         };
+
         by_ports
             .entry(derived.ports.iter().filter_map(target).collect())
             .or_default()
             .insert(endpoint);
     }
+
     let mut slices = Vec::new();
     for (ports, endpoints) in by_ports {
         for part in Vec::from_iter(endpoints).chunks(MAX_SLICE) {
             let role = SliceRole::Direct {
                 service: name.name.clone(),
             };
+
             slices.push(SliceContent {
                 role,
                 family,
@@ -127,5 +142,6 @@ fn direct_slices(
             });
         }
     }
+
     slices
 }

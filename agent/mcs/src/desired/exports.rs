@@ -25,9 +25,11 @@ pub(super) fn conditions(
     if observed.capabilities.exports.is_none() {
         return BTreeMap::new();
     }
+
     let exists = |(id, export): &(&ServiceId, &Arc<ObservedObject<Vec<ObservedCondition>>>)| {
         !export.deleting && observed.namespaces.contains(&id.namespace)
     };
+
     let with_conditions =
         |(id, existing): (&ServiceId, &Arc<ObservedObject<Vec<ObservedCondition>>>)| {
             let conditions = match input.catalog.own_exports.get(id)? {
@@ -40,6 +42,7 @@ pub(super) fn conditions(
                         "The Service can be exported.{}",
                         warning.collect::<String>()
                     );
+
                     let valid = condition(
                         ConditionKind::Valid,
                         ConditionStatus::True,
@@ -59,8 +62,10 @@ pub(super) fn conditions(
                     exported_conditions(invalid, id, existing, input, services)
                 }
             };
+
             Some((id.clone(), conditions))
         };
+
     observed
         .exports
         .iter()
@@ -76,8 +81,10 @@ fn invalid_conditions(error: &InvalidExport) -> Vec<Condition> {
         InvalidExport::InvalidServiceType => "InvalidServiceType",
         InvalidExport::Field { .. } => "InvalidService",
     };
+
     let error = error.to_string();
     let message = format!("Not exported: {error}.");
+
     vec![
         condition(
             ConditionKind::Valid,
@@ -108,6 +115,7 @@ fn exported_conditions(
             .chain(previous_conditions(existing, publish_state))
             .collect();
     }
+
     let service = services.binary_search_by(|service| service.id.cmp(id)).ok();
     let service = service.and_then(|at| services.get(at));
     let own = service.filter(|service| service.exporter(&input.plan.cluster).is_some());
@@ -119,8 +127,8 @@ fn exported_conditions(
         .collect()
 }
 
-/// The existing conditions, which stay until the federation's view is confirmed. Those of an export that was invalid
-/// before are replaced.
+/// The existing conditions, which stay until the federation's view is confirmed. Those of an export
+/// that was invalid before are replaced.
 fn previous_conditions(
     existing: &ObservedObject<Vec<ObservedCondition>>,
     publish_state: Option<&PublishState>,
@@ -130,6 +138,7 @@ fn previous_conditions(
         .iter()
         .flatten()
         .map(|observed| &observed.condition);
+
     let previous: Vec<Condition> = previous
         .filter(|c| c.kind != ConditionKind::Valid)
         .cloned()
@@ -137,6 +146,7 @@ fn previous_conditions(
     let was_ready = previous
         .iter()
         .any(|c| c.kind == ConditionKind::Ready && c.status == ConditionStatus::True);
+
     if was_ready {
         previous
     } else {
@@ -144,8 +154,8 @@ fn previous_conditions(
     }
 }
 
-/// An export in the catalog stays `Ready` while changes to it are pending. Otherwise each change of an endpoint would
-/// cause two writes.
+/// An export in the catalog stays `Ready` while changes to it are pending. Otherwise each change of
+/// an endpoint would cause two writes.
 fn ready(publish_state: Option<&PublishState>, in_catalog: bool) -> Condition {
     let (status, reason, message) = match publish_state {
         Some(PublishState::Rejected(reason)) => {
@@ -163,6 +173,7 @@ fn ready(publish_state: Option<&PublishState>, in_catalog: bool) -> Condition {
             (ConditionStatus::False, "Pending", message.to_owned())
         }
     };
+
     condition(ConditionKind::Ready, status, reason, &message)
 }
 
@@ -178,11 +189,13 @@ fn conflict(import: &Import, input: &Input) -> Condition {
             message,
         );
     }
+
     let reasons: Vec<&str> = import
         .conflicts
         .keys()
         .map(|conflict| conflict.reason())
         .collect();
+
     let message = conflict::message(import, &input.plan.cluster);
     condition(
         ConditionKind::Conflict,
@@ -217,8 +230,10 @@ fn sentence(text: &str) -> String {
         Some(first) if !field => first.to_uppercase().chain(chars).collect(),
         _ => text.to_owned(),
     };
+
     if !sentence.ends_with('.') {
         sentence.push('.');
     }
+
     sentence
 }

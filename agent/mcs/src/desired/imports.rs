@@ -25,12 +25,14 @@ pub(super) fn import(
         ExportKind::Headless => Vec::new(),
         ExportKind::ClusterSetIp => addresses(service, input),
     };
+
     let families = match merged.kind {
         ExportKind::Headless => headless_families(service, input),
         ExportKind::ClusterSetIp => ips.iter().copied().map(IpFamily::of).collect(),
     };
     let ready = ready(service, input, &families);
     let supported = |field: ImportField| !capabilities.import_lacks.contains(&field);
+
     let content = ImportContent {
         kind: merged.kind,
         ports: merged
@@ -58,6 +60,7 @@ pub(super) fn import(
         labels: metadata::importable_labels(&merged.labels),
         annotations: metadata::importable_annotations(&merged.annotations),
     };
+
     let status = ImportStatus {
         clusters: merged.exporters.iter().cloned().collect(),
         ready,
@@ -68,7 +71,9 @@ pub(super) fn import(
 
 /// The addresses that DNS returns for the import.
 fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
-    let (vips, import) = (vips(service, input), service.import);
+    let vips = vips(service, input);
+    let import = service.import;
+
     // Without a forwarded port, there is no derived Service.
     if import
         .ports
@@ -77,15 +82,16 @@ fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
     {
         return vips;
     }
-    let (mode, has_affinity) = (
-        input.plan.pod_access.mode,
-        import.session_affinity.is_client_ip(),
-    );
+
+    let mode = input.plan.pod_access.mode;
+    let has_affinity = import.session_affinity.is_client_ip();
     let access = input.access(service.id);
+
     // Readers of a ServiceImport expect its first addresses to stay.
     if access.cluster_ips.is_empty() && access.needs_client_address(has_affinity) {
         return Vec::new();
     }
+
     in_families(&access.addresses(mode, vips, has_affinity), input)
 }
 
@@ -96,7 +102,8 @@ pub(super) fn vips(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> 
         .unwrap_or_default()
 }
 
-/// One address for each IP family of this cluster, the preferred one first, as `ips` and `ipFamilies` correspond (KEP-1645).
+/// One address for each IP family of this cluster, the preferred one first, as `ips` and
+/// `ipFamilies` correspond (KEP-1645).
 fn in_families(addresses: &[IpAddr], input: &Input) -> Vec<IpAddr> {
     let of = |family: &IpFamily| {
         addresses
@@ -107,8 +114,8 @@ fn in_families(addresses: &[IpAddr], input: &Input) -> Vec<IpAddr> {
     input.families.iter().filter_map(of).collect()
 }
 
-/// The IP families of the exporters whose service type won. If no exporter names its families, those of the endpoints;
-/// if there are no endpoints either, all families of this cluster.
+/// The IP families of the exporters whose service type won. If no exporter names its families,
+/// those of the endpoints; if there are no endpoints either, all families of this cluster.
 fn headless_families(service: &ImportedService<'_>, input: &Input) -> Vec<IpFamily> {
     let exporters = || {
         service
@@ -117,8 +124,10 @@ fn headless_families(service: &ImportedService<'_>, input: &Input) -> Vec<IpFami
             .iter()
             .filter_map(|cluster| service.exporter(cluster))
     };
+
     let named =
         |family: &IpFamily| exporters().any(|exporter| exporter.ip_families.contains(family));
+
     let served = |family: &IpFamily| {
         exporters().any(|e| {
             e.endpoints
@@ -126,8 +135,10 @@ fn headless_families(service: &ImportedService<'_>, input: &Input) -> Vec<IpFami
                 .any(|endpoint| IpFamily::of(endpoint.address) == *family)
         })
     };
+
     let filter =
         |has: &dyn Fn(&IpFamily) -> bool| input.families.iter().copied().filter(has).collect();
+
     if exporters().any(|exporter| !exporter.ip_families.is_empty()) {
         filter(&named)
     } else if exporters().any(|exporter| !exporter.endpoints.is_empty()) {
@@ -137,8 +148,9 @@ fn headless_families(service: &ImportedService<'_>, input: &Input) -> Vec<IpFami
     }
 }
 
-/// The condition `Ready`. Its message lists the exporters, so that it changes whenever `status.clusters` does. By this
-/// `diff` finds obsolete clusters among those of other field managers.
+/// The condition `Ready`. Its message lists the exporters, so that it changes whenever
+/// `status.clusters` does. By this `diff` finds obsolete clusters among those of other field
+/// managers.
 fn ready(service: &ImportedService<'_>, input: &Input, families: &[IpFamily]) -> Condition {
     let needs_address = service.import.kind == ExportKind::ClusterSetIp && families.is_empty();
     let (status, reason, message) = if needs_address && service.vip.is_none() {
@@ -159,6 +171,7 @@ fn ready(service: &ImportedService<'_>, input: &Input, families: &[IpFamily]) ->
     } else {
         (ConditionStatus::True, "Ready", "")
     };
+
     Condition {
         kind: ConditionKind::Ready,
         status,
@@ -177,6 +190,7 @@ fn list_exporters(clusters: &[ClusterId]) -> String {
     let more = names.len().saturating_sub(MAX_LISTED_EXPORTERS);
     names.truncate(MAX_LISTED_EXPORTERS);
     let listed = names.join(", ");
+
     if more > 0 {
         format!("{listed} and {more} more")
     } else {

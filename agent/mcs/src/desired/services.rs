@@ -6,7 +6,6 @@ use crate::catalog::{Exporter, MergedService};
 use crate::input::Input;
 use crate::observed::ObservedObjects;
 
-/// An imported service.
 #[derive(Debug)]
 pub(super) struct ImportedService<'a> {
     pub(super) id: &'a ServiceId,
@@ -22,8 +21,8 @@ impl<'a> ImportedService<'a> {
     }
 }
 
-/// All services with an export that this cluster may see, by name. An own export that was not checked yet is included
-/// while its ServiceExport exists.
+/// All services with an export that this cluster may see, by name. An own export that was not
+/// checked yet is included while its ServiceExport exists.
 pub(super) fn services<'a>(
     input: &'a Input,
     observed: &ObservedObjects,
@@ -34,12 +33,14 @@ pub(super) fn services<'a>(
             .get(id)
             .is_some_and(|export| !export.deleting)
     };
+
     let services = input.catalog.services.iter().filter_map(|(id, service)| {
         let with_unchecked = if is_exported(id) {
             service.merged_with_unchecked.as_ref()
         } else {
             None
         };
+
         let merged: &MergedService = with_unchecked.or(service.merged.as_ref())?;
         Some(ImportedService {
             id,
@@ -48,5 +49,6 @@ pub(super) fn services<'a>(
             merged,
         })
     });
+
     services.collect()
 }

@@ -1,4 +1,5 @@
-//! The EndpointSlices with the exports of each cluster (KEP-1645), and the addresses of the local gateways.
+//! The EndpointSlices with the exports of each cluster (KEP-1645), and the addresses of the local
+//! gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,14 +23,15 @@ pub(crate) const MAX_SLICE: usize = 1_000;
 /// The addresses of the local gateways, by IP family.
 pub(super) type Gateways = BTreeMap<IpFamily, Vec<IpAddr>>;
 
-/// The ready gateways. While none is known, as after the start of the agent, those in the existing derived slices: an
-/// empty slice would serve no traffic at all.
+/// The ready gateways. While none is known, as after the start of the agent, those in the existing
+/// derived slices: an empty slice would serve no traffic at all.
 pub(super) fn gateways(input: &Input, observed: &ObservedObjects) -> Gateways {
     let slices = observed
         .slices
         .values()
         .filter(|slice| slice.managed)
         .filter_map(|s| s.content.as_ref());
+
     let derived = slices.filter(|slice| matches!(slice.role, SliceRole::Derived { .. }));
     let addresses: BTreeSet<IpAddr> = if input.gateways.is_empty() {
         derived
@@ -38,7 +40,9 @@ pub(super) fn gateways(input: &Input, observed: &ObservedObjects) -> Gateways {
     } else {
         input.gateways.clone()
     };
+
     let mut gateways = Gateways::new();
+
     for address in addresses
         .into_iter()
         .filter(|address| is_valid_endpoint(*address))
@@ -49,6 +53,7 @@ pub(super) fn gateways(input: &Input, observed: &ObservedObjects) -> Gateways {
             .or_default()
             .push(address);
     }
+
     gateways
 }
 
@@ -68,6 +73,7 @@ pub(super) fn add_exporters(
     let alive = |cluster: &ClusterId| {
         cluster == &input.plan.cluster || input.catalog.alive.contains(cluster)
     };
+
     for cluster in service
         .import
         .clusters
@@ -77,6 +83,7 @@ pub(super) fn add_exporters(
         let Some(exporter) = service.exporter(cluster) else {
             continue;
         };
+
         let ports = match import.kind {
             ExportKind::Headless => exporter.ports.iter().map(exported_port).collect(),
             ExportKind::ClusterSetIp => gateway_ports(service, cluster, input),
@@ -84,6 +91,7 @@ pub(super) fn add_exporters(
         if ports.is_empty() && import.kind == ExportKind::ClusterSetIp {
             continue;
         }
+
         for family in &families {
             let endpoints = match import.kind {
                 ExportKind::Headless => exported_endpoints(exporter, *family),
@@ -95,6 +103,7 @@ pub(super) fn add_exporters(
                         .collect()
                 }
             };
+
             for (index, part) in endpoints.chunks(MAX_SLICE).enumerate() {
                 let content = SliceContent {
                     role: SliceRole::Mcs {
@@ -105,6 +114,7 @@ pub(super) fn add_exporters(
                     ports: ports.clone(),
                     endpoints: part.to_vec(),
                 };
+
                 let name = names::mcs_slice_name(service.id, cluster, *family, index);
                 slices.insert(
                     name,
@@ -118,7 +128,8 @@ pub(super) fn add_exporters(
     }
 }
 
-/// The ports that `cluster` serves. Traffic for a port goes only to exporters that have it (KEP-1645).
+/// The ports that `cluster` serves. Traffic for a port goes only to exporters that have it
+/// (KEP-1645).
 fn gateway_ports(
     service: &ImportedService<'_>,
     cluster: &ClusterId,
@@ -129,6 +140,7 @@ fn gateway_ports(
         .ports
         .iter()
         .filter(|merged| merged.clusters.contains(cluster));
+
     let forwarded = served.filter(|merged| merged.port.protocol != Protocol::Sctp);
     forwarded
         .filter_map(|merged| gateway_port(service.id, &merged.port, input))
@@ -172,11 +184,13 @@ pub(super) fn gateway(address: IpAddr, ready: bool) -> SliceEndpoint {
     }
 }
 
-/// The exporter's own endpoints of one IP family. Sorted, so that their order in the export does not matter.
+/// The exporter's own endpoints of one IP family. Sorted, so that their order in the export does
+/// not matter.
 fn exported_endpoints(exporter: &Exporter, family: IpFamily) -> Vec<SliceEndpoint> {
     let usable = |endpoint: &&Endpoint| {
         IpFamily::of(endpoint.address) == family && is_valid_endpoint(endpoint.address)
     };
+
     let endpoints = exporter
         .endpoints
         .iter()
@@ -187,11 +201,12 @@ fn exported_endpoints(exporter: &Exporter, family: IpFamily) -> Vec<SliceEndpoin
             hostname: endpoint.hostname.as_ref().map(ToString::to_string),
             zone: endpoint.zone.clone(),
         });
+
     endpoints.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Whether the API server accepts the address (core/v1, validation of endpoints). One invalid address would make it
-/// reject the whole slice.
+/// Whether the API server accepts the address (core/v1, validation of endpoints). One invalid
+/// address would make it reject the whole slice.
 pub(super) fn is_valid_endpoint(address: IpAddr) -> bool {
     let link_local = match address {
         IpAddr::V4(v4) => v4.is_link_local(),

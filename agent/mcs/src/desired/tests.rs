@@ -27,8 +27,10 @@ fn describe(conditions: &[Condition]) -> String {
 #[test]
 fn export_conditions_follow_the_publish_state() {
     const OWN: &str = "exports: [{cluster: east, service: demo/echo, ports: [':80/TCP']";
+
     let previous = "\nstatus: {conditions: [{type: Ready, status: 'True', reason: Exported, message: m}, \
                {type: Conflict, status: 'False', reason: NoConflicts, message: m}]}";
+
     let cases = [
         // Not sent yet; sent; committed; in the catalog, also after a restart; changed since.
         (
@@ -102,6 +104,7 @@ fn export_conditions_follow_the_publish_state() {
             "Valid=True Valid; Ready=True Exported; Conflict=False NoConflicts",
         ),
     ];
+
     for (before, after, status, expected) in cases {
         let yaml = format!("{before}{OWN}{after}{DEMO_AND_EXPORT}{status}");
         assert_eq!(
@@ -184,22 +187,28 @@ fn import_objects_depend_on_ports_and_families() {
             "IPv4 | 0 | Ready | 0 | 0",
         ),
     ];
+
     for (before, shape, expected) in cases {
         let yaml =
             format!("{before}exports: [{{cluster: west, service: demo/echo, {shape}}}]{DEMO}");
         let desired = desired_from(&yaml);
         let DesiredImport { content, status } = &desired.imports[&echo()];
+
         let families: Vec<_> = content
             .families
             .iter()
             .map(|family| family.as_str())
             .collect();
-        let (vips, ready) = (content.ips.len(), &status.ready.reason);
-        let (derived, slices) = (desired.derived.len(), desired.slices.len());
+
+        let vips = content.ips.len();
+        let ready = &status.ready.reason;
+        let derived = desired.derived.len();
+        let slices = desired.slices.len();
         let found = format!(
             "{} | {vips} | {ready} | {derived} | {slices}",
             families.join(" ")
         );
+
         assert_eq!(found, expected, "{yaml}");
         assert_eq!(
             status.ready.status == ConditionStatus::True,
@@ -213,6 +222,7 @@ fn import_exists_only_in_an_active_namespace() {
     let yaml = "exports: [{cluster: west, service: demo/echo, ports: [':80/TCP']}]";
     assert_eq!(desired_from(yaml).imports, [].into());
     assert_eq!(desired_from(&format!("{yaml}{DEMO}")).imports.len(), 1);
+
     let terminating = DEMO.replace(
         "name: demo",
         "name: demo, deletionTimestamp: '2026-01-01T00:00:00Z'",
@@ -227,13 +237,16 @@ fn import_exists_only_in_an_active_namespace() {
 fn withdrawn_own_export_is_used_until_it_was_checked() {
     let own = "exports: [{cluster: east, service: demo/echo, ports: [':80/TCP'], withdrawn: true}]";
     assert_eq!(desired_from(&format!("{own}{DEMO}")).imports.len(), 0);
-    // The ServiceExport still exists and was not checked yet: the local view is older than the observed objects.
+
+    // The ServiceExport still exists and was not checked yet: the local view is older than the
+    // observed objects.
     assert_eq!(
         desired_from(&format!("{own}{DEMO_AND_EXPORT}"))
             .imports
             .len(),
         1
     );
+
     let invalid = format!("{own}\ninvalid: {{demo/echo: NoService}}{DEMO_AND_EXPORT}");
     assert_eq!(desired_from(&invalid).imports.len(), 0);
 }
@@ -246,16 +259,19 @@ exports:
 - {cluster: south, service: demo/echo, age: 2, ports: ['http:80/TCP', 'admin:9000/TCP'], not_ready: true}";
     let desired = desired_from(&format!("{yaml}{DEMO}"));
     let (_, derived) = desired.derived.first_key_value().unwrap();
+
     let names: Vec<_> = derived
         .ports
         .iter()
         .map(|port| port.name.clone().unwrap().to_string())
         .collect();
+
     assert_eq!(
         names,
         ["p80", "p9000"],
         "all ports of a Service with several ports need a name"
     );
+
     let ports = |slice: &SliceContent| {
         let named = slice
             .ports
@@ -266,6 +282,7 @@ exports:
             slice.endpoints[0].ready,
         )
     };
+
     for DesiredSlice { content, .. } in desired.slices.values() {
         let expected = match &content.role {
             SliceRole::Derived { .. } | SliceRole::Direct { .. } => {
@@ -276,6 +293,7 @@ exports:
             }
             SliceRole::Mcs { .. } => (vec!["http".to_owned(), "admin".to_owned()], false),
         };
+
         assert_eq!(ports(content), expected);
     }
 }
@@ -287,11 +305,13 @@ fn existing_gateways_are_kept_while_none_is_known() {
     let (mut input, mut api) = setup(&format!("kind: Federation\n{yaml}"));
     api.reconcile(&input);
     input.gateways.clear();
+
     assert_eq!(
         api.reconcile(&input),
         0,
         "the start of an agent does not interrupt traffic"
     );
+
     input.gateways.insert("10.9.0.2".parse().unwrap());
     assert_eq!(api.reconcile(&input), 1);
 }
@@ -306,6 +326,7 @@ fn many_endpoints_are_split_into_slices() {
         endpoints.join(", ")
     );
     let desired = desired_from(&yaml);
+
     let sizes: Vec<usize> = desired
         .slices
         .values()
@@ -331,9 +352,11 @@ fn fields_missing_in_the_crd_are_left_out() {
     api.capabilities.import_lacks = ImportField::ALL.into();
     api.capabilities.import_slices_field = false;
     api.reconcile(&input);
+
     let spec = &api.get("ServiceImport demo/echo").unwrap()["spec"];
     let fields: Vec<&String> = spec.as_object().unwrap().keys().collect();
     assert_eq!(fields, ["ips", "ports", "sessionAffinity", "type"]);
+
     api.capabilities.import_lacks.clear();
     assert_eq!(
         api.reconcile(&input),
@@ -350,6 +373,7 @@ fn cluster_properties_exist_while_the_cluster_is_a_member() {
             .into_values()
             .collect::<Vec<_>>()
     };
+
     assert_eq!(properties("exports: []"), ["east", "example"]);
     assert_eq!(properties("not_a_member: true"), [] as [String; 0]);
     assert_eq!(properties("unknown: true"), [] as [String; 0]);
@@ -365,6 +389,7 @@ fn import_message_lists_at_most_eight_exporters() {
             )
         })
         .collect();
+
     let desired = desired_from(&format!("exports: [{}]{DEMO}", exports.join(", ")));
     let status = &desired.imports[&echo()].status;
     assert_eq!(status.clusters.len(), 12);
@@ -384,6 +409,7 @@ exports:
 - {{cluster: west, service: demo/echo, headless: {headless}, age: 2, families: [IPv6]}}{DEMO_AND_EXPORT}"
         )
     };
+
     let conflict = |headless| {
         let conditions = desired_from(&yaml(headless))
             .export_conditions
@@ -394,12 +420,14 @@ exports:
             .find(|c| c.kind == ConditionKind::Conflict)
             .unwrap()
     };
+
     assert_eq!(conflict(false).reason, "NoConflicts");
     assert_eq!(
         conflict(true).message,
         "Conflicting IP families. Using all of them; clients with one IP family reach only some endpoints. 1/2 clusters \
          disagree."
     );
+
     assert_eq!(
         desired_from(&yaml(true)).imports[&echo()].content.families,
         [IpFamily::IPv4, IpFamily::IPv6]

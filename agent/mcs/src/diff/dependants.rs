@@ -1,4 +1,5 @@
-//! Derived Services and EndpointSlices. They are written once the ServiceImport that owns them exists.
+//! Derived Services and EndpointSlices. They are written once the ServiceImport that owns them
+//! exists.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -25,10 +26,12 @@ pub(super) fn actions(
             None => derived_actions(name, service, owner, desired.confirmed, observed, actions),
         }
     }
+
     for (name, slice) in &desired.slices {
         let Some(owner) = super::import_owner(&slice.import, observed) else {
             continue;
         };
+
         let existing = observed.slices.get(name);
         let content = match desired.confirmed {
             true => Cow::Borrowed(&slice.content),
@@ -36,10 +39,13 @@ pub(super) fn actions(
             false if is_direct(name, &slice.content, desired) => Cow::Borrowed(&slice.content),
             false => Cow::Owned(unconfirmed_slice(&slice.content, existing)),
         };
+
         if super::must_write(existing, observed, true, |existing| {
             existing.content.as_ref() != Some(&*content) || !owner.owns(existing)
         }) {
-            let (name, owner, content) = (name.clone(), owner.to_owner(), content.into_owned());
+            let name = name.clone();
+            let owner = owner.to_owner();
+            let content = content.into_owned();
             actions.push(Action::ApplySlice {
                 name,
                 owner,
@@ -53,6 +59,7 @@ fn is_direct(name: &ObjectName, slice: &SliceContent, desired: &DesiredObjects) 
     let SliceRole::Derived { service } = &slice.role else {
         return false;
     };
+
     desired
         .derived
         .get(&ObjectName {
@@ -62,7 +69,8 @@ fn is_direct(name: &ObjectName, slice: &SliceContent, desired: &DesiredObjects) 
         .is_some_and(|service| service.is_direct)
 }
 
-/// Before the catalog is confirmed: the deletion of slices with local pods that are no longer desired.
+/// Before the catalog is confirmed: the deletion of slices with local pods that are no longer
+/// desired.
 pub(super) fn obsolete_pods(
     desired: &DesiredObjects,
     observed: &ObservedObjects,
@@ -80,10 +88,12 @@ pub(super) fn obsolete_pods(
         else {
             continue;
         };
+
         let service = desired.derived.get(&ObjectName {
             name: service.clone(),
             ..name.clone()
         });
+
         if slice.managed
             && !slice.deleting
             && service.is_some_and(|service| service.kind != DerivedKind::Headless)
@@ -96,7 +106,8 @@ pub(super) fn obsolete_pods(
     }
 }
 
-/// The slice to write before the federation's catalog is confirmed: the existing one with the current gateways.
+/// The slice to write before the federation's catalog is confirmed: the existing one with the
+/// current gateways.
 fn unconfirmed_slice(
     desired: &SliceContent,
     existing: Option<&Arc<ObservedObject<SliceContent>>>,
@@ -104,6 +115,7 @@ fn unconfirmed_slice(
     let Some(current) = existing.and_then(|slice| slice.content.as_ref()) else {
         return desired.clone();
     };
+
     match (&desired.role, &current.role) {
         (SliceRole::Derived { .. }, SliceRole::Derived { .. }) => SliceContent {
             endpoints: desired.endpoints.clone(),
@@ -115,7 +127,8 @@ fn unconfirmed_slice(
     }
 }
 
-/// The deletion of a derived Service that server-side apply cannot correct. The next round creates it again.
+/// The deletion of a derived Service that server-side apply cannot correct. The next round creates
+/// it again.
 fn replaced(
     name: &ObjectName,
     desired: &DerivedContent,
@@ -126,10 +139,15 @@ fn replaced(
         .get(name)
         .filter(|service| service.managed && !service.deleting)?;
     let object = Object::Derived(name.clone());
-    is_uncorrectable(desired, existing).then(|| Action::Delete {
-        object,
-        uid: existing.uid.clone(),
-    })
+
+    if is_uncorrectable(desired, existing) {
+        Some(Action::Delete {
+            object,
+            uid: existing.uid.clone(),
+        })
+    } else {
+        None
+    }
 }
 
 fn derived_actions(
@@ -146,7 +164,9 @@ fn derived_actions(
         owner: owner.to_owner(),
         content,
     };
+
     let current = existing.and_then(|existing| existing.content.as_ref());
+
     if super::must_write(existing, observed, may_change, |existing| {
         spec_differs(desired, existing) || !owner.owns(existing)
     }) {
@@ -162,14 +182,17 @@ fn derived_actions(
             ..current.clone()
         }));
     }
+
     // Only an existing Service of type LoadBalancer can have VIPs in its status.
     let Some(existing) = existing.filter(|service| service.managed && !service.deleting) else {
         return;
     };
+
     let balancer = existing
         .content
         .as_ref()
         .filter(|current| current.kind == DerivedKind::LoadBalancer);
+
     let vips = balancer.map(|current| &current.vips);
     if desired.kind == DerivedKind::LoadBalancer
         && vips.is_some_and(|vips| (may_change || vips.is_empty()) && *vips != desired.vips)
@@ -192,6 +215,7 @@ fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedConte
             selector,
             vips: _,
         } = current;
+
         (import, kind, ports, is_direct)
             == (
                 &desired.import,
@@ -202,11 +226,13 @@ fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedConte
             && *session_affinity == desired.session_affinity
             && !selector
     };
+
     !existing.content.as_ref().is_some_and(same)
 }
 
-/// Whether another field manager added a selector or a port, which server-side apply does not remove. Ports that this
-/// controller applied before are removed by the next apply. A Service also cannot gain or lose its cluster IP.
+/// Whether another field manager added a selector or a port, which server-side apply does not
+/// remove. Ports that this controller applied before are removed by the next apply. A Service also
+/// cannot gain or lose its cluster IP.
 fn is_uncorrectable(desired: &DerivedContent, existing: &ObservedObject<DerivedContent>) -> bool {
     let Some(current) = &existing.content else {
         return false;
@@ -214,6 +240,7 @@ fn is_uncorrectable(desired: &DerivedContent, existing: &ObservedObject<DerivedC
     if (current.kind == DerivedKind::Headless) != (desired.kind == DerivedKind::Headless) {
         return true;
     }
+
     let key = |port: &federation_model::ServicePort| (port.port, port.protocol);
     let extra_port = current
         .ports

@@ -1,4 +1,5 @@
-//! Conditions of ServiceExports. The controller writes the status of all ServiceExports, managed or not.
+//! Conditions of ServiceExports. The controller writes the status of all ServiceExports, managed or
+//! not.
 
 use crate::action::Action;
 use crate::content::Condition;
@@ -14,6 +15,7 @@ pub(super) fn actions(
         let Some(existing) = observed.exports.get(id).filter(|export| !export.deleting) else {
             continue;
         };
+
         if !conditions
             .iter()
             .all(|condition| has_condition(existing, condition))

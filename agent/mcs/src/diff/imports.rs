@@ -23,14 +23,17 @@ pub(super) fn actions(
                 content: import.content.clone(),
             });
         }
+
         // The status can be written once the import exists.
         let Some(existing) = existing.filter(|import| import.managed && !import.deleting) else {
             continue;
         };
+
         let has_status = existing
             .content
             .as_ref()
             .is_some_and(|import| import.status.is_some());
+
         if (desired.confirmed || !has_status) && status_differs(&import.status, existing) {
             actions.push(Action::ApplyImportStatus {
                 id: id.clone(),
@@ -45,6 +48,7 @@ fn content_differs(desired: &ImportContent, existing: &ObservedObject<ObservedIm
         .content
         .as_ref()
         .and_then(|import| import.spec.as_ref());
+
     let Some(current) = current else { return true };
     let same_spec = desired.kind == current.kind
         && desired.ports == current.ports
@@ -56,10 +60,13 @@ fn content_differs(desired: &ImportContent, existing: &ObservedObject<ObservedIm
     if !same_spec {
         return true;
     }
+
     if desired.labels == current.labels && desired.annotations == current.annotations {
         return false;
     }
-    // If the last applied content is the desired one, additional labels and annotations are from other field managers.
+
+    // If the last applied content is the desired one, additional labels and annotations are from
+    // other field managers.
     let has_all = contains(&current.labels, &desired.labels)
         && contains(&current.annotations, &desired.annotations);
     !(has_all && existing.applied_hash.as_deref() == Some(render::import_hash(desired).as_str()))
@@ -71,13 +78,14 @@ fn contains(all: &BTreeMap<String, String>, entries: &BTreeMap<String, String>) 
         .all(|(key, value)| all.get(key) == Some(value))
 }
 
-/// Additional clusters in the status may be from other field managers. Whether this controller must remove one shows in
-/// the message of `Ready`, which names the exporters.
+/// Additional clusters in the status may be from other field managers. Whether this controller must
+/// remove one shows in the message of `Ready`, which names the exporters.
 fn status_differs(desired: &ImportStatus, existing: &ObservedObject<ObservedImport>) -> bool {
     let current = existing
         .content
         .as_ref()
         .and_then(|import| import.status.as_ref());
+
     let Some(current) = current else { return true };
     desired.ready != current.status.ready
         || current.observed_generation != Some(existing.generation)

@@ -1,8 +1,8 @@
 //! Deletion of managed objects that are no longer desired.
 //!
-//! Nothing is deleted in a terminating namespace, because Kubernetes does that. While the API server does not serve
-//! ServiceImports, the objects that they own are left to its garbage collector: a CRD that cannot be read for a moment
-//! must not remove every VIP.
+//! Nothing is deleted in a terminating namespace, because Kubernetes does that. While the API
+//! server does not serve ServiceImports, the objects that they own are left to its garbage
+//! collector: a CRD that cannot be read for a moment must not remove every VIP.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub(super) fn actions(
     actions: &mut Vec<Action>,
 ) {
     let active = |namespace: &Namespace| observed.namespaces.contains(namespace);
+
     if observed.capabilities.imports.is_some() {
         let imports =
             obsolete(&observed.imports, &desired.imports).filter(|(id, _)| active(&id.namespace));
@@ -26,11 +27,13 @@ pub(super) fn actions(
         let slices =
             obsolete(&observed.slices, &desired.slices).filter(|(name, _)| active(&name.namespace));
         actions.extend(slices.map(|(name, slice)| delete(Object::Slice(name.clone()), slice)));
+
         let derived = obsolete(&observed.derived, &desired.derived)
             .filter(|(name, _)| active(&name.namespace));
         actions
             .extend(derived.map(|(name, service)| delete(Object::Derived(name.clone()), service)));
     }
+
     if observed.capabilities.properties {
         let properties = obsolete(&observed.properties, &desired.properties);
         actions.extend(

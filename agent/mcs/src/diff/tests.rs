@@ -1,8 +1,8 @@
 use serde_json::json;
 
 use super::*;
+use crate::testing::Store;
 use crate::tests::fixture::setup;
-use crate::tests::store::Store;
 use crate::{Input, desired_objects};
 
 const ECHO: &str = "
@@ -31,6 +31,7 @@ fn reconciled() -> (Input, Store) {
 fn next_actions(input: &Input, api: &Store) -> Vec<String> {
     let observed = api.observe();
     let actions = diff(&desired_objects(input, &observed), &observed);
+
     let describe = |action: &Action| match action {
         Action::Delete { object, .. } => format!("delete {object}"),
         Action::ApplyImportStatus { id, .. } => format!("status ServiceImport {id}"),
@@ -40,6 +41,7 @@ fn next_actions(input: &Input, api: &Store) -> Vec<String> {
         }
         other => other.object().to_string(),
     };
+
     actions.iter().map(describe).collect()
 }
 
@@ -52,6 +54,7 @@ fn reconciled_server_needs_no_writes() {
 #[test]
 fn manual_changes_are_reverted() {
     type Edit = fn(&mut serde_json::Value);
+
     let cases: [(&str, Edit, &[&str]); 14] = [
         (
             IMPORT,
@@ -130,6 +133,7 @@ fn manual_changes_are_reverted() {
             &["status ServiceExport demo/echo"],
         ),
     ];
+
     for (number, (key, edit, expected)) in cases.into_iter().enumerate() {
         let (input, mut api) = reconciled();
         api.edit(key, edit);
@@ -158,10 +162,12 @@ fn derived_service_is_recreated_if_apply_cannot_correct_it() {
         api.reconcile(&input);
         assert_ne!(api.get(DERIVED).unwrap()["metadata"]["uid"], uid);
     }
+
     // Server-side apply removes an obsolete port that this controller applied itself.
     let (_, mut api) = reconciled();
     let (input, _) = setup(&ECHO.replace("http:80/TCP", "web:8080/TCP"));
     assert!(!next_actions(&input, &api).contains(&format!("delete {DERIVED}")));
+
     api.reconcile(&input);
     assert_eq!(
         api.get(DERIVED).unwrap()["spec"]["ports"]
@@ -190,6 +196,7 @@ fn obsolete_label_is_removed_and_others_are_kept() {
     });
     let (input, _) = setup(&ECHO.replace("labels: {team: a}", "labels: {}"));
     assert_eq!(next_actions(&input, &api), [IMPORT]);
+
     api.reconcile(&input);
     let labels = &api.get(IMPORT).unwrap()["metadata"]["labels"];
     assert_eq!(
@@ -204,10 +211,12 @@ fn unmanaged_import_is_not_written_and_owns_nothing() {
     api.edit(IMPORT, |import| {
         import["metadata"]["labels"] = json!({"app.kubernetes.io/managed-by": "another"})
     });
+
     let observed = api.observe();
     let desired = desired_objects(&input, &observed);
     let id = "demo/echo".parse().unwrap();
     assert_eq!(unmanaged_objects(&desired, &observed), [Object::Import(id)]);
+
     let next = next_actions(&input, &api);
     assert!(
         next.len() == 4 && next.iter().all(|action| action.starts_with("delete ")),
@@ -226,17 +235,20 @@ fn actions_start_with_imports_and_end_with_deletions() {
         "---\nkind: Namespace",
         "- {cluster: west, service: demo/new, ports: ['x:1/TCP']}\n---\nkind: Namespace",
     );
+
     let (mut input, _) = setup(&more.replace(
         "cluster: west, service: demo/echo, age: 2",
         "cluster: west, service: demo/old",
     ));
     input.gateways.insert("10.9.0.2".parse().unwrap());
+
     let rank = |action: &String| match action.as_str() {
         text if text.starts_with("delete") => 3,
         text if text.contains("ServiceImport") => 0,
         text if text.contains("ServiceExport") => 2,
         _ => 1,
     };
+
     let order: Vec<_> = next_actions(&input, &api).iter().map(rank).collect();
     assert!(
         order.is_sorted() && order.contains(&0) && order.contains(&1) && order.contains(&3),
@@ -254,11 +266,14 @@ fn import_is_deleted_with_its_last_export() {
         first.contains(&"delete EndpointSlice demo/echo-west-baw32vjkwu-v4".to_owned()),
         "{first:?}"
     );
+
     api.reconcile(&input);
     api.delete("ServiceExport demo/echo");
     let (input, _) = setup("kind: Federation\nexports: []");
     assert_eq!(next_actions(&input, &api)[0], format!("delete {IMPORT}"));
+
     api.reconcile(&input);
+
     let left: Vec<&String> = api.objects.keys().collect();
     assert_eq!(
         left,
@@ -276,17 +291,22 @@ fn nothing_is_deleted_without_complete_information() {
     let nothing = "kind: Federation\nexports: []";
     let (input, _) = setup(nothing);
     assert!(!next_actions(&input, &api).is_empty());
+
     // No catalog was received.
     let (unknown, _) = setup("kind: Federation\nunknown: true");
     assert_eq!(next_actions(&unknown, &api), [] as [&str; 0]);
-    // The API server was not listed completely, does not serve ServiceImports, or the namespace is terminating.
+
+    // The API server was not listed completely, does not serve ServiceImports, or the namespace is
+    // terminating.
     let with = |change: fn(&mut Store)| {
         let mut api = api.clone();
         change(&mut api);
         next_actions(&input, &api)
     };
+
     assert_eq!(with(|api| api.complete = false), [] as [&str; 0]);
     assert_eq!(with(|api| api.capabilities.imports = None), [] as [&str; 0]);
+
     let terminating = |api: &mut Store| {
         api.edit("Namespace demo", |namespace| {
             namespace["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
@@ -301,6 +321,7 @@ fn deleted_import_is_recreated_after_it_is_gone() {
     api.edit(IMPORT, |import| {
         import["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z")
     });
+
     api.edit(DERIVED, |service| {
         service["spec"]["type"] = json!("ClusterIP")
     });
@@ -309,6 +330,7 @@ fn deleted_import_is_recreated_after_it_is_gone() {
         [] as [&str; 0],
         "objects that it owns are not written either"
     );
+
     api.delete(IMPORT);
     api.reconcile(&input);
     assert!(api.get(DERIVED).is_some());
@@ -326,13 +348,16 @@ fn cached_catalog_changes_only_the_gateways_of_existing_objects() {
         let (input, _) = setup(&format!("{{kind: Federation, {cached}}}"));
         assert_eq!(next_actions(&input, &api), [] as [&str; 0], "{cached}");
     }
+
     let (before, _) = setup(&ECHO.replace("kind: Federation", "kind: Federation\ncached: true"));
     assert_eq!(next_actions(&before, &api), [] as [&str; 0]);
+
     let moved = Input {
         gateways: ["10.9.0.7".parse().unwrap()].into(),
         ..before
     };
     assert_eq!(next_actions(&moved, &api), [DERIVED_SLICE]);
+
     // Missing objects are created.
     let (input, mut empty) =
         setup(&ECHO.replace("kind: Federation", "kind: Federation\ncached: true"));

@@ -53,9 +53,11 @@ impl PortRange {
         usize::from(self.last.get() - self.first.get()) + 1
     }
 
-    /// Every port once, starting at offset `start` (modulo the length) and wrapping around at the end.
+    /// Every port once, starting at offset `start` (modulo the length) and wrapping around at the
+    /// end.
     pub(super) fn iter_from(&self, start: u64) -> impl Iterator<Item = NonZeroU16> + use<> {
-        let (first, last) = (self.first.get(), self.last.get());
+        let first = self.first.get();
+        let last = self.last.get();
         let len = u64::from(last - first) + 1;
         let start = first.saturating_add(u16::try_from(start % len).unwrap_or_default());
         (start..=last)

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 /// The current version of the format.
 const VERSION: u32 = 1;
 
-/// The content of the file: `{"version": 1, "ports": {"demo/echo:80": 16004}}`. A newer version is rejected, because a
-/// partial reading could move ports.
+/// The content of the file: `{"version": 1, "ports": {"demo/echo:80": 16004}}`. A newer version is
+/// rejected, because a partial reading could move ports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Raw")]
 pub struct SavedPorts {

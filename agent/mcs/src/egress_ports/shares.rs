@@ -1,4 +1,5 @@
-//! Divides a port range that is too small: equally between the exporting clusters, and then between the namespaces of each.
+//! Divides a port range that is too small: equally between the exporting clusters, and then between
+//! the namespaces of each.
 //!
 //! What an owner does not need goes to the others. So only the largest owners lack or lose ports.
 
@@ -29,11 +30,14 @@ pub(super) fn excess(
     if wanted.len() <= capacity {
         return BTreeSet::new();
     }
+
     let mut exported: BTreeMap<&ClusterId, usize> = BTreeMap::new();
     for (cluster, export) in view.exports.values().flat_map(|exporters| exporters.iter()) {
         *exported.entry(cluster).or_default() += export.ports.len();
     }
-    // The smallest exporter owns a port. So a cluster cannot harm a service by exporting it too, or by adding ports to it.
+
+    // The smallest exporter owns a port. So a cluster cannot harm a service by exporting it too, or
+    // by adding ports to it.
     let owner = |id: &ServicePortId| {
         let exporters = view.exports.get(&id.service)?.iter();
         let with_port =
@@ -42,18 +46,21 @@ pub(super) fn excess(
             .map(|(cluster, _)| cluster)
             .min_by_key(|cluster| exported.get(cluster))
     };
+
     let claim = |id| Claim {
         turn: 0,
         is_new: !assigned.contains_key(id),
         id,
         cluster: owner(id),
     };
+
     let mut claims: Vec<Claim<'_>> = wanted.iter().map(claim).collect();
     claims.sort_unstable();
     take_turns(&mut claims, |claim| {
         (claim.cluster, &claim.id.service.namespace)
     });
     take_turns(&mut claims, |claim| claim.cluster);
+
     claims
         .into_iter()
         .skip(capacity)

@@ -24,9 +24,11 @@ fn port_range_is_parsed_and_checked() {
     assert_eq!(PortRange::default().len(), 9_000);
     assert_eq!(range("1-65535").len(), 65_535);
     assert_eq!(range("7-7").len(), 1);
+
     for wrong in ["", "16000", "0-7", "7-0", "8-7", "1-65536", "a-b", "1-2-3"] {
         assert!(wrong.parse::<PortRange>().is_err(), "{wrong}");
     }
+
     let wrong = "8-7".parse::<PortRange>().unwrap_err().to_string();
     assert_eq!(wrong, "the last port, 7, is lower than the first, 8");
 }
@@ -61,12 +63,15 @@ fn port_stays_as_long_as_its_import() {
 fn most_ports_survive_loss_of_saved_file() {
     let mut one = EgressPorts::new(PortRange::default());
     one.assign(service_ports(300), &FederationView::default());
+
     let mut other = EgressPorts::new(PortRange::default());
     other.assign(
         service_ports(300).split_off(100),
         &FederationView::default(),
     );
-    let (one, other) = (one.ports(), other.ports());
+
+    let one = one.ports();
+    let other = other.ports();
     let same = other.iter().filter(|(id, port)| one[*id] == **port).count();
     assert!(same > 190, "only {same} of 200 are the same");
 }
@@ -75,6 +80,7 @@ fn most_ports_survive_loss_of_saved_file() {
 fn full_range_reports_unassigned_ports() {
     let mut ports = EgressPorts::new(range("16000-16001"));
     assert_eq!(ports.exhausted(), None);
+
     ports.assign(service_ports(9), &FederationView::default());
     assert_eq!(ports.ports().len(), 2);
     assert_eq!(
@@ -83,6 +89,7 @@ fn full_range_reports_unassigned_ports() {
          demo/s2:80, demo/s3:80, demo/s4:80, demo/s5:80, demo/s6:80 and others; pods without a proxy cannot reach them: \
          enlarge the range"
     );
+
     let before = ports.ports();
     ports.assign(
         before.keys().take(1).cloned().chain([id("demo/late:80")]),
@@ -102,10 +109,12 @@ fn adopt_takes_free_ports_in_range_once() {
         (id("demo/c:80"), port(30_000)),
         (id("demo/a:80"), port(16_002)),
     ]);
+
     assert_eq!(
         *ports.ports(),
         BTreeMap::from([(id("demo/a:80"), port(16_001))])
     );
+
     ports.assign(
         [id("demo/a:80"), id("demo/b:80")],
         &FederationView::default(),
@@ -120,11 +129,13 @@ fn saved_ports_are_restored_and_newer_versions_rejected() {
         [id("demo/a:80"), id("demo/b:443")],
         &FederationView::default(),
     );
+
     let text = serde_json::to_string(&ports.save()).unwrap();
     assert!(
         text.starts_with("{\"version\":1,\"ports\":{\"demo/a:80\":160"),
         "{text}"
     );
+
     let saved: SavedPorts = serde_json::from_str(&text).unwrap();
     let restored = EgressPorts::restore(range("16000-16009"), saved.clone());
     assert_eq!(restored.ports(), ports.ports());
@@ -133,6 +144,7 @@ fn saved_ports_are_restored_and_newer_versions_rejected() {
             .ports()
             .is_empty()
     );
+
     let later = serde_json::from_str::<SavedPorts>(&text.replace("\"version\":1", "\"version\":2"))
         .unwrap_err();
     assert!(
@@ -141,11 +153,13 @@ fn saved_ports_are_restored_and_newer_versions_rejected() {
             .starts_with("unsupported version 2; this agent supports version 1"),
         "{later}"
     );
+
     let duplicate = r#"{"version":1,"ports":{"demo/a:80":16001,"demo/b:80":16001}}"#;
     let restored = EgressPorts::restore(
         range("16000-16009"),
         serde_json::from_str(duplicate).unwrap(),
     );
+
     assert_eq!(
         restored.ports().len(),
         1,
@@ -163,6 +177,7 @@ exports:
 kind: Namespace
 metadata: {name: demo}
 ";
+
     let (input, mut api) = crate::tests::fixture::setup(yaml);
     api.reconcile(&input);
     assert_eq!(ports_in_use(&api.observe()), *input.listen_ports);
@@ -171,7 +186,9 @@ metadata: {name: demo}
 
 /// A view with an export of the ports 1 to `count` for each entry, and all imported ports.
 fn exported(exports: &[(&str, String, u16)]) -> (FederationView, BTreeSet<ServicePortId>) {
-    let (mut view, mut wanted) = (FederationView::default(), BTreeSet::new());
+    let mut view = FederationView::default();
+
+    let mut wanted = BTreeSet::new();
     for (cluster, service, count) in exports {
         let mut export = testing::export(cluster, service);
         let numbers = (1..=*count).filter_map(NonZeroU16::new);
@@ -181,6 +198,7 @@ fn exported(exports: &[(&str, String, u16)]) -> (FederationView, BTreeSet<Servic
                 ..export.ports[0].clone()
             })
             .collect();
+
         wanted.extend(
             export
                 .ports
@@ -189,6 +207,7 @@ fn exported(exports: &[(&str, String, u16)]) -> (FederationView, BTreeSet<Servic
         );
         view.upsert(Item::Export(export.into()));
     }
+
     (view, wanted)
 }
 
@@ -203,15 +222,18 @@ fn large_exporter_leaves_ports_to_other_clusters_and_namespaces() {
             assert!(!ports.assign(wanted, &view), "the result is stable");
             ports.ports()
         };
+
         let mut exports = vec![("east", "shop/old".to_owned(), 20)];
         let first = assign(&exports);
         exports.extend((0..40).map(|number| ("west", service(number), 128)));
         exports.push(("west", "shop/old".to_owned(), 128));
         assert_eq!(assign(&exports).len(), 100);
+
         exports.extend([
             ("east", "shop/new".to_owned(), 20),
             ("west", "team/new".to_owned(), 1),
         ]);
+
         let last = assign(&exports);
         assert!(
             first.iter().all(|(id, port)| last.get(id) == Some(port)),

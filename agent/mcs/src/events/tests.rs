@@ -27,6 +27,7 @@ fn describe(before: &[Condition], after: &[Condition]) -> Vec<String> {
 fn condition_changes_cause_one_event_each() {
     use ConditionKind::{Conflict, Ready, Valid};
     use ConditionStatus::{False, True};
+
     let valid = condition(Valid, True, "Valid");
     let no_service = condition(Valid, False, "NoService");
     let wrong_type = condition(Valid, False, "InvalidServiceType");
@@ -36,6 +37,7 @@ fn condition_changes_cause_one_event_each() {
     let no_conflicts = condition(Conflict, False, "NoConflicts");
     let ports = condition(Conflict, True, "PortConflict");
     let more = condition(Conflict, True, "PortConflict,TypeConflict");
+
     let cases: [(&[&Condition], &[&Condition], &[&str]); 11] = [
         (&[], &[&valid, &pending], &[]),
         (
@@ -69,6 +71,7 @@ fn condition_changes_cause_one_event_each() {
         (&[&ports], &[&more], &["Warning Conflict: why"]),
         (&[&more], &[&no_conflicts], &["Normal NoConflicts: why"]),
     ];
+
     for (before, after, expected) in cases {
         let owned = |list: &[&Condition]| list.iter().copied().cloned().collect::<Vec<_>>();
         assert_eq!(

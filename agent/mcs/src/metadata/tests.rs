@@ -10,6 +10,7 @@ fn map(entries: &[(&str, &str)]) -> BTreeMap<String, String> {
 #[test]
 fn metadata_is_validated_as_in_kubernetes() {
     let long = |len: usize| "x".repeat(len);
+
     // Key, value, and whether they are valid as label and as annotation.
     let cases: [(&str, &str, bool, bool); 24] = [
         ("team", "a", true, true),
@@ -37,6 +38,7 @@ fn metadata_is_validated_as_in_kubernetes() {
         ("isthmus.dev/content", "a", false, false),
         ("isthmus.dev.example.com/content", "a", true, true),
     ];
+
     for (key, value, label, annotation) in cases {
         let given = map(&[(key, value)]);
         assert_eq!(
@@ -44,6 +46,7 @@ fn metadata_is_validated_as_in_kubernetes() {
             usize::from(label),
             "label {key:?}: {value:?}"
         );
+
         assert_eq!(
             importable_annotations(&given).len(),
             usize::from(annotation),
@@ -58,11 +61,13 @@ fn import_annotations_leave_space_for_other_controllers() {
     let exported: BTreeMap<String, String> = (0..256)
         .map(|number| (format!("a{number:03}"), value.clone()))
         .collect();
+
     let imported = importable_annotations(&exported);
     let size: usize = imported
         .iter()
         .map(|(key, value)| key.len() + value.len())
         .sum();
+
     assert!(
         size <= MAX_ANNOTATIONS && size > MAX_ANNOTATIONS - 5_000,
         "{size}"

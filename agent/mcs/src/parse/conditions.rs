@@ -29,6 +29,7 @@ fn condition(kind: ConditionKind, given: &crd::Condition) -> Option<ObservedCond
         "Unknown" => ConditionStatus::Unknown,
         _ => return None,
     };
+
     Some(ObservedCondition {
         condition: Condition {
             kind,

@@ -32,22 +32,26 @@ fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
         namespace: name.namespace.clone(),
         name: service,
     };
+
     let spec = object.spec.as_ref()?;
     let has_name = names::derived_name(&import) == *name
         || names::readable_name(&import).as_ref() == Some(name);
     let is_derived = has_name && spec.ip_family_policy.as_deref() == Some("PreferDualStack");
     let kind = kind(spec)?;
+
     let mut ports: Vec<ServicePort> = spec
         .ports
         .iter()
         .flatten()
         .map(port)
         .collect::<Option<_>>()?;
+
     ports.sort_by_key(|port| (port.port, port.protocol));
     let status = object
         .status
         .as_ref()
         .and_then(|status| status.load_balancer.as_ref());
+
     let ingress = status.and_then(|status| status.ingress.as_ref());
     is_derived.then(|| DerivedContent {
         import,
@@ -90,6 +94,7 @@ fn session_affinity(spec: &ServiceSpec) -> SessionAffinity {
         .session_affinity_config
         .as_ref()
         .and_then(|config| config.client_ip.as_ref());
+
     let seconds = config.and_then(|config| u32::try_from(config.timeout_seconds?).ok());
     match (spec.session_affinity.as_deref(), seconds) {
         (Some("ClientIP"), Some(timeout_seconds)) => SessionAffinity::ClientIp { timeout_seconds },

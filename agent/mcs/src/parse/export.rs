@@ -18,11 +18,13 @@ pub fn export(
         .status
         .known()
         .and_then(|status| status.conditions.as_ref());
+
     let kinds = [
         ConditionKind::Valid,
         ConditionKind::Ready,
         ConditionKind::Conflict,
     ];
+
     let observed = conditions::conditions(given, &kinds);
     let export = meta::observed_object(
         &object.metadata,

@@ -21,6 +21,7 @@ pub fn import(object: &ServiceImport) -> Option<(ServiceId, Arc<ObservedObject<O
         spec: object.spec.known().and_then(|spec| content(object, spec)),
         status: object.status.known().and_then(status),
     };
+
     Some((
         id,
         meta::observed_object(
@@ -40,6 +41,7 @@ fn content(object: &ServiceImport, spec: &crd::ServiceImportSpec) -> Option<Impo
         kept.map(|(key, value)| (key.clone(), value.clone()))
             .collect()
     };
+
     Some(ImportContent {
         kind: match spec.type_.as_str() {
             "ClusterSetIP" => ExportKind::ClusterSetIp,
@@ -126,6 +128,7 @@ fn status(given: &crd::ServiceImportStatus) -> Option<ObservedImportStatus> {
         .iter()
         .flatten()
         .map(|c| c.cluster.parse().ok());
+
     Some(ObservedImportStatus {
         status: ImportStatus {
             clusters: clusters.collect::<Option<BTreeSet<_>>>()?,

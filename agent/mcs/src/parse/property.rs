@@ -17,6 +17,7 @@ pub fn property(object: &ClusterProperty) -> Option<(String, Arc<ObservedObject<
         .known()
         .map(|spec| &spec.value)
         .filter(|value| value.len() <= MAX_VALUE);
+
     let property = meta::observed_object(
         &object.metadata,
         (MANAGED_BY, MANAGED_BY_VALUE),

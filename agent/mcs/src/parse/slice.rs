@@ -90,11 +90,13 @@ fn port(given: &EndpointPort) -> Option<SlicePort> {
     })
 }
 
-/// `None` if the endpoint has fields that this controller does not write, such as `nodeName`, `targetRef` or hints.
+/// `None` if the endpoint has fields that this controller does not write, such as `nodeName`,
+/// `targetRef` or hints.
 fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
     let [address] = given.addresses.as_slice() else {
         return None;
     };
+
     let address = address.parse().ok()?;
     let conditions = given.conditions.as_ref();
     let has_other_fields = given.node_name.is_some()
@@ -104,6 +106,7 @@ fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
     if has_other_fields || IpFamily::of(address) != family {
         return None;
     }
+
     Some(SliceEndpoint {
         address,
         ready: conditions.and_then(|c| c.ready)?,

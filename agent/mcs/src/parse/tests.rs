@@ -16,11 +16,13 @@ fn with(base: &Value, pointer: &str, to: Value) -> Value {
     let mut value = base.clone();
     let (parent, leaf) = pointer.rsplit_once('/').unwrap();
     let map = value.pointer_mut(parent).unwrap().as_object_mut().unwrap();
+
     if to.is_null() {
         map.remove(leaf)
     } else {
         map.insert(leaf.to_owned(), to)
     };
+
     value
 }
 
@@ -57,16 +59,19 @@ fn import_is_parsed_without_reserved_metadata() {
         (observed.applied_hash.as_deref(), observed.generation),
         (Some("abc"), 3)
     );
+
     let content = observed.content.clone().unwrap();
     let spec = content.spec.unwrap();
     assert_eq!(
         spec.labels.into_iter().collect::<Vec<_>>(),
         [("team".to_owned(), "a".to_owned())]
     );
+
     assert_eq!(
         spec.annotations.into_iter().collect::<Vec<_>>(),
         [("note".to_owned(), "b".to_owned())]
     );
+
     let status = content.status.unwrap();
     assert_eq!(status.observed_generation, Some(3));
     assert!(status.last_transition_time.is_some());
@@ -84,11 +89,14 @@ fn unexpected_import_values_give_no_content() {
             .unwrap()
             .spec
     };
+
     let base = sample_import();
     assert!(spec(base.clone()).is_some());
+
     // Defaults and unknown fields are ignored.
     assert!(spec(with(&base, "/spec/fromTheFuture", json!({"a": 1}))).is_some());
     assert!(spec(with(&base, "/spec/internalTrafficPolicy", Value::Null)).is_some());
+
     let unexpected = [
         ("/spec", json!("of another schema")),
         ("/spec", Value::Null),
@@ -114,6 +122,7 @@ fn unexpected_import_values_give_no_content() {
         ),
         ("/spec/internalTrafficPolicy", json!("Nearby")),
     ];
+
     for (pointer, to) in unexpected {
         assert_eq!(
             spec(with(&base, pointer, to.clone())),
@@ -121,6 +130,7 @@ fn unexpected_import_values_give_no_content() {
             "{pointer}: {to}"
         );
     }
+
     let status = |value: Value| {
         parse::import(&read(value))
             .unwrap()
@@ -130,6 +140,7 @@ fn unexpected_import_values_give_no_content() {
             .unwrap()
             .status
     };
+
     let unexpected = [
         ("/status", Value::Null),
         ("/status", json!([])),
@@ -140,6 +151,7 @@ fn unexpected_import_values_give_no_content() {
             json!(["?", {"type": "Ready", "status": "Maybe"}]),
         ),
     ];
+
     for (pointer, to) in unexpected {
         assert_eq!(
             status(with(&base, pointer, to.clone())),
@@ -176,15 +188,19 @@ fn other_and_malformed_conditions_are_ignored() {
              "lastTransitionTime": "2026-01-01T00:00:00Z"},
         ]},
     });
+
     let (_, observed) = parse::export(&read(export)).unwrap();
     assert!(!observed.managed);
+
     let [valid, conflict] = &observed.content.clone().unwrap()[..] else {
         panic!("two conditions have known types")
     };
+
     assert_eq!(
         (valid.condition.status, valid.observed_generation),
         (ConditionStatus::True, Some(1))
     );
+
     assert_eq!(
         (
             conflict.last_transition_time.as_ref(),
@@ -209,10 +225,12 @@ fn derived_service_needs_its_name_and_label() {
                            {"name": "p80", "port": 80, "protocol": "TCP", "targetPort": 80}]},
         "status": {"loadBalancer": {"ingress": [{"ip": "240.240.0.1", "ipMode": "VIP"}]}},
     });
+
     let parsed = |value: Value| parse::derived(&read::<Service>(value)).unwrap().1;
     let good = parsed(base.clone());
     assert!(good.managed);
     assert_eq!(good.owner_uid.as_deref(), Some("u7"));
+
     let content = good.content.clone().unwrap();
     assert_eq!(content.import, import);
     assert_eq!(
@@ -224,6 +242,7 @@ fn derived_service_needs_its_name_and_label() {
         [80, 443]
     );
     assert_eq!(content.vips.len(), 1);
+
     for (pointer, to) in [
         ("/metadata/name", json!("other")),
         ("/metadata/labels", Value::Null),
@@ -238,11 +257,13 @@ fn derived_service_needs_its_name_and_label() {
             "{pointer}: {to}"
         );
     }
+
     let selector = parsed(with(&base, "/spec/selector", json!({"app": "x"})))
         .content
         .clone()
         .unwrap();
     assert!(selector.selector);
+
     for ingress in [
         json!([{"hostname": "x"}]),
         json!([{"ip": "240.240.0.1", "ipMode": "Proxy"}]),
@@ -267,20 +288,24 @@ fn slice_with_unexpected_fields_has_no_content() {
         "ports": [{"name": "", "port": 16_000, "protocol": "TCP"}],
         "endpoints": [{"addresses": ["10.0.0.1"], "conditions": {"ready": true}, "hostname": "h", "zone": "a"}],
     });
+
     let parsed = |value: Value| parse::slice(&read::<EndpointSlice>(value)).unwrap().1;
     let good = parsed(base.clone());
     assert!(good.managed);
+
     let content = good.content.clone().unwrap();
     assert!(matches!(content.role, SliceRole::Mcs { .. }));
     assert_eq!(
         content.ports[0].name, None,
         "the API server returns a missing name as an empty one"
     );
+
     assert!(
         parsed(with(&base, "/endpoints", Value::Null))
             .content
             .is_some()
     );
+
     let endpoint = |key: &str, to: Value| {
         with(
             &base,
@@ -288,6 +313,7 @@ fn slice_with_unexpected_fields_has_no_content() {
             json!([with(&base["endpoints"][0], key, to)]),
         )
     };
+
     for unexpected in [
         with(&base, "/addressType", json!("FQDN")),
         with(&base, "/addressType", json!("IPv6")),
@@ -306,6 +332,7 @@ fn slice_with_unexpected_fields_has_no_content() {
     ] {
         assert_eq!(parsed(unexpected.clone()).content, None, "{unexpected}");
     }
+
     assert!(!parsed(with(&base, "/metadata/labels", Value::Null)).managed);
 }
 

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use crate::content::{Condition, ConditionStatus};
 
-/// `before` is the previous status with its transition time, which is kept while the status stays the same.
+/// `before` is the previous status with its transition time, which is kept while the status stays
+/// the same.
 pub(super) fn condition(
     condition: &Condition,
     generation: i64,
@@ -15,6 +16,7 @@ pub(super) fn condition(
     let time = before
         .filter(|(status, _)| *status == condition.status)
         .map_or(now, |(_, time)| time);
+
     json!({
         "type": condition.kind.as_str(),
         "status": condition.status.as_str(),

@@ -28,12 +28,13 @@ pub(super) fn body(
     )
 }
 
-/// `ipFamilies` is left to Kubernetes: a single-stack cluster would reject both families. kube-proxy forwards each VIP
-/// by the VIP's own family.
+/// `ipFamilies` is left to Kubernetes: a single-stack cluster would reject both families.
+/// kube-proxy forwards each VIP by the VIP's own family.
 fn spec(content: &DerivedContent) -> Value {
     let mut labels =
         json!({ MANAGED_BY: MANAGED_BY_VALUE, MCS_SERVICE_NAME: content.import.name.as_str() });
     put(&mut labels, DIRECT, content.is_direct.then_some("true"));
+
     let mut spec = match content.kind {
         DerivedKind::ClusterIp => json!({ "type": "ClusterIP" }),
         DerivedKind::Headless => json!({ "type": "ClusterIP", "clusterIP": "None" }),
@@ -41,16 +42,20 @@ fn spec(content: &DerivedContent) -> Value {
             json!({ "type": "LoadBalancer", "loadBalancerClass": VIP_CLASS, "allocateLoadBalancerNodePorts": false })
         }
     };
-    // Otherwise, the CNI would see the node as the client of a VIP. If kube-proxy does not know the pod network, it drops such connections.
+
+    // Otherwise, the CNI would see the node as the client of a VIP. If kube-proxy does not know the
+    // pod network, it drops such connections.
     if content.kind == DerivedKind::LoadBalancer && content.is_direct {
         put(&mut spec, "externalTrafficPolicy", Some("Local"));
     }
+
     put(&mut spec, "ipFamilyPolicy", Some("PreferDualStack"));
     put(
         &mut spec,
         "ports",
         Some(Vec::from_iter(content.ports.iter().map(import::port))),
     );
+
     if let SessionAffinity::ClientIp { timeout_seconds } = content.session_affinity {
         put(&mut spec, "sessionAffinity", Some("ClientIP"));
         put(
@@ -59,6 +64,7 @@ fn spec(content: &DerivedContent) -> Value {
             Some(json!({ "clientIP": { "timeoutSeconds": timeout_seconds } })),
         );
     }
+
     json!({ "metadata": { "labels": labels }, "spec": spec })
 }
 
@@ -67,6 +73,7 @@ pub(super) fn status(name: &ObjectName, content: &DerivedContent) -> Value {
         .vips
         .iter()
         .map(|vip| json!({ "ip": vip.to_string(), "ipMode": "VIP" }));
+
     json!({
         "apiVersion": "v1",
         "kind": "Service",

@@ -18,12 +18,14 @@ pub(super) fn status(
     let generation = existing
         .map(|existing| existing.generation)
         .unwrap_or_default();
+
     let render = |condition: &Condition| {
         let observed = existing.and_then(|existing| existing.content.as_ref());
         let before = observed
             .into_iter()
             .flatten()
             .find(|before| before.condition.kind == condition.kind);
+
         let before = before.and_then(|before| {
             Some((
                 before.condition.status,
@@ -32,6 +34,7 @@ pub(super) fn status(
         });
         conditions::condition(condition, generation, before, now)
     };
+
     json!({
         "apiVersion": mcs_version(version),
         "kind": "ServiceExport",

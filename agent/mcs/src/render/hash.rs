@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-/// The first 16 hex digits of the SHA-256 of `value` as JSON with sorted keys. It must be the same in all versions of
-/// the agent: otherwise an upgrade would write every object.
+/// The first 16 hex digits of the SHA-256 of `value` as JSON with sorted keys. It must be the same
+/// in all versions of the agent: otherwise an upgrade would write every object.
 pub(super) fn hash(value: &Value) -> String {
     let mut text = String::new();
     write_canonical(value, &mut text);
@@ -56,8 +56,11 @@ mod tests {
         let other: Value =
             serde_json::from_str(r#"{"e":true,"a":[1,{"d":null,"b":"c"}]}"#).unwrap();
         assert_eq!(hash(&one), hash(&other));
-        // Must not change: during an upgrade, agents of different versions write to the same cluster.
+
+        // Must not change: during an upgrade, agents of different versions write to the same
+        // cluster.
         assert_eq!(hash(&one), "e23e694e0c59c7d6");
+
         for different in [
             json!({"a": [1]}),
             json!({"a": ["1"]}),

@@ -31,10 +31,12 @@ pub(super) fn body(
         metadata_and_spec(content),
         name,
     );
+
     if let Some(spec) = body.get_mut("spec").and_then(Value::as_object_mut) {
         for field in lacks {
             spec.remove(field.as_str());
         }
+
         let set_by_other =
             existing.is_some_and(|existing| has_other_distribution(content, existing));
         if content.traffic_distribution.is_none() && set_by_other {
@@ -44,10 +46,12 @@ pub(super) fn body(
             );
         }
     }
+
     body
 }
 
-/// Whether another field manager set a traffic distribution. Leaving the field out would not remove it.
+/// Whether another field manager set a traffic distribution. Leaving the field out would not remove
+/// it.
 fn has_other_distribution(
     content: &ImportContent,
     existing: &ObservedObject<ObservedImport>,
@@ -63,10 +67,12 @@ fn has_other_distribution(
 fn metadata_and_spec(content: &ImportContent) -> Value {
     let mut labels = json!(content.labels);
     put(&mut labels, MANAGED_BY, Some(MANAGED_BY_VALUE));
+
     let (affinity, timeout) = match content.session_affinity {
         SessionAffinity::None => ("None", None),
         SessionAffinity::ClientIp { timeout_seconds } => ("ClientIP", Some(timeout_seconds)),
     };
+
     let mut spec = json!({
         "type": match content.kind {
             ExportKind::ClusterSetIp => "ClusterSetIP",
@@ -79,20 +85,25 @@ fn metadata_and_spec(content: &ImportContent) -> Value {
             InternalTrafficPolicy::Local => "Local",
         },
     });
+
     let timeout = timeout.map(|seconds| json!({ "clientIP": { "timeoutSeconds": seconds } }));
     put(&mut spec, "sessionAffinityConfig", timeout);
+
     let families: Vec<&str> = content
         .families
         .iter()
         .map(|family| family.as_str())
         .collect();
+
     put(
         &mut spec,
         "ipFamilies",
         Some(families).filter(|families| !families.is_empty()),
     );
+
     let ips: Vec<String> = content.ips.iter().map(ToString::to_string).collect();
     put(&mut spec, "ips", Some(ips).filter(|ips| !ips.is_empty()));
+
     put(
         &mut spec,
         "trafficDistribution",
@@ -127,6 +138,7 @@ pub(super) fn status(
             before.last_transition_time.as_ref()?,
         ))
     });
+
     let generation = existing
         .map(|existing| existing.generation)
         .unwrap_or_default();
@@ -134,10 +146,12 @@ pub(super) fn status(
         "clusters": status.clusters.iter().map(|id| json!({ "cluster": id.as_str() })).collect::<Vec<_>>(),
         "conditions": [conditions::condition(&status.ready, generation, before, now)],
     });
+
     let slices = status
         .slices_present
         .map(|present| if present { "Present" } else { "Absent" });
     put(&mut body, "endpointSliceObjects", slices);
+
     json!({
         "apiVersion": mcs_version(version),
         "kind": "ServiceImport",

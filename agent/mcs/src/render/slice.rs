@@ -41,6 +41,7 @@ fn labels_and_endpoints(content: &SliceContent) -> Value {
             PROXY_NAME: MANAGED_BY_VALUE,
         }),
     };
+
     json!({
         "metadata": { "labels": labels },
         "addressType": content.family.as_str(),
@@ -66,6 +67,7 @@ fn endpoint(endpoint: &SliceEndpoint) -> Value {
         "conditions": { "ready": endpoint.ready },
     });
     put(&mut body, "hostname", endpoint.hostname.clone());
+
     put(
         &mut body,
         "zone",

@@ -3,8 +3,8 @@ use serde_json::json;
 
 use super::*;
 use crate::content::{Condition, ConditionKind, ConditionStatus};
+use crate::testing::Store;
 use crate::tests::fixture::setup;
-use crate::tests::store::Store;
 use crate::{ObservedObjects, desired_objects, diff};
 
 const ECHO: &str = "
@@ -36,17 +36,20 @@ fn transition_time_changes_only_with_the_status() {
         reason: "New".into(),
         message: "new".into(),
     };
+
     let conditions = vec![
         condition(ConditionKind::Valid, ConditionStatus::True),
         condition(ConditionKind::Ready, ConditionStatus::True),
         condition(ConditionKind::Conflict, ConditionStatus::False),
     ];
+
     let action = Action::ApplyExportStatus {
         id: "demo/echo".parse().unwrap(),
         conditions,
     };
     let patch = render(&action, &api.observe(), &now()).unwrap();
     assert!(patch.status);
+
     let times: Vec<_> = patch.body["status"]["conditions"]
         .as_array()
         .unwrap()
@@ -62,6 +65,7 @@ fn transition_time_changes_only_with_the_status() {
             condition["lastTransitionTime"].as_str().unwrap().to_owned()
         })
         .collect();
+
     assert_eq!(
         times,
         [
@@ -76,6 +80,7 @@ fn transition_time_changes_only_with_the_status() {
 fn bodies_have_the_served_api_version() {
     let (input, mut api) = setup(ECHO);
     api.capabilities.imports = Some(McsVersion::V1Alpha1);
+
     let observed = api.observe();
     let actions = diff(&desired_objects(&input, &observed), &observed);
     let patch = render(&actions[0], &observed, &now()).unwrap();
@@ -84,6 +89,7 @@ fn bodies_have_the_served_api_version() {
         render(&actions[0], &ObservedObjects::default(), &now()),
         None
     );
+
     let deletion = Action::Delete {
         object: Object::Property("p".to_owned()),
         uid: "u".to_owned(),
@@ -94,15 +100,18 @@ fn bodies_have_the_served_api_version() {
 #[test]
 fn status_body_contains_only_the_status() {
     let (input, mut api) = setup(ECHO);
+
     for _ in 0..3 {
         let observed = api.observe();
         let actions = diff(&desired_objects(&input, &observed), &observed);
+
         for patch in actions
             .iter()
             .filter_map(|action| render(action, &observed, &now()))
         {
             let keys: Vec<&String> = patch.body.as_object().unwrap().keys().collect();
             let meta: Vec<&String> = patch.body["metadata"].as_object().unwrap().keys().collect();
+
             if patch.status {
                 assert_eq!(keys, ["apiVersion", "kind", "metadata", "status"]);
                 assert_eq!(meta, ["name", "namespace"]);
@@ -117,6 +126,7 @@ fn status_body_contains_only_the_status() {
                 );
             }
         }
+
         api.apply_actions(&actions, &observed, "2026-01-02T03:04:05Z");
     }
 }
@@ -131,20 +141,24 @@ fn content_hash_does_not_depend_on_the_api_version() {
             .unwrap()
             .to_owned()
     };
+
     api.reconcile(&input);
     let before = hash(&api);
+
     let import = desired_objects(&input, &api.observe())
         .imports
         .into_values()
         .next()
         .unwrap();
     assert_eq!(before, import_hash(&import.content));
+
     api.capabilities.imports = Some(McsVersion::V1Alpha1);
     assert_eq!(
         api.reconcile(&input),
         0,
         "another API version causes no write"
     );
+
     api.edit("ServiceImport demo/echo", |import| {
         import["spec"]["ips"] = json!([])
     });

@@ -9,9 +9,9 @@ use federation_model::export::Protocol;
 use serde_json::{Value, json};
 
 use super::fixture::setup;
-use super::store::Store;
 use crate::absent_pods::KEEP;
 use crate::egress_ports::ports_in_use;
+use crate::testing::Store;
 use crate::{AbsentPods, Action, Freshness, Input, Object, desired_objects, diff};
 
 const READABLE: &str = "Service demo/echo-clusterset";
@@ -34,6 +34,7 @@ fn assign_cluster_ip(input: &mut Input, local_path: LocalPath) {
         only_family: None,
         withheld: None,
     };
+
     Arc::make_mut(&mut input.plan)
         .pod_access
         .services
@@ -60,6 +61,7 @@ fn new_import_gets_a_readable_name_and_is_ready_with_its_cluster_ip() {
         ),
         "echo-clusterset"
     );
+
     assert_eq!(
         field(
             &store,
@@ -68,12 +70,14 @@ fn new_import_gets_a_readable_name_and_is_ready_with_its_cluster_ip() {
         ),
         "Pending"
     );
+
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
     assert_eq!(
         field(&store, "ServiceImport demo/echo", "/spec/ips"),
         json!(["10.96.0.9"])
     );
+
     assert_eq!(
         field(
             &store,
@@ -93,6 +97,7 @@ fn import_with_session_affinity_never_lists_its_vip() {
         field(&store, "ServiceImport demo/echo", "/spec/ips/0"),
         Value::Null
     );
+
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
     assert_eq!(
@@ -107,6 +112,7 @@ fn service_of_a_user_keeps_the_readable_name() {
     store.put(
         json!({"kind": "Service", "metadata": {"namespace": "demo", "name": "echo-clusterset"}, "spec": {}}),
     );
+
     let before = field(&store, READABLE, "");
     store.reconcile(&input);
     assert_eq!(
@@ -124,6 +130,7 @@ fn existing_import_keeps_its_service_and_loses_its_vip_only_on_request() {
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
     let uid = field(&store, HASHED, "/metadata/uid");
+
     for (keep_vips, expected) in [
         (true, "LoadBalancer"),
         (false, "ClusterIP"),
@@ -138,6 +145,7 @@ fn existing_import_keeps_its_service_and_loses_its_vip_only_on_request() {
             ),
             (expected.into(), &uid)
         );
+
         assert_eq!(
             field(&store, "ServiceImport demo/echo", "/spec/ips"),
             json!(["10.96.0.9"])
@@ -150,12 +158,14 @@ fn existing_import_keeps_its_service_and_loses_its_vip_only_on_request() {
 fn isolated_import_over_the_limit_takes_no_node_port() {
     let (mut input, mut store) = cluster("age: 1", AddressMode::Vip);
     assign_cluster_ip(&mut input, LocalPath::Direct);
+
     for (withheld, expected) in [(None, "LoadBalancer"), (Some(Withheld::Vips), "ClusterIP")] {
         Arc::make_mut(&mut input.plan)
             .pod_access
             .services
             .values_mut()
             .for_each(|it| it.withheld = withheld);
+
         store.reconcile(&input);
         assert_eq!(field(&store, HASHED, "/spec/type"), expected);
         assert_eq!(
@@ -177,24 +187,27 @@ fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
             exports.join(", ")
         ))
     };
+
     let headless = "demo/db, headless: true";
     let (input, mut store) = with(&[headless, "demo/pod-db-1-0123456789ab"]);
     store.reconcile(&input);
-    let (mut absent, observed, start) = (
-        AbsentPods::default(),
-        store.observe(),
-        Duration::from_secs(7),
-    );
+
+    let mut absent = AbsentPods::default();
+    let observed = store.observe();
+    let start = Duration::from_secs(7);
+
     let mut deletes_service = |exports: &[&str], now| {
         let desired = desired_objects(&with(exports).0, &observed);
         let mut actions = diff(&desired, &observed);
         absent.postpone_deletions(&mut actions, &desired, &observed, now);
+
         let objects: Vec<Object> = actions.iter().map(Action::object).collect();
         assert!(
             objects
                 .iter()
                 .any(|object| matches!(object, Object::Slice(_)))
         );
+
         let deletes = objects
             .iter()
             .any(|object| matches!(object, Object::Derived(_)));
@@ -204,13 +217,16 @@ fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
                 .any(|object| matches!(object, Object::Import(_))),
             deletes
         );
+
         (deletes, absent.next_deletion())
     };
+
     assert_eq!(deletes_service(&[], start), (true, None));
     assert_eq!(
         deletes_service(&[headless], start),
         (false, Some(start + KEEP))
     );
+
     assert_eq!(
         deletes_service(&[headless], start + KEEP / 2),
         (false, Some(start + KEEP))
@@ -224,8 +240,10 @@ fn service_follows_changes_of_the_session_affinity_and_of_the_type() {
     let (input, mut store) = cluster("affinity: 60", mode);
     store.reconcile(&input);
     assert_eq!(field(&store, READABLE, "/spec/sessionAffinity"), "ClientIP");
+
     store.reconcile(&cluster("age: 1", mode).0);
     assert_ne!(field(&store, READABLE, "/spec/sessionAffinity"), "ClientIP");
+
     let uid = field(&store, READABLE, "/metadata/uid");
     store.reconcile(&cluster("headless: true", mode).0);
     assert_eq!(field(&store, READABLE, "/spec/clusterIP"), "None");
@@ -240,17 +258,20 @@ fn service_follows_changes_of_the_session_affinity_and_of_the_type() {
 fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() {
     let (mut input, mut store) = cluster("age: 1", AddressMode::ClusterIp { keep_vips: true });
     assign_cluster_ip(&mut input, LocalPath::Direct);
+
     let port = |number| NonZeroU16::new(number).unwrap();
     let mut slices_with_pod = |served: &[u16]| {
         let ports = served
             .iter()
             .map(|number| ((port(*number), Protocol::Tcp), port(number + 8000)))
             .collect();
+
         let pod = DirectEndpoint {
             address: "10.1.0.1".parse().unwrap(),
             hostname: None,
             ports,
         };
+
         input.direct = Arc::new([("demo/echo".parse().unwrap(), [pod].into())].into());
         store.reconcile(&input);
         assert_eq!(
@@ -258,6 +279,7 @@ fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() 
             *input.listen_ports,
             "other replicas need all ports"
         );
+
         [SLICE.to_owned(), format!("{SLICE}-1")].map(|key| {
             json!([
                 field(&store, &key, "/endpoints/0/addresses/0"),
@@ -265,6 +287,7 @@ fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() 
             ])
         })
     };
+
     assert_eq!(
         slices_with_pod(&[80, 81]),
         [json!(["10.1.0.1", "p80"]), json!([null, null])]
@@ -281,28 +304,33 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
     store.reconcile(&input);
     Arc::make_mut(&mut input.catalog).freshness = Freshness::Cached;
     assign_cluster_ip(&mut input, LocalPath::Direct);
+
     let ports = [(
         (NonZeroU16::new(80).unwrap(), Protocol::Tcp),
         NonZeroU16::MAX,
     )]
     .into();
+
     let pod = DirectEndpoint {
         address: "10.1.0.1".parse().unwrap(),
         hostname: None,
         ports,
     };
+
     input.direct = Arc::new([("demo/echo".parse().unwrap(), [pod].into())].into());
     store.reconcile(&input);
     assert_eq!(
         field(&store, HASHED, "/metadata/labels/isthmus.dev~1direct"),
         "true"
     );
+
     assert_eq!(
         field(&store, HASHED, "/spec/externalTrafficPolicy"),
         "Local",
         "the VIP must not hide the client"
     );
     assert_eq!(field(&store, SLICE, "/ports/0/name"), "p81");
+
     input.direct = Arc::default();
     store.reconcile(&input);
     assert!(store.get(&format!("{SLICE}-1")).is_none());

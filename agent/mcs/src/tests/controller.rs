@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
-use super::store::Store;
 use crate::render::render;
+use crate::testing::Store;
 use crate::{
     Action, DesiredObjects, Input, ObservedObjects, desired_objects, diff, metadata, names,
 };
@@ -52,6 +52,7 @@ impl Store {
                 return round;
             }
         }
+
         panic!(
             "actions are left: {:#?}",
             self.reconcile_once(input, "2026-01-01T00:00:00Z").1
@@ -65,8 +66,10 @@ impl Store {
         now: &str,
     ) {
         let now = Time(now.parse().unwrap());
+
         for action in actions {
             let key = action.object().to_string();
+
             if let Some(patch) = render(action, observed, &now) {
                 validate(&patch.body);
                 self.apply(
@@ -79,11 +82,13 @@ impl Store {
                 let Action::Delete { uid, .. } = action else {
                     panic!("{action:?} has no body")
                 };
+
                 assert!(
                     self.get(&key)
                         .is_none_or(|live| live["metadata"]["uid"] == *uid),
                     "{key}"
                 );
+
                 self.delete(&key);
             }
         }
@@ -101,22 +106,26 @@ fn validate(body: &Value) {
             "{key}: {value}"
         );
     }
+
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let (ports, endpoints) = match body["kind"].as_str() {
         Some("Service") => (list(&body["spec"]["ports"]), vec![]),
         Some("EndpointSlice") => (list(&body["ports"]), list(&body["endpoints"])),
         _ => return,
     };
+
     let names: BTreeSet<&str> = ports
         .iter()
         .filter_map(|port| port["name"].as_str())
         .collect();
+
     assert_eq!(
         names.len(),
         ports.len(),
         "port names must be unique: {body}"
     );
     assert!(endpoints.len() <= 1_000, "{}", endpoints.len());
+
     for address in endpoints
         .iter()
         .flat_map(|endpoint| list(&endpoint["addresses"]))

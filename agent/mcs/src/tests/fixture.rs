@@ -16,8 +16,8 @@ use federation_model::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::store::Store;
 use crate::input::PublishState;
+use crate::testing::Store;
 use crate::{CatalogBuilder, EgressPorts, Input, PortRange};
 
 /// The document with `kind: Federation`.
@@ -101,7 +101,8 @@ pub(crate) struct EndpointSpec {
 /// The cluster of the controller.
 pub(crate) const HERE: &str = "east";
 
-/// The controller's input and the API server, from a document with `kind: Federation` and Kubernetes objects.
+/// The controller's input and the API server, from a document with `kind: Federation` and
+/// Kubernetes objects.
 pub(crate) fn setup(yaml: &str) -> (Input, Store) {
     let mut api = Store::default();
     let mut federation = Federation::default();
@@ -111,6 +112,7 @@ pub(crate) fn setup(yaml: &str) -> (Input, Store) {
             _ => api.put(document),
         }
     }
+
     (input(&federation), api)
 }
 
@@ -121,11 +123,13 @@ pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
         revision: Revision(7),
         ..FederationView::default()
     };
+
     let mut local = LocalView::default();
     let exporters = federation
         .exports
         .iter()
         .map(|export| export.cluster.clone());
+
     for id in exporters
         .chain([here.clone()])
         .chain(federation.expired.iter().cloned())
@@ -134,34 +138,41 @@ pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
         let cluster = cluster(&id, expired);
         view.clusters.insert(id, cluster);
     }
+
     for spec in &federation.exports {
         let export = export(spec);
         if spec.cluster == here && !spec.withdrawn {
             let own = LocalExport::new(export.clone());
             local.exports.insert(spec.service.clone(), Arc::new(own));
         }
+
         if !spec.not_sent {
             let exporters = view.exports.get_or_insert_with(&spec.service, Arc::default);
             Arc::make_mut(exporters).insert(spec.cluster.clone(), Arc::new(export));
         }
     }
+
     local.invalid = federation
         .invalid
         .iter()
         .map(|(id, text)| (id.clone(), invalid_export(text)))
         .collect();
+
     let with_vip = view
         .exports
         .keys()
         .filter(|id| !federation.without_vip.contains(*id))
         .cloned();
+
     view.vips = with_vip
         .zip(0..)
         .map(|(id, index)| (id, VipRanges::DEFAULT.nth(index).unwrap()))
         .collect();
+
     if federation.not_a_member {
         view.clusters.remove(&here);
     }
+
     (view, local)
 }
 
@@ -173,6 +184,7 @@ pub(crate) fn input(federation: &Federation) -> Input {
         .values()
         .flat_map(|exporters| exporters.values());
     let mut ports = EgressPorts::new(PortRange::default());
+
     ports.assign(
         all.flat_map(|export| {
             let forwarded = export
@@ -186,18 +198,22 @@ pub(crate) fn input(federation: &Federation) -> Input {
         }),
         &Default::default(),
     );
+
     if federation.unknown {
         view = FederationView::default();
     }
+
     let families = match federation.families.as_slice() {
         [] => vec![IpFamily::IPv4],
         given => given.to_vec(),
     };
+
     // Imports with session affinity list the address that Kubernetes assigns.
     let assigned = ServiceAccess {
         cluster_ips: vec!["10.96.0.9".parse().unwrap()],
         ..ServiceAccess::default()
     };
+
     let sticky = federation
         .exports
         .iter()
@@ -205,6 +221,7 @@ pub(crate) fn input(federation: &Federation) -> Input {
     let services = sticky
         .map(|export| (export.service.clone(), assigned.clone()))
         .collect();
+
     Input {
         plan: Arc::new(PlanConfig {
             trust_domain: "east.example".parse().unwrap(),
@@ -281,9 +298,10 @@ fn export(spec: &ExportSpec) -> Export {
             None => SessionAffinity::None,
             Some(timeout_seconds) => SessionAffinity::ClientIp { timeout_seconds },
         },
-        internal_traffic_policy: match spec.local {
-            false => InternalTrafficPolicy::Cluster,
-            true => InternalTrafficPolicy::Local,
+        internal_traffic_policy: if spec.local {
+            InternalTrafficPolicy::Local
+        } else {
+            InternalTrafficPolicy::Cluster
         },
         traffic_distribution: spec.distribution.clone(),
         ip_families: spec.families.clone(),
@@ -313,6 +331,7 @@ fn port(text: &str) -> ServicePort {
     let (name, rest) = text.split_once(':').unwrap();
     let (number, protocol) = rest.split_once('/').unwrap();
     let known = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
+
     ServicePort {
         name: (!name.is_empty()).then(|| name.parse().unwrap()),
         protocol: known

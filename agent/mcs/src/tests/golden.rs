@@ -1,5 +1,6 @@
-//! Golden files: a federation and an API server as YAML in, all writes of the controller out. To accept intended
-//! changes, run `INSTA_UPDATE=always cargo test -p agent-mcs golden` and review the diff.
+//! Golden files: a federation and an API server as YAML in, all writes of the controller out. To
+//! accept intended changes, run `INSTA_UPDATE=always cargo test -p agent-mcs golden` and review the
+//! diff.
 
 use std::fmt::Write;
 
@@ -13,20 +14,26 @@ fn writes(yaml: &str) -> String {
     let (input, mut api) = fixture::setup(yaml);
     let now: Time = Time("2026-01-02T03:04:05Z".parse().unwrap());
     let mut text = String::new();
+
     for round in 1.. {
         assert!(round < 8, "actions are left:\n{text}");
+
         let observed = api.observe();
         let desired = desired_objects(&input, &observed);
         let actions = diff(&desired, &observed);
+
         if round == 1 {
             for object in unmanaged_objects(&desired, &observed) {
                 let _ = writeln!(text, "unmanaged: {object}");
             }
         }
+
         if actions.is_empty() {
             break;
         }
+
         let _ = writeln!(text, "---------- round {round}");
+
         for action in &actions {
             match render::render(action, &observed, &now) {
                 None => {
@@ -38,6 +45,7 @@ fn writes(yaml: &str) -> String {
                     } else {
                         "apply"
                     };
+
                     let _ = writeln!(text, "{what} {}", patch.object);
                     let body = serde_saphyr::to_string(&patch.body).unwrap();
                     for line in body.lines() {
@@ -45,6 +53,7 @@ fn writes(yaml: &str) -> String {
                     }
                 }
             }
+
             if let Action::ApplyExportStatus { id, conditions } = action {
                 let existing = observed.exports[id].content.iter().flatten();
                 for event in export_events(existing.map(|observed| &observed.condition), conditions)
@@ -59,8 +68,10 @@ fn writes(yaml: &str) -> String {
                 }
             }
         }
+
         api.apply_actions(&actions, &observed, "2026-01-02T03:04:05Z");
     }
+
     text
 }
 

@@ -1,5 +1,5 @@
-//! Invariants: from any state, the API server reaches the desired one and needs no further writes; unmanaged objects
-//! are not touched; and the order of the input does not matter.
+//! Invariants: from any state, the API server reaches the desired one and needs no further writes;
+//! unmanaged objects are not touched; and the order of the input does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::fixture::{self, EndpointSpec, ExportSpec, Federation};
-use super::store::Store;
 use crate::names::{MANAGED_BY, MANAGED_BY_VALUE, SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE};
+use crate::testing::Store;
 use crate::{desired_objects, diff, unmanaged_objects};
 
 const CLUSTERS: [&str; 3] = ["east", "south", "west"];
@@ -41,12 +41,14 @@ fn export() -> impl Strategy<Value = ExportSpec> {
         prop::bool::weighted(0.3),
         btree_set(0..6usize, 0..4),
     );
+
     let flags = (
         any::<bool>(),
         option::of(5..7u32),
         any::<bool>(),
         option::of(Just("PreferClose".to_owned())),
     );
+
     let metadata = || {
         btree_map(
             prop::sample::select(&KEYS[..]),
@@ -54,9 +56,11 @@ fn export() -> impl Strategy<Value = ExportSpec> {
             0..3,
         )
     };
+
     let scope = option::weighted(0.2, btree_set(0..3usize, 0..3));
     let own = (prop::bool::weighted(0.2), prop::bool::weighted(0.2));
     let endpoints = vec((0..4u8, any::<bool>(), any::<bool>()), 0..4);
+
     (
         shape,
         flags,
@@ -72,6 +76,7 @@ fn export() -> impl Strategy<Value = ExportSpec> {
                         .map(|(key, value)| (key.to_owned(), value.to_owned()))
                         .collect()
                 };
+
                 let (not_ready, affinity, local, distribution) = flags;
                 ExportSpec {
                     cluster: CLUSTERS[cluster].parse().unwrap(),
@@ -126,20 +131,24 @@ fn federation() -> impl Strategy<Value = Federation> {
         vec![IpFamily::IPv6],
         vec![IpFamily::IPv6, IpFamily::IPv4],
     ]);
+
     let gateways = btree_set(
         prop::sample::select(&["10.9.0.1", "10.9.0.2", "fd00:9::1"][..]),
         0..3,
     );
+
     let flags = (
         prop::bool::weighted(0.1),
         prop::bool::weighted(0.1),
         prop::bool::weighted(0.2),
     );
+
     (exports, families, gateways, flags).prop_map(|(exports, families, gateways, flags)| {
         let services: BTreeSet<_> = exports
             .iter()
             .map(|export| export.service.clone())
             .collect();
+
         Federation {
             exports: unique(exports),
             families,
@@ -169,20 +178,25 @@ fn federation() -> impl Strategy<Value = Federation> {
 /// Drops duplicate exports of a service by one cluster, and duplicate port names and numbers.
 fn unique(exports: Vec<ExportSpec>) -> Vec<ExportSpec> {
     let mut seen = BTreeSet::new();
+
     let mut kept = Vec::new();
     for mut export in exports {
-        let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut numbers = BTreeSet::new();
         export.ports.retain(|port| {
             let (name, number) = port.split_once(':').unwrap();
             names.insert(name.to_owned()) && numbers.insert(number.to_owned())
         });
+
         if export.ports.len() > 1 {
             export.ports.retain(|port| !port.starts_with(':'));
         }
+
         if seen.insert((export.cluster.clone(), export.service.clone())) {
             kept.push(export);
         }
     }
+
     kept
 }
 
@@ -228,6 +242,7 @@ fn edit() -> impl Strategy<Value = (usize, Edit)> {
         prop::sample::select(FIELDS.map(|(field, _)| field).to_vec()).prop_map(Edit::Field),
         Just(Edit::AddPort),
     ];
+
     (any::<prop::sample::Index>(), kinds).prop_map(|(index, edit)| (index.index(1 << 16), edit))
 }
 
@@ -241,11 +256,14 @@ fn apply_edit(api: &mut Store, index: usize, edit: Edit) {
     let Some(key) = keys.get(index % keys.len().max(1)) else {
         return;
     };
+
     if let Edit::Remove = edit {
         return api.delete(key);
     }
+
     api.edit(key, |value| {
         let meta = &mut value["metadata"];
+
         match edit {
             Edit::Remove => {}
             Edit::SetDeletionTimestamp => meta["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"),
@@ -265,12 +283,14 @@ fn apply_edit(api: &mut Store, index: usize, edit: Edit) {
             Edit::Field(field) => {
                 let (_, to) = FIELDS.iter().find(|(name, _)| *name == field).unwrap();
                 let (parent, leaf) = field.rsplit_once('/').unwrap();
+
                 let applies = match field {
                     "/endpoints" => value["kind"] == "EndpointSlice",
                     "/spec/selector" => value["kind"] == "Service",
                     "/spec/value" => value["kind"] == "ClusterProperty",
                     _ => value["kind"] == "ServiceImport" || value["kind"] == "ServiceExport",
                 };
+
                 if let Some(map) = value.pointer_mut(parent).and_then(Value::as_object_mut)
                     && applies
                 {
@@ -287,16 +307,19 @@ fn api_server(federation: &Federation) -> Store {
     for name in ["demo", "other"] {
         api.put(json!({"kind": "Namespace", "metadata": {"name": name}}));
     }
+
     let own = federation
         .exports
         .iter()
         .filter(|export| export.cluster.as_str() == fixture::HERE);
+
     for export in own.filter(|export| !export.withdrawn) {
         let service = &export.service;
         let metadata =
             json!({"name": service.name.as_str(), "namespace": service.namespace.as_str()});
         api.put(json!({"kind": "ServiceExport", "metadata": metadata}));
     }
+
     api
 }
 
@@ -308,7 +331,8 @@ fn is_managed(value: &Value) -> bool {
     }
 }
 
-/// Objects that the controller must not write: unmanaged ones, apart from ServiceExports, and those being deleted.
+/// Objects that the controller must not write: unmanaged ones, apart from ServiceExports, and those
+/// being deleted.
 fn protected_objects(api: &Store) -> BTreeMap<String, Value> {
     let kept = api.objects.iter().filter(|(_, stored)| {
         let deleting = !stored["metadata"]["deletionTimestamp"].is_null();

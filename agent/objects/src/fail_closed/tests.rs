@@ -11,6 +11,7 @@ fn assert_replaced<K: Kind + Debug + PartialEq>(invalid: &Value, expected: &Valu
         |spec: &Value| json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": spec });
     let read = |object: &Value| decode::<K>(&Document::from_value(object).unwrap());
     assert!(read(&object(invalid)).is_err(), "{invalid}");
+
     let replacement = fail_closed(&K::RESOURCE, &object(invalid)).unwrap();
     assert_eq!(
         read(&replacement).unwrap(),
@@ -23,14 +24,13 @@ fn assert_replaced<K: Kind + Debug + PartialEq>(invalid: &Value, expected: &Valu
 fn unreadable_allow_rule_matches_nothing_and_unreadable_deny_condition_is_true() {
     let web = json!({ "matchLabels": { "app": "web" } });
     let to = |operation: Value| json!({ "to": [{ "operation": operation }] });
-    let (admin, typo) = (
-        to(json!({ "paths": ["/admin"] })),
-        to(json!({ "paths": ["/admin"], "method": ["GET"] })),
-    );
+    let typo = to(json!({ "paths": ["/admin"], "method": ["GET"] }));
+    let admin = to(json!({ "paths": ["/admin"] }));
     let deny = |rule: &Value| json!({ "action": "DENY", "rules": [rule] });
     let sources =
         json!([{ "source": { "namespaces": ["a"] } }, { "source": { "trustDomains": ["*.b"] } }]);
     let all = deny(&json!({}));
+
     for (invalid, expected) in [
         (
             json!({ "selector": web, "rules": [typo, admin] }),

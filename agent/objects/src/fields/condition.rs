@@ -34,7 +34,9 @@ impl Condition {
                 Some((path, pattern)) => (path, Some(Regex::new(&format!("^(?s:{pattern})$"))?)),
                 None => (positive, None),
             };
-            let (is_inverted, path) = (path.ends_with('!'), path.trim_end_matches([' ', '!']));
+            let is_inverted = path.ends_with('!');
+            let path = path.trim_end_matches([' ', '!']);
+
             Ok(Clause {
                 is_negated: positive != text,
                 path,
@@ -42,6 +44,7 @@ impl Condition {
                 pattern,
             })
         };
+
         text.split(" and ")
             .map(clause)
             .collect::<Result<_, _>>()
@@ -79,6 +82,7 @@ impl Clause {
                 .get(name)
                 .is_some_and(|field| items(field).iter().any(|item| self.matches(item, rest)));
         }
+
         self.pattern.as_ref().is_none_or(|pattern| match value {
             Value::String(text) => pattern.is_match(text) != self.is_inverted,
             other => pattern.is_match(&other.to_string()) != self.is_inverted,

@@ -58,6 +58,7 @@ impl Row {
             Status::Ignored => "has no effect",
             Status::Unsupported => NOT_SUPPORTED,
         };
+
         if self.text.is_empty() {
             effect.to_owned()
         } else {
@@ -88,6 +89,7 @@ impl Field {
                 Entry::See(message) => self.add_section(&path, message, sections)?,
             }
         }
+
         Ok(())
     }
 
@@ -101,7 +103,9 @@ impl Field {
 }
 
 fn parse(files: &[&'static str]) -> Result<BTreeMap<&'static str, Field>, String> {
-    let (mut sections, mut section) = (Sections::new(), "");
+    let mut sections = Sections::new();
+
+    let mut section = "";
     for line in files
         .iter()
         .copied()
@@ -115,18 +119,21 @@ fn parse(files: &[&'static str]) -> Result<BTreeMap<&'static str, Field>, String
             section = name;
             continue;
         }
+
         let (fields, entry) = parse_line(line).ok_or_else(|| format!("invalid row: {line}"))?;
         sections
             .entry(section)
             .or_default()
             .extend(paths(fields).map(|path| (path, entry.clone())));
     }
+
     let mut kinds = BTreeMap::new();
     for &name in sections.keys() {
         let mut spec = Field::default();
         spec.add_section(&[], name, &sections)?;
         kinds.insert(name, spec);
     }
+
     Ok(kinds)
 }
 
@@ -136,10 +143,12 @@ fn parse_line(line: &'static str) -> Option<(&'static str, Entry)> {
     if let Some(message) = status.strip_prefix("see ") {
         return Some((fields, Entry::See(message)));
     }
+
     let (status, condition) = match status.split_once(" if ") {
         Some((status, condition)) => (status, Condition::parse(condition).ok()?),
         None => (status, Condition::default()),
     };
+
     let status = match status {
         "same" => Status::Same,
         "differs" if !text.is_empty() => Status::Differs,
@@ -147,6 +156,7 @@ fn parse_line(line: &'static str) -> Option<(&'static str, Entry)> {
         "unsupported" => Status::Unsupported,
         _ => return None,
     };
+
     Some((
         fields,
         Entry::Row(Row {

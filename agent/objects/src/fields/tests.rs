@@ -10,10 +10,8 @@ use super::*;
 use crate::{Document, IstioGateway, Kind, PeerAuthentication, VirtualService, WorkloadGroup};
 
 fn resource<K: Kind>(spec: &Value) -> Value {
-    let (api_version, metadata) = (
-        K::RESOURCE.api_version("v1"),
-        json!({ "namespace": "shop", "name": "a" }),
-    );
+    let api_version = K::RESOURCE.api_version("v1");
+    let metadata = json!({ "namespace": "shop", "name": "a" });
     json!({ "apiVersion": api_version, "kind": K::RESOURCE.kind, "metadata": metadata, "spec": spec })
 }
 
@@ -32,18 +30,21 @@ fn statuses<K: Kind>(spec: &Value) -> Vec<String> {
 fn has_field<K: Kind>(path: &[&str]) -> bool {
     let nest = |value: Value, name: &&str| json!({ name.replace('*', "1"): value });
     let mut object = resource::<K>(&path.iter().rev().fold(Value::Null, nest));
+
     loop {
         let Err(Finding { field, message, .. }) =
             K::decode(&Document::from_value(&object).unwrap())
         else {
             return true;
         };
+
         if !["a list", "a sequence"]
             .iter()
             .any(|list| message == format!("invalid type: map, expected {list}"))
         {
             return !message.starts_with("unknown field");
         }
+
         let list = field
             .steps()
             .iter()
@@ -55,13 +56,17 @@ fn has_field<K: Kind>(path: &[&str]) -> bool {
     }
 }
 
-/// The fields that the decoder lacks although the table passes them on, or has although the table removes them.
+/// The fields that the decoder lacks although the table passes them on, or has although the table
+/// removes them.
 fn mismatches<K: Kind>() -> Vec<String> {
-    let (mut mismatches, mut open) = (Vec::new(), vec![(Vec::new(), &KINDS[K::RESOURCE.kind])]);
+    let mut mismatches = Vec::new();
+
+    let mut open = vec![(Vec::new(), &KINDS[K::RESOURCE.kind])];
     while let Some((path, field)) = open.pop() {
         if has_field::<K>(&path) == field.is_always_removed() {
             mismatches.push(format!("{} {}", K::RESOURCE.kind, path.join(".")));
         }
+
         open.extend(
             field
                 .fields
@@ -69,6 +74,7 @@ fn mismatches<K: Kind>() -> Vec<String> {
                 .map(|(name, field)| ([path.as_slice(), &[*name]].concat(), field)),
         );
     }
+
     mismatches
 }
 
@@ -88,6 +94,7 @@ fn decoders_have_exactly_the_fields_that_are_the_same_or_differ() {
         mismatches::<WorkloadEntry>(),
         mismatches::<WorkloadGroup>(),
     ];
+
     assert_eq!(all.concat(), [""; 0]);
 }
 
@@ -98,10 +105,12 @@ fn ignored_tuning_field_keeps_the_subsets_of_a_destination_rule() {
         let subsets = ["v1", "v2"].map(|name| json!({ "name": name, "trafficPolicy": policy }));
         json!({ "host": "web", "subsets": subsets })
     };
+
     let tuned = rule(json!({ "interval": "3s", "failurePercentageThreshold": 50 }));
     let decoded = decode::<DestinationRule>(&tuned).unwrap();
     assert_eq!(decoded.subsets.len(), 2);
     assert_eq!(Ok(decoded), decode(&rule(json!({ "interval": "3s" }))));
+
     let warnings: Vec<_> = ignored(&resource::<DestinationRule>(&tuned))
         .iter()
         .map(ToString::to_string)
@@ -120,12 +129,14 @@ fn unsupported_field_is_accepted_only_with_a_value_without_effect() {
             "{bind}"
         );
     }
+
     let local = gateway(json!("127.0.0.1"));
     let error = decode::<IstioGateway>(&local).unwrap_err().to_string();
     assert!(
         error.starts_with("spec.servers[0].bind: is not supported. A server listens"),
         "{error}"
     );
+
     assert_eq!(
         statuses::<IstioGateway>(&local),
         ["Unsupported spec.servers[0].bind"]
@@ -135,6 +146,7 @@ fn unsupported_field_is_accepted_only_with_a_value_without_effect() {
 #[test]
 fn conditions_read_the_value_its_siblings_and_the_spec() {
     let spec = json!({ "hosts": ["a.svc.local", "b.local"], "port": { "number": 80, "tls": {} }, "off": false });
+
     for (field, condition, expected) in [
         ("hosts", r". ~ .*\.local and not . ~ .*\.svc\..*", true),
         ("hosts", r". ~ a\..* and not . ~ .*\.svc\..*", false),
@@ -153,6 +165,7 @@ fn conditions_read_the_value_its_siblings_and_the_spec() {
             parent: &spec,
             value: &spec[field],
         };
+
         assert_eq!(
             condition::Condition::parse(condition).unwrap().holds(scope),
             expected,

@@ -38,9 +38,7 @@ pub struct BackendTlsSpec {
 pub struct PolicyTarget {
     /// The API group; empty for the core group.
     pub group: String,
-    /// The kind.
     pub kind: String,
-    /// The name.
     pub name: String,
     /// The name of a port; `None`: all ports.
     pub section_name: Option<String>,
@@ -72,12 +70,8 @@ pub enum AltName {
         /// The name.
         hostname: String,
     },
-    /// A URI.
     #[serde(rename = "URI")]
-    Uri {
-        /// The URI.
-        uri: String,
-    },
+    Uri { uri: String },
 }
 
 impl From<&AltName> for SubjectName {

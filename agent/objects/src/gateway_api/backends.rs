@@ -1,7 +1,7 @@
 //! Where requests and their copies go.
 //!
-//! Services of all namespaces are allowed without a ReferenceGrant: in a mesh, a route does not make services reachable
-//! that clients could not call themselves (GEP-1294).
+//! Services of all namespaces are allowed without a ReferenceGrant: in a mesh, a route does not
+//! make services reachable that clients could not call themselves (GEP-1294).
 
 use std::num::NonZeroU16;
 
@@ -104,14 +104,13 @@ impl TryFrom<TargetFields> for BackendObjectReference {
     type Error = String;
 
     fn try_from(fields: TargetFields) -> Result<Self, String> {
-        let (group, kind) = (
-            fields.group.unwrap_or_default(),
-            fields.kind.as_deref().unwrap_or("Service"),
-        );
+        let group = fields.group.unwrap_or_default();
+        let kind = fields.kind.as_deref().unwrap_or("Service");
         let name = backend(&group, kind, &fields.name)?;
         if matches!(name, Some(BackendName::Service(Domain::Cluster, _))) && fields.port.is_none() {
             return Err("port is required for a Service".to_owned());
         }
+
         Ok(Self {
             name,
             namespace: fields.namespace,
@@ -132,6 +131,7 @@ impl TryFrom<StreamBackendFields> for StreamBackend {
             port,
             weight,
         } = fields;
+
         Ok(Self {
             target: TargetFields {
                 group,
@@ -172,6 +172,7 @@ impl TryFrom<BackendFields> for RouteBackendRef {
             weight,
             filters,
         } = fields;
+
         let target = BackendObjectReference::try_from(TargetFields {
             group,
             kind,
@@ -179,7 +180,9 @@ impl TryFrom<BackendFields> for RouteBackendRef {
             namespace,
             port,
         })?;
+
         let weight = checked(weight)?;
+
         let Filters {
             request,
             response,
@@ -191,9 +194,11 @@ impl TryFrom<BackendFields> for RouteBackendRef {
         else {
             return Err(ONLY_HEADERS.to_owned());
         };
+
         if !mirrors.is_empty() {
             return Err(ONLY_HEADERS.to_owned());
         }
+
         let changes =
             |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
         Ok(Self {
@@ -224,6 +229,7 @@ impl TryFrom<MirrorFields> for Mirror {
             ) => (numerator, denominator.unwrap_or(100)),
             (Some(_), Some(_)) => return Err("must not have both percent and fraction"),
         };
+
         let millionths = (u64::from(part) * 1_000_000).checked_div(whole.into());
         match millionths.and_then(|millionths| u32::try_from(millionths).ok()) {
             Some(millionths) if part <= whole => Ok(Self {
@@ -240,6 +246,7 @@ impl BackendObjectReference {
         let service = self
             .name?
             .in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
+
         Some(Destination {
             service,
             port: self.port,
@@ -257,6 +264,7 @@ impl RouteBackendRef {
             request,
             response,
         } = self;
+
         WeightedDestination {
             to: target.resolve(own),
             weight,

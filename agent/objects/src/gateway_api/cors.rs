@@ -69,12 +69,14 @@ impl TryFrom<String> for Origin {
         if text == "*" {
             return regex(".*".to_owned()).map(|pattern| Self(Text::Regex(pattern)));
         }
+
         let invalid = || {
             format!(
                 "{:?} is not an origin such as https://example.com",
                 checks::short(&text)
             )
         };
+
         let origin = text.to_ascii_lowercase();
         let (scheme, address) = origin.split_once("://").ok_or_else(invalid)?;
         let (host, port) = address
@@ -82,21 +84,25 @@ impl TryFrom<String> for Origin {
             .map_or((address, None), |(host, port)| (host, Some(port)));
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '*');
         let is_host = (1..=253).contains(&host.len()) && host.chars().all(allowed);
+
         let is_port = port.is_none_or(|port| port.parse::<u16>().is_ok_and(|port| port != 0));
         if !matches!(scheme, "http" | "https") || !is_host || !is_port {
             return Err(invalid());
         }
+
         // Browsers leave out the usual port.
         let usual = if scheme == "http" { "80" } else { "443" };
         let port = port
             .filter(|port| *port != usual)
             .map(|port| format!(":{port}"))
             .unwrap_or_default();
+
         if host.contains('*') {
             let host = host.replace('.', r"\.").replace('*', "[^/:]+");
             return regex(format!("{scheme}://{host}{port}"))
                 .map(|pattern| Self(Text::Regex(pattern)));
         }
+
         Ok(Self(Text::Exact(format!("{scheme}://{host}{port}"))))
     }
 }
@@ -110,13 +116,16 @@ impl From<CorsFields> for Cors {
                 .collect::<Vec<_>>()
         };
         let mut expose = names(fields.expose_headers);
+
         // Browsers then take `*` for a name, so that the API does not allow it in the response.
         expose.retain(|name| !(fields.allow_credentials && name == "*"));
         let mut headers = names(fields.allow_headers);
+
         // Older CRDs allow other headers beside `*`, but Envoy knows the wildcard only alone.
         if fields.allow_credentials && headers.iter().any(|name| name == "*") {
             headers = vec!["*".to_owned()];
         }
+
         Self(agent_policy::Cors {
             origins: fields
                 .allow_origins

@@ -82,6 +82,7 @@ impl TryFrom<String> for Value {
                 value.len()
             ));
         }
+
         match value.chars().find(|c| c.is_control() && *c != '\t') {
             Some(c) => Err(format!("has the control character {c:?}")),
             None => Ok(Self(value)),
@@ -105,9 +106,11 @@ impl TryFrom<String> for Method {
         const METHODS: [&str; 9] = [
             "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH",
         ];
+
         if METHODS.contains(&method.as_str()) {
             return Ok(Self(method));
         }
+
         Err(format!(
             "{:?} is not one of the methods {}",
             checks::short(&method),
@@ -119,7 +122,11 @@ impl TryFrom<String> for Method {
 impl Time {
     /// `None` if it is zero, which means unlimited.
     pub(super) fn limit(self) -> Option<Duration> {
-        (!self.0.is_zero()).then_some(self.0)
+        if self.0.is_zero() {
+            return None;
+        }
+
+        Some(self.0)
     }
 }
 
@@ -129,6 +136,7 @@ impl TryFrom<String> for Time {
     /// One to four numbers of at most five digits, each with a unit (GEP-2257).
     fn try_from(text: String) -> Result<Self, String> {
         let mut rest = text.as_str();
+
         let mut total = Duration::ZERO;
         for _ in 0..4 {
             let Some((time, next)) = component(rest) else {
@@ -140,6 +148,7 @@ impl TryFrom<String> for Time {
                 return Ok(Self(total));
             }
         }
+
         Err(format!(
             "{:?} is not a duration such as 1h30m, 10s or 500ms",
             checks::short(&text)
@@ -153,6 +162,7 @@ fn component(text: &str) -> Option<(Duration, &str)> {
     if digits.len() > 5 {
         return None;
     }
+
     let number = digits.parse::<u64>().ok()?;
     let millis = [("ms", 1), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let unit = |(unit, millis): (&str, u64)| {
@@ -183,6 +193,7 @@ mod tests {
                 "{text}"
             );
         }
+
         for text in [
             "",
             "1",

@@ -120,6 +120,7 @@ impl TryFrom<FilterFields> for Filter {
 
     fn try_from(fields: FilterFields) -> Result<Self, &'static str> {
         use FilterType as Type;
+
         let mut filters = [
             fields
                 .request_header_modifier
@@ -140,6 +141,7 @@ impl TryFrom<FilterFields> for Filter {
         ]
         .into_iter()
         .flatten();
+
         match (filters.next(), filters.next()) {
             (Some((r#type, filter)), None) if r#type == fields.r#type => Ok(filter),
             _ => Err("must have the field that belongs to its type, and no other"),
@@ -155,6 +157,7 @@ impl TryFrom<List<Filter, 16>> for Filters {
             slot.replace(filter)
                 .map_or(Ok(()), |_| Err(format!("has more than one {name}")))
         }
+
         let mut filters = Self::default();
         for filter in list {
             match filter {
@@ -170,6 +173,7 @@ impl TryFrom<List<Filter, 16>> for Filters {
                 Filter::Mirror(filter) => filters.mirrors.push(filter),
             }
         }
+
         Ok(filters)
     }
 }
@@ -185,22 +189,26 @@ impl TryFrom<HeaderModifierFields> for HeaderModifier {
                 .map(|header| (name(header.name), header.value.0))
                 .collect::<Vec<_>>()
         };
+
         let changes = HeaderChanges {
             set: headers(fields.set),
             add: headers(fields.add),
             remove: fields.remove.0.into_iter().map(name).collect(),
             has_variables: false,
         };
+
         let mut names = changes
             .set
             .iter()
             .chain(&changes.add)
             .map(|(name, _)| name)
             .chain(&changes.remove);
+
         // Envoy rejects the whole configuration if it has such a change.
         if names.any(|name| name == "host") {
             return Err("cannot change the header Host; use the filter URLRewrite");
         }
+
         Ok(Self(changes))
     }
 }
@@ -231,10 +239,12 @@ impl From<RequestRedirect> for Redirect {
             (None, Some(_)) => RedirectPort::OfScheme,
             (None, None) => RedirectPort::Keep,
         };
+
         let scheme = |scheme| match scheme {
             Scheme::Http => "http".to_owned(),
             Scheme::Https => "https".to_owned(),
         };
+
         Self {
             scheme: filter.scheme.map(scheme),
             host: filter.hostname.map(|Subdomain(host)| host),

@@ -21,7 +21,8 @@ pub struct Gateway {
     /// Whether an annotation of Istio keeps its Service inside the cluster.
     #[serde(default)]
     pub is_internal: bool,
-    /// With Istio's class, its own labels and annotations are the default for those in `spec.infrastructure`.
+    /// With Istio's class, its own labels and annotations are the default for those in
+    /// `spec.infrastructure`.
     #[serde(default)]
     pub metadata: Infrastructure,
 }
@@ -43,7 +44,6 @@ struct Annotations {
 pub struct GatewaySpec {
     /// The name of its GatewayClass.
     pub gateway_class_name: String,
-    /// Its listeners.
     #[serde(deserialize_with = "vec::<_, _, 64>")]
     pub listeners: Vec<Listener>,
     /// The requested addresses.
@@ -82,9 +82,7 @@ fn ip_address() -> String {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct Infrastructure {
-    /// Their labels.
     pub labels: BTreeMap<String, String>,
-    /// Their annotations.
     pub annotations: BTreeMap<String, String>,
     /// A ConfigMap with changes of these objects.
     pub parameters_ref: Option<ParametersRef>,
@@ -95,9 +93,7 @@ pub struct Infrastructure {
 pub struct ParametersRef {
     /// Its API group.
     pub group: String,
-    /// Its kind.
     pub kind: String,
-    /// Its name.
     pub name: String,
 }
 
@@ -154,7 +150,6 @@ impl FrontendTls {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsOfPort {
-    /// The port.
     pub port: NonZeroU16,
     /// Its settings.
     #[serde(default)]
@@ -204,11 +199,13 @@ impl Kind for Gateway {
             .get("networking.istio.io/service-type")
             .is_some_and(|kind| kind == "ClusterIP");
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+
         let metadata = Infrastructure {
             labels,
             annotations,
             parameters_ref: None,
         };
+
         Ok(Self {
             spec: document.spec()?,
             state: ObjectState::read(document)?,

@@ -35,6 +35,7 @@ impl Kind for GatewayClass {
             &["spec"],
             &["controllerName", "description", "parametersRef"],
         )?;
+
         let Spec {
             controller_name,
             parameters_ref,
@@ -43,6 +44,7 @@ impl Kind for GatewayClass {
             let field = FieldPath::of(&["spec", "controllerName"]);
             return Err(Finding::unused(field, "names another controller"));
         }
+
         Ok(Self {
             has_parameters: parameters_ref.is_some(),
             state: ObjectState::read(document)?,

@@ -41,6 +41,7 @@ impl TryFrom<MethodMatchFields> for MethodMatch {
         if service.is_empty() && method.is_empty() {
             return Err("requires a service or a method".to_owned());
         }
+
         if let MatchType::Exact = r#type {
             let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
             if !service
@@ -54,15 +55,18 @@ impl TryFrom<MethodMatchFields> for MethodMatch {
                     checks::short(&name)
                 ));
             }
+
             if method.is_empty() {
                 return Ok(Self(Path::Segments(format!("/{service}"))));
             }
+
             if !service.is_empty() {
                 return Ok(Self(Path::Text(Text::Exact(format!(
                     "/{service}/{method}"
                 )))));
             }
         }
+
         let part = |part: String| {
             if part.is_empty() {
                 "[^/]+".to_owned()
@@ -70,6 +74,7 @@ impl TryFrom<MethodMatchFields> for MethodMatch {
                 format!("(?:{part})")
             }
         };
+
         let pattern = Pattern::try_from(format!("/{}/{}", part(service), part(method)));
         Ok(Self(Path::Text(Text::Regex(
             pattern.map_err(|error| error.to_string())?,

@@ -19,7 +19,6 @@ pub struct Listener {
     pub name: String,
     /// The hosts that clients request; `None`: all.
     pub hostname: Option<Hostname>,
-    /// The port.
     pub port: NonZeroU16,
     /// `HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`. Others are reported in the status.
     pub protocol: String,
@@ -106,14 +105,12 @@ pub struct AllowedRoutes {
     pub kinds: Vec<RouteKindRef>,
 }
 
-/// The kind of a route.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RouteKindRef {
     /// Its API group.
     #[serde(default = "group")]
     pub group: String,
-    /// Its kind.
     pub kind: String,
 }
 
@@ -134,13 +131,11 @@ pub struct Namespaces {
 /// How namespaces are selected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NamespacesFrom {
-    /// All.
     All,
     /// Those with certain labels.
     Selector,
     /// Only that of the Gateway.
     Same,
-    /// None.
     None,
 }
 
@@ -151,10 +146,8 @@ pub struct ObjectRef {
     /// The API group; empty for the core group.
     #[serde(default)]
     pub group: String,
-    /// The kind.
     #[serde(default = "secret")]
     pub kind: String,
-    /// The name.
     pub name: String,
     /// `None`: that of the object with the reference.
     pub namespace: Option<Namespace>,

@@ -23,7 +23,6 @@ pub struct ListenerSet {
 pub struct ListenerSetSpec {
     /// The Gateway.
     pub parent_ref: ParentRef,
-    /// Its listeners.
     #[serde(deserialize_with = "vec::<_, _, 64>")]
     pub listeners: Vec<Listener>,
 }

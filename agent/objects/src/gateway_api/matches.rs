@@ -55,6 +55,7 @@ impl TryFrom<NamedValueFields> for NamedValue {
                 Text::Regex(Pattern::try_from(value).map_err(|error| format!("value {error}"))?)
             }
         };
+
         Ok(Self {
             name: fields.name.0,
             value,

@@ -34,7 +34,8 @@ pub struct ParentRef {
     pub port: Option<NonZeroU16>,
 }
 
-/// The DNS domain of a referenced object; `None` if it is not a service. Guides also write the core group as `core`.
+/// The DNS domain of a referenced object; `None` if it is not a service. Guides also write the core
+/// group as `core`.
 fn domain(group: &str, kind: &str) -> Option<Domain> {
     match (group, kind) {
         ("" | "core", "Service") => Some(Domain::Cluster),
@@ -43,7 +44,8 @@ fn domain(group: &str, kind: &str) -> Option<Domain> {
     }
 }
 
-/// The service of a backend reference; `None` if its kind is not supported. Errors describe the name.
+/// The service of a backend reference; `None` if its kind is not supported. Errors describe the
+/// name.
 pub(super) fn backend(group: &str, kind: &str, name: &str) -> Result<Option<BackendName>, String> {
     if (group, kind) == (ISTIO_GROUP, "Hostname") {
         let id = Hostname::try_from(name.to_owned())
@@ -53,9 +55,11 @@ pub(super) fn backend(group: &str, kind: &str, name: &str) -> Result<Option<Back
             .map(|id| Some(BackendName::External(id)))
             .ok_or_else(|| "name is not a complete DNS name".to_owned());
     }
+
     let Some(domain) = domain(group, kind) else {
         return Ok(None);
     };
+
     name.parse()
         .map(|name| Some(BackendName::Service(domain, name)))
         .map_err(|error| error.to_string())
@@ -101,9 +105,11 @@ impl ParentRef {
         field: &FieldPath,
     ) -> Result<Option<Parent>, Finding> {
         let group = self.group.as_deref().unwrap_or(GROUP);
+
         let kind = self.kind.as_deref().unwrap_or("Gateway");
         let Some(domain) = domain(group, kind) else {
-            // The default group makes a Service without a group look like a parent of another implementation.
+            // The default group makes a Service without a group look like a parent of another
+            // implementation.
             return match (group, kind) {
                 (GROUP, "Service") => Err(Finding::new(
                     field.clone().key("group"),
@@ -116,15 +122,18 @@ impl ParentRef {
                 _ => Ok(None),
             };
         };
+
         if self.section_name.is_some() {
             let message = "is not supported for services; use port";
             return Err(Finding::new(field.clone().key("sectionName"), message));
         }
+
         let name = checks::id(Some(&self.name), field.clone().key("name"))?;
         let id = ServiceId {
             namespace: self.namespace.as_ref().unwrap_or(own).clone(),
             name,
         };
+
         Ok(Some(Parent {
             service: ServiceRef {
                 id,
@@ -144,15 +153,19 @@ pub(super) fn services(
     let service = |(index, parent): (usize, &ParentRef)| {
         parent.service(own, &field.clone().index(index)).transpose()
     };
+
     let parents: Vec<Parent> = refs
         .iter()
         .enumerate()
         .filter_map(service)
         .collect::<Result<_, _>>()?;
-    // A route must not change the requests of clients in other namespaces to services that are not in its own.
+
+    // A route must not change the requests of clients in other namespaces to services that are not
+    // in its own.
     let is_local = parents
         .iter()
         .all(|parent| parent.service.id.namespace == *own);
+
     let clients = if is_local {
         Clients::All
     } else {

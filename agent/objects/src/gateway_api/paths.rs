@@ -69,8 +69,11 @@ impl TryFrom<PathMatchFields> for PathMatch {
             let pattern = Pattern::try_from(value).map_err(|error| format!("value {error}"))?;
             return Ok(Self(Path::Text(Text::Regex(pattern))));
         }
+
         check(&value)?;
-        // Envoy normalizes the path of a request before it selects a rule, so that these would never match.
+
+        // Envoy normalizes the path of a request before it selects a rule, so that these would
+        // never match.
         let mut segments = value.split('/').skip(1).peekable();
         while let Some(segment) = segments.next() {
             if matches!(segment, "." | "..") || (segment.is_empty() && segments.peek().is_some()) {
@@ -80,12 +83,14 @@ impl TryFrom<PathMatchFields> for PathMatch {
                 ));
             }
         }
+
         if value.to_ascii_lowercase().contains("%2f") {
             return Err(format!(
                 "value {:?} has an encoded slash",
                 checks::short(&value)
             ));
         }
+
         Ok(Self(match r#type {
             PathMatchType::Exact => Path::Text(Text::Exact(value)),
             _ => Path::Segments(without_slash(&value)),

@@ -34,8 +34,8 @@ struct To {
 }
 
 impl ReferenceGrant {
-    /// Whether objects of the kind `from`, which is a group and a kind, can refer from `namespace` to the object `to` of the kind
-    /// `to_kind` in the namespace of the grant.
+    /// Whether objects of the kind `from`, which is a group and a kind, can refer from `namespace`
+    /// to the object `to` of the kind `to_kind` in the namespace of the grant.
     pub fn allows(
         &self,
         from: (&str, &str),

@@ -23,11 +23,14 @@ pub struct RouteObject {
     pub generation: i64,
     /// Why its rules cannot be used.
     pub problem: Option<String>,
-    /// The entries of `spec.parentRefs` that are services, as written, with the service if the entry is valid.
+    /// The entries of `spec.parentRefs` that are services, as written, with the service if the
+    /// entry is valid.
     pub parents: Vec<(ParentRef, Option<Parent>)>,
-    /// The entries that are Gateways or ListenerSets, as written. They can belong to other controllers.
+    /// The entries that are Gateways or ListenerSets, as written. They can belong to other
+    /// controllers.
     pub gateways: Vec<ParentRef>,
-    /// The services that get requests or copies of them, or the first reference to an unsupported kind.
+    /// The services that get requests or copies of them, or the first reference to an unsupported
+    /// kind.
     pub backends: Result<BTreeSet<Destination>, String>,
     /// The agent's entries in `status.parents`.
     pub status: Vec<Value>,
@@ -91,8 +94,9 @@ struct Reference {
 }
 
 impl RouteObject {
-    /// Reads an object of the kind `resource`. `problem` is the result of decoding it. `None` if it is no route, or has neither
-    /// services or Gateways as parents nor entries of the agent in its status.
+    /// Reads an object of the kind `resource`. `problem` is the result of decoding it. `None` if it
+    /// is no route, or has neither services or Gateways as parents nor entries of the agent in its
+    /// status.
     pub fn read(
         resource: &Resource,
         document: &Document<'_>,
@@ -104,30 +108,36 @@ impl RouteObject {
         {
             return None;
         }
+
         let Manifest {
             metadata,
             spec,
             status,
         } = document.parse().ok()?;
+
         let own = document.namespace().ok()?;
         let parent = |parent: ParentRef| match parent.service(&own, &FieldPath::default()) {
             Ok(None) => None,
             service => Some((parent, service.ok().flatten())),
         };
+
         let (gateways, others): (Vec<_>, Vec<_>) = spec
             .parent_refs
             .0
             .into_iter()
             .partition(ParentRef::is_gateway);
+
         let parents: Vec<_> = if is_for_services {
             others.into_iter().filter_map(parent).collect()
         } else {
             Vec::new()
         };
+
         let status: Vec<_> = status.parents.0.into_iter().filter(Self::is_own).collect();
         if parents.is_empty() && gateways.is_empty() && status.is_empty() {
             return None;
         }
+
         let references = spec.rules.0.into_iter().flat_map(
             |Rule {
                  backend_refs,
@@ -140,6 +150,7 @@ impl RouteObject {
                 backend_refs.0.into_iter().chain(mirrors)
             },
         );
+
         Some(Self {
             generation: metadata.generation,
             problem: problem.map(ToString::to_string),
@@ -162,17 +173,18 @@ impl RouteObject {
 impl Reference {
     /// `None` if no service can have this name. Decoding the rules reports that.
     fn destination(self, own: &Namespace) -> Result<Option<Destination>, String> {
-        let (group, kind) = (
-            self.group.unwrap_or_default(),
-            self.kind.as_deref().unwrap_or("Service"),
-        );
+        let group = self.group.unwrap_or_default();
+        let kind = self.kind.as_deref().unwrap_or("Service");
         let Ok(name) = backend(&group, kind, &self.name) else {
             return Ok(None);
         };
+
         let Some(name) = name else {
-            let (group, kind) = (checks::short(&group), checks::short(kind));
+            let group = checks::short(&group);
+            let kind = checks::short(kind);
             return Err(format!("kind {kind:?} of group {group:?} is not supported"));
         };
+
         let service = name.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
         Ok(Some(Destination {
             service,

@@ -86,16 +86,17 @@ impl super::Rule for HttpRouteRule {
         if self.matches.0.is_empty() {
             self.matches.0.push(HttpRouteMatch::default());
         }
+
         let matches: Vec<HttpMatch> = self.matches.0.into_iter().map(Into::into).collect();
         check_prefix(&self.filters, &matches)?;
+
         let mut action = action(self.filters, self.backend_refs, 500, namespace)?;
         if let Action::Forward(forward) = &mut action {
             let limit = |time: Option<Time>| time.and_then(Time::limit);
-            let (total, each) = (
-                limit(self.timeouts.request),
-                limit(self.timeouts.backend_request),
-            );
+            let total = limit(self.timeouts.request);
+            let each = limit(self.timeouts.backend_request);
             forward.retries = self.retry.map(|retry| retry.translate(each));
+
             // Without retries, the only attempt takes as long as the request.
             let single = if forward.retries.is_none() {
                 each
@@ -104,6 +105,7 @@ impl super::Rule for HttpRouteRule {
             };
             forward.timeout = total.into_iter().chain(single).min();
         }
+
         Ok(HttpRule {
             name: self.name.map(|Subdomain(name)| name),
             matches,
@@ -127,7 +129,9 @@ impl super::Rule for GrpcRouteRule {
         else {
             return Err("supports only filters that change headers or mirror requests".to_owned());
         };
+
         let matches = self.matches.0.into_iter().map(Into::into).collect();
+
         // gRPC clients read 503 as UNAVAILABLE.
         let action = action(self.filters, self.backend_refs, 503, namespace)?;
         Ok(HttpRule {
@@ -167,10 +171,12 @@ fn check_prefix(filters: &Filters, matches: &[HttpMatch]) -> Result<(), String> 
             .as_ref()
             .and_then(|filter| filter.path.as_ref()),
     ];
+
     let replaces_prefix = paths
         .into_iter()
         .flatten()
         .any(|path| matches!(path.0, PathRewrite::Prefix(_)));
+
     match matches {
         [
             HttpMatch {
@@ -200,18 +206,22 @@ fn action(
         cors,
         mirrors,
     } = filters;
+
     if let Some(redirect) = redirect {
         if !backends.0.is_empty() || rewrite.is_some() {
             return Err(
                 "RequestRedirect cannot be combined with backendRefs or URLRewrite".to_owned(),
             );
         }
+
         if response.is_some() || cors.is_some() || !mirrors.is_empty() {
             let message = "RequestRedirect is not supported with ResponseHeaderModifier, CORS or RequestMirror";
             return Err(message.to_owned());
         }
+
         return Ok(Action::Redirect(redirect.into()));
     }
+
     let to: Vec<_> = backends
         .0
         .into_iter()
@@ -224,11 +234,13 @@ fn action(
             headers: Default::default(),
         });
     }
+
     let changes =
         |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
     let (host, path) = rewrite
         .map(|rewrite| (rewrite.hostname, rewrite.path))
         .unwrap_or_default();
+
     Ok(Action::Forward(Box::new(Forward {
         to,
         missing_status: Some(missing_status),

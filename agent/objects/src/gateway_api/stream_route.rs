@@ -78,10 +78,12 @@ fn read(document: &Document<'_>) -> Result<StreamRoute, Finding> {
         .next()
         .map(|rule| rule.backend_refs.0)
         .unwrap_or_default();
+
     if rules.next().is_some() {
         let message = "has several rules, which match the same connections; keep one";
         return Err(Finding::new(FieldPath::of(&["spec", "rules"]), message));
     }
+
     Ok(StreamRoute {
         service_entries: spec
             .parent_refs

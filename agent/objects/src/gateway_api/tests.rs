@@ -62,6 +62,7 @@ fn parents_decide_services_and_clients() {
     let service = |namespace: &str| json!({ "group": "", "kind": "Service", "namespace": namespace, "name": "a" });
     let import = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a", "port": 80 });
     let own = Clients::In(["shop".parse().unwrap()].into());
+
     for (refs, services, clients) in [
         (
             json!([service("shop"), import]),
@@ -97,6 +98,7 @@ fn parents_decide_services_and_clients() {
             .iter()
             .map(|parent| parent.service.to_string())
             .collect();
+
         let services: Vec<_> = services.into_iter().map(str::to_owned).collect();
         assert_eq!((found, route.routes.clients), (services, clients));
         assert_eq!(route.routes.created, "2026-01-01T00:00:00Z");
@@ -109,14 +111,17 @@ fn gateways_and_hostnames_are_kept() {
     let mut parents = gateways.clone();
     let bucket = json!({ "group": "example.com", "kind": "Bucket", "name": "a" });
     parents.as_array_mut().unwrap().push(bucket.clone());
+
     let spec = json!({ "parentRefs": parents, "hostnames": ["*.Example.com"] });
     let route = decode::<HttpRoute>(spec.clone()).unwrap();
     assert_eq!(json!(route.gateways), gateways);
     assert_eq!(json!(route.hostnames), json!(["*.example.com"]));
     assert!(route.routes.parents.is_empty());
     assert_eq!(decode::<GrpcRoute>(spec).unwrap().gateways, route.gateways);
+
     let finding = decode::<HttpRoute>(json!({ "parentRefs": [bucket], "rules": 1 })).unwrap_err();
     assert_eq!(finding.verdict, Verdict::Unused, "{finding}");
+
     let finding = decode::<HttpRoute>(json!({ "parentRef": parents })).unwrap_err();
     assert!(
         finding.verdict == Verdict::Invalid
@@ -131,6 +136,7 @@ fn defaults_of_the_api_server_change_nothing() {
     let written = http(json!([{ "matches": every }])).unwrap();
     assert_eq!(http(json!([])).unwrap(), written);
     assert_eq!(http(json!([{ "matches": [{}] }])).unwrap(), written);
+
     assert_eq!(
         written.rules[0].action,
         Action::Respond {
@@ -145,6 +151,7 @@ fn defaults_of_the_api_server_change_nothing() {
 fn matches_select_requests() {
     let same_name =
         json!([{ "name": "Version", "value": "two" }, { "name": "version", "value": "three" }]);
+
     for (condition, path, expected) in [
         (json!({ "path": { "value": "/v2/" } }), "/v2/a", true),
         (json!({ "path": { "value": "/v2" } }), "/v2example", false),
@@ -183,6 +190,7 @@ fn matches_select_requests() {
             query: [("animal".to_owned(), "whale".to_owned())].into(),
             ..Request::default()
         };
+
         let routes = http(json!([{ "matches": [condition] }])).unwrap();
         assert_eq!(
             routes.rules[0].matches[0].matches(&request),
@@ -226,17 +234,21 @@ fn weights_and_changes_of_backends_are_kept() {
         { "name": "v1", "port": 70, "filters": filters },
         { "group": group, "kind": "ServiceImport", "namespace": "infra", "name": "v2", "weight": 0 },
     ] }]));
+
     let rules = routes.unwrap().rules;
     let Action::Forward(forward) = &rules[0].action else {
         panic!("{rules:?}")
     };
+
     let [v1, v2] = forward.to.as_slice() else {
         panic!("{forward:?}")
     };
+
     assert_eq!(
         (v1.weight, v2.weight, forward.missing_status),
         (1, 0, Some(503))
     );
+
     assert_eq!(
         (&v1.request.set, &v1.request.remove),
         (
@@ -244,6 +256,7 @@ fn weights_and_changes_of_backends_are_kept() {
             &vec!["x-remove".into()]
         )
     );
+
     let v2 = v2.to.as_ref().unwrap();
     assert_eq!(v2.service.domain, Some(Domain::Clusterset));
     assert_eq!(v2.service.id.to_string(), "infra/v2");
@@ -326,6 +339,7 @@ fn rewrite_replaces_path_or_prefix() {
 #[test]
 fn backend_timeout_limits_each_attempt_or_the_request() {
     let seconds = |seconds| Some(std::time::Duration::from_secs(seconds));
+
     let retry = json!({ "codes": [503], "backoff": "100ms" });
     for (timeouts, retry, total, each) in [
         (
@@ -393,6 +407,7 @@ fn cors_origins_are_texts_or_patterns() {
 #[test]
 fn errors_name_the_field() {
     let filter = |kind: &str, field: &str, value: Value| json!([{ "filters": [{ "type": kind, field: value }] }]);
+
     let path = |value: &str| json!([{ "matches": [{ "path": { "value": value } }] }]);
     for (rules, field, message) in [
         (
@@ -500,8 +515,10 @@ fn errors_name_the_field() {
         let error = http(rules).unwrap_err();
         assert!(error.contains(field) && error.contains(message), "{error}");
     }
+
     let error = grpc(filter("CORS", "cors", json!({}))).unwrap_err();
     assert!(error.contains("spec.rules[0]: supports only"), "{error}");
+
     for (parent, message) in [
         (
             json!({ "kind": "Service", "name": "a" }),
@@ -528,6 +545,7 @@ fn errors_name_the_field() {
 fn rules_of_the_conformance_suite_are_read() {
     let redirect =
         |redirect: Value| json!([{ "type": "RequestRedirect", "requestRedirect": redirect }]);
+
     let prefix = json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": "/new" });
     let rules = http(json!([
         { "matches": [{ "path": { "type": "PathPrefix", "value": "/" } },
@@ -543,10 +561,12 @@ fn rules_of_the_conformance_suite_are_read() {
     ]))
     .unwrap()
     .rules;
+
     let paths: Vec<_> = rules
         .iter()
         .map(|rule| rule.matches[0].path.clone().unwrap())
         .collect();
+
     let segments = |path: &str| Path::Segments(path.to_owned());
     assert_eq!(
         paths,

@@ -26,10 +26,14 @@ const KEYS: &str = "request.headers[NAME], request.auth.claims[NAME], request.au
 fn named(key: &str) -> Option<(&str, Vec<&str>)> {
     let (key, names) = key.strip_suffix(']')?.split_once('[')?;
     let names: Vec<&str> = names.split("][").collect();
-    names
+    if names
         .iter()
         .all(|name| !name.is_empty() && !name.contains(['[', ']']))
-        .then_some((key, names))
+    {
+        Some((key, names))
+    } else {
+        None
+    }
 }
 
 fn claim(names: Vec<&str>) -> impl Fn(Vec<Glob>) -> Attribute {
@@ -88,6 +92,7 @@ impl When {
                 values.map(|all| all.into_iter().map(parse).collect::<Result<Vec<T>, _>>());
             Ok([values?, others?])
         }
+
         let Self {
             key,
             values,
@@ -96,7 +101,10 @@ impl When {
         if values.is_empty() && not_values.is_empty() {
             return Err("needs values or notValues".to_owned());
         }
-        let (mut all, values) = (Vec::new(), [values, not_values]);
+
+        let mut all = Vec::new();
+        let values = [values, not_values];
+
         match key.as_str() {
             "source.ip" => add(&mut all, parse(values)?, Attribute::Address),
             "remote.ip" => add(&mut all, parse(values)?, Attribute::ForwardedAddress),
@@ -132,6 +140,7 @@ impl When {
                 _ => return Err(format!("is not one of {KEYS}")),
             },
         }
+
         Ok(all)
     }
 }

@@ -26,9 +26,11 @@ impl TryFrom<String> for TrustDomainText {
 
     fn try_from(text: String) -> Result<Self, String> {
         const LOCAL: &str = "cluster.local";
+
         if text.is_empty() || text.contains('/') {
             return Err(format!("{text:?} is not a trust domain"));
         }
+
         let of_domain = |name: &str| Glob::Prefix(format!("{name}/"));
         Ok(Self(match Glob::try_from(text)? {
             Glob::Exact(name) => vec![of_domain(&name)],
@@ -61,7 +63,8 @@ impl TryFrom<String> for PortText {
     }
 }
 
-/// A path with `*` at its beginning or end, or with the templates `{*}` for one segment and `{**}` for any number.
+/// A path with `*` at its beginning or end, or with the templates `{*}` for one segment and `{**}`
+/// for any number.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct PathText(pub(crate) Text);
@@ -77,6 +80,7 @@ impl TryFrom<String> for PathText {
                     "{text:?} has another template than {{*}} and {{**}}"
                 ));
             }
+
             let parts = text
                 .split("{**}")
                 .map(|part| part.split("{*}").map(regex::escape).collect::<Vec<_>>());
@@ -91,6 +95,7 @@ impl TryFrom<String> for PathText {
                 glob => glob_regex(&glob, "."),
             }
         };
+
         let pattern = pattern
             .try_into()
             .map_err(|error: agent_policy::PatternError| error.to_string())?;
@@ -98,12 +103,14 @@ impl TryFrom<String> for PathText {
     }
 }
 
-/// A path of an AuthorizationPolicy. Istio reads each further `*` literally, although its author probably means a wildcard.
+/// A path of an AuthorizationPolicy. Istio reads each further `*` literally, although its author
+/// probably means a wildcard.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct PolicyPath {
     pub(super) text: Text,
-    /// The error for such a `*`. It counts where the literal reading would allow more than a wildcard.
+    /// The error for such a `*`. It counts where the literal reading would allow more than a
+    /// wildcard.
     pub(super) doubt: Option<String>,
 }
 

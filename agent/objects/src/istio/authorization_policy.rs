@@ -133,32 +133,38 @@ impl Source {
             [self.principals, self.not_principals],
             identities(ClientIdentity::Principal),
         );
+
         add(
             &mut all,
             [self.namespaces, self.not_namespaces],
             identities(ClientIdentity::Namespace),
         );
+
         let of_accounts = |names| accounts(namespace, names);
         add(
             &mut all,
             [self.service_accounts, self.not_service_accounts],
             of_accounts,
         );
+
         add(
             &mut all,
             [self.trust_domains, self.not_trust_domains],
             trust_domains,
         );
+
         add(
             &mut all,
             [self.request_principals, self.not_request_principals],
             Attribute::TokenSubject,
         );
+
         add(
             &mut all,
             [self.ip_blocks, self.not_ip_blocks],
             Attribute::Address,
         );
+
         add(
             &mut all,
             [self.remote_ip_blocks, self.not_remote_ip_blocks],
@@ -173,11 +179,13 @@ impl Operation {
         let mut all = Vec::new();
         add(&mut all, [self.hosts, self.not_hosts], Attribute::Host);
         add(&mut all, [self.ports, self.not_ports], ports);
+
         add(
             &mut all,
             [self.methods, self.not_methods],
             Attribute::Method,
         );
+
         let paths = |paths: Vec<PolicyPath>| {
             Attribute::Path(paths.into_iter().map(|path| path.text).collect())
         };
@@ -195,6 +203,7 @@ fn check_paths(rules: &[Rule], action: Action) -> Result<(), Finding> {
             } else {
                 ("paths", &operation.paths)
             };
+
             if let Some((index, doubt)) = paths
                 .iter()
                 .enumerate()
@@ -211,12 +220,14 @@ fn check_paths(rules: &[Rule], action: Action) -> Result<(), Finding> {
             }
         }
     }
+
     Ok(())
 }
 
 /// Values become regular expressions and CEL expressions, whose size Envoy limits.
 fn check_lengths(value: &Value, field: &FieldPath) -> Result<(), Finding> {
     const MAX_BYTES: usize = 2_048;
+
     match value {
         Value::String(text) if text.len() > MAX_BYTES => Err(Finding::new(
             field.clone(),
@@ -246,6 +257,7 @@ impl Kind for AuthorizationPolicy {
             action,
             rules,
         } = spec.unwrap_or_default();
+
         check_paths(&rules.0, action)?;
         check_lengths(
             &document
@@ -254,6 +266,7 @@ impl Kind for AuthorizationPolicy {
                 .unwrap_or_default(),
             &FieldPath::of(&["spec"]),
         )?;
+
         let namespace = document.key().namespace.to_string();
         let rule = |(index, Rule { from, to, when }): (usize, Rule)| {
             let field = |name: &str| FieldPath::of(&["spec", "rules"]).index(index).key(name);
@@ -264,11 +277,13 @@ impl Kind for AuthorizationPolicy {
                 Some(empty) => Err(Finding::new(field(name).index(empty).key(part), "is empty")),
                 None => Ok(all),
             };
+
             let sources = from
                 .0
                 .into_iter()
                 .map(|from| from.source.conditions(&namespace))
                 .collect();
+
             let operations =
                 to.0.into_iter()
                     .map(|to| to.operation.conditions())
@@ -278,14 +293,17 @@ impl Kind for AuthorizationPolicy {
                     .map_err(|message| Finding::new(field("when").index(index).key("key"), message))
             });
             let when: Vec<Vec<Condition>> = when.collect::<Result<_, _>>()?;
+
             Ok(AuthorizationRule {
                 from: is_complete("from", "source", sources)?,
                 to: is_complete("to", "operation", operations)?,
                 when: when.into_iter().flatten().collect(),
             })
         };
+
         let selection = policy_selection(selector, target_ref, target_refs)?;
         let action = action.with_provider(provider)?;
+
         Ok(Self {
             shared: shared(&metadata, &selection, &action)?
                 .then(|| raw_spec(document))
@@ -315,12 +333,14 @@ fn shared(
     let Some(value) = metadata.labels.get(SHARE) else {
         return Ok(false);
     };
+
     let invalid = |message: &str| {
         Err(Finding::new(
             FieldPath::of(&["metadata", "labels", SHARE]),
             message,
         ))
     };
+
     match (value.as_str(), selection, action) {
         ("clusterset", Selection::Pods(_), PolicyAction::Custom(_)) => {
             invalid("is not possible with CUSTOM: other clusters do not have the authorizer")
@@ -364,14 +384,17 @@ mod tests {
                 ],
             }],
         }));
+
         let policy = policy.unwrap();
         let [rule] = policy.rules.as_slice() else {
             panic!("{policy:?}")
         };
+
         let account = |namespace: &str, name: &str| ClientIdentity::Account {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
         };
+
         let accounts = Attribute::Identity(vec![account("demo", "a"), account("shop", "b")]);
         assert_eq!(
             rule.from[0][0],
@@ -380,23 +403,28 @@ mod tests {
                 is_negated: false
             }
         );
+
         let path = Text::Regex("/a/[^/]+/b.*".to_owned().try_into().unwrap());
         let paths = Attribute::Path(vec![path, Text::Prefix("/c".to_owned())]);
         assert_eq!(rule.to[0][1].attribute, paths);
+
         let header = Attribute::Header("x-user".to_owned(), vec![Glob::Prefix("a".to_owned())]);
         let roles = ["realm", "roles"].map(str::to_owned).into();
         let claim = Attribute::Claim(roles, vec![Glob::Exact("admin".to_owned())]);
+
         let [header, claim] =
             [(header, true), (claim, false)].map(|(attribute, is_negated)| Condition {
                 attribute,
                 is_negated,
             });
         assert_eq!(rule.when, [header, claim]);
+
         let selection = Selection::Pods([("app".to_owned(), "web".to_owned())].into());
         assert_eq!(
             (policy.action, policy.is_dry_run, policy.selection),
             (PolicyAction::Deny, true, selection)
         );
+
         // It allows nothing.
         let empty = decode(&json!({})).unwrap();
         assert_eq!((empty.action, empty.rules.len()), (PolicyAction::Allow, 0));
@@ -412,6 +440,7 @@ mod tests {
                 json!({ "principals": ["west.lab/*", "*"], "notPrincipals": ["cluster*", "cluster.local/*"] })
             ),
         );
+
         assert_eq!(
             rule(json!({ "when": [{ "key": "source.trustDomain", "values": ["west.lab"] }] })),
             rule(json!({ "when": [{ "key": "source.principal", "values": ["west.lab/*"] }] })),

@@ -59,18 +59,22 @@ impl TryFrom<Fields> for Tls {
 
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
         let text = |line: Option<Line>| line.and_then(Line::non_empty);
+
         // Istio reads it as DISABLE, which its author hardly means.
         let mode = fields
             .mode
             .ok_or("is not supported without a mode: set DISABLE for plaintext")?;
-        let (is_mutual, sni) = (mode == Mode::Mutual, text(fields.sni));
+        let is_mutual = mode == Mode::Mutual;
+        let sni = text(fields.sni);
         let certificate = text(fields.client_certificate).zip(text(fields.private_key));
+
         let files = TlsFiles {
             certificate: if is_mutual { certificate } else { None },
             authorities: text(fields.ca_certificates)
                 .filter(|path| !SYSTEM.contains(&path.as_str())),
             crl: text(fields.ca_crl),
         };
+
         let server = ServerTls {
             sni: None,
             names: fields
@@ -84,6 +88,7 @@ impl TryFrom<Fields> for Tls {
             is_mutual,
             files: files.into(),
         };
+
         match mode {
             _ if sni.as_ref().is_some_and(|name| name.len() > 255) => {
                 Err("has an sni of more than 255 bytes")

@@ -82,6 +82,7 @@ impl ConnectionPool {
 impl From<ConnectionPool> for ConnectionLimits {
     fn from(ConnectionPool { tcp, http }: ConnectionPool) -> Self {
         let limit = |count: Option<Count>| count.and_then(Count::non_zero);
+
         let time = |time: Option<PositiveTime>| time.map(|PositiveTime(time)| time);
         Self {
             connections: limit(tcp.max_connections),

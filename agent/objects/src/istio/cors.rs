@@ -57,9 +57,11 @@ impl From<CorsPolicy> for Cors {
             .into_iter()
             .map(|Origin(text)| text)
             .collect();
+
         if origins.is_empty() {
             origins = texts(policy.allow_origin).map(Text::Exact).collect();
         }
+
         Self {
             origins,
             methods: texts(policy.allow_methods).collect(),

@@ -65,6 +65,7 @@ impl TryFrom<List<Subset, 100>> for Subsets {
                 return Err(format!("has {name:?} twice"));
             }
         }
+
         Ok(Self(subsets))
     }
 }
@@ -85,6 +86,7 @@ impl Kind for DestinationRule {
                 return Err(Finding::new(FieldPath::of(&["spec", "host"]), message));
             }
         };
+
         Ok(Self {
             host,
             selector: spec.workload_selector.unwrap_or_default().match_labels,

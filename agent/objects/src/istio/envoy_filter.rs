@@ -1,4 +1,5 @@
-//! `EnvoyFilter`: inserts filters, and merges fields into listeners, the connection manager and routes.
+//! `EnvoyFilter`: inserts filters, and merges fields into listeners, the connection manager and
+//! routes.
 
 mod cluster;
 mod listener;
@@ -83,9 +84,12 @@ impl ConfigPatch {
             matching,
             patch: Change { operation, value },
         } = self;
+
         if !matching.includes_this_version() {
-            let (context, operation, clusters) =
-                (matching.context, Operation::OtherVersion, Vec::new());
+            let context = matching.context;
+            let operation = Operation::OtherVersion;
+            let clusters = Vec::new();
+
             return Ok(Patch {
                 context,
                 port: None,
@@ -95,6 +99,7 @@ impl ConfigPatch {
                 clusters,
             });
         }
+
         let error = |field: &[&str], message: &str| Finding::new(FieldPath::of(field), message);
         let anchor = matching.anchor(apply_to);
         let position = match operation.as_str() {
@@ -104,9 +109,12 @@ impl ConfigPatch {
             "ADD" => Some(Position::Last),
             _ => None,
         };
+
         let invalid = |message: String| error(&["patch", "value"], &message);
         let clusters = value::clusters(&value).map_err(invalid)?;
-        let (context, mut port) = (matching.context, matching.port());
+        let context = matching.context;
+        let mut port = matching.port();
+
         let operation = match (apply_to, position, operation.as_str()) {
             (ApplyTo::HttpFilter, Some(at), _) => {
                 value::filter(value).map(|it| Operation::InsertHttpFilter(at, it))
@@ -140,11 +148,13 @@ impl ConfigPatch {
                 return Err(error(&["patch", "operation"], message));
             }
         };
+
         let operation = operation.map_err(invalid)?;
         let is_for_sidecars = matches!(
             context,
             PatchContext::SidecarInbound | PatchContext::SidecarOutbound
         );
+
         let is_for_listener = matches!(
             operation,
             Operation::InsertListenerFilter(..) | Operation::MergeListener(..)
@@ -155,6 +165,7 @@ impl ConfigPatch {
                 "a port is not supported here, because a sidecar has one listener for all ports",
             ));
         }
+
         Ok(Patch {
             context,
             port,
@@ -183,11 +194,13 @@ fn read(document: &Document<'_>) -> Result<EnvoyFilter, Finding> {
                     ..finding
                 })
         });
+
     let selector = spec
         .workload_selector
         .map(|Selector { labels }| selection::Selector {
             match_labels: labels,
         });
+
     Ok(EnvoyFilter {
         selection: selection(selector, None, spec.target_refs)?,
         priority: spec.priority,

@@ -83,6 +83,7 @@ impl TryFrom<AbortFields> for AbortRule {
             (None, Some(GrpcStatus(code))) => (code, true),
             _ => return Err("requires either httpStatus or grpcStatus"),
         };
+
         Ok(Self(Abort {
             share: fields.percentage.into(),
             status,
@@ -103,6 +104,7 @@ impl From<FaultRule> for Fault {
                 time: delay.fixed_delay.0,
             }
         });
+
         Self {
             delay,
             abort: abort.map(|AbortRule(abort)| abort),

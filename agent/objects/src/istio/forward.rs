@@ -77,6 +77,7 @@ impl Targets {
             host: target.headers.request.host,
             response: target.headers.response.0,
         };
+
         self.0.into_iter().map(destination).collect()
     }
 }

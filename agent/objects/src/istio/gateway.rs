@@ -32,7 +32,6 @@ pub struct IstioGateway {
 /// What a Gateway accepts on a port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Server {
-    /// The port.
     pub port: NonZeroU16,
     /// What happens to connections.
     pub kind: ServerKind,
@@ -43,12 +42,10 @@ pub struct Server {
     pub is_grpc_web: bool,
 }
 
-/// A host of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerHost {
     /// The namespaces whose VirtualServices can use it.
     pub namespaces: Clients,
-    /// The name.
     pub name: Hostname,
 }
 
@@ -57,7 +54,8 @@ pub struct ServerHost {
 pub enum ServerKind {
     /// HTTP without TLS.
     Http {
-        /// Whether requests are redirected to HTTPS, unless a trusted proxy has received them with it.
+        /// Whether requests are redirected to HTTPS, unless a trusted proxy has received them with
+        /// it.
         redirect: bool,
     },
     /// HTTP over TLS.
@@ -80,7 +78,8 @@ pub enum ServerKind {
 pub struct ServerTls {
     /// The names of Secrets with certificates.
     pub credentials: Vec<String>,
-    /// The name of the Secret with CA certificates for clients, and whether clients need a certificate.
+    /// The name of the Secret with CA certificates for clients, and whether clients need a
+    /// certificate.
     pub clients: Option<(String, ClientCertificateMode)>,
     /// Versions, cipher suites and conditions on client certificates.
     #[serde(flatten)]
@@ -186,10 +185,12 @@ impl ServerFields {
                 "is missing or empty",
             ));
         }
+
         let host = |HostFields(namespace, name)| ServerHost {
             namespaces: List(vec![namespace]).into_clients(own),
             name,
         };
+
         Ok(Server {
             port: self.port.number.0,
             kind: TlsFields::into_kind(self.tls, self.port.protocol)?,
@@ -209,6 +210,7 @@ impl Kind for IstioGateway {
         if spec.servers.0.is_empty() {
             return Err(Finding::new(servers, "is missing or empty"));
         }
+
         let server = |(index, server): (usize, ServerFields)| {
             let at = |finding: Finding| Finding {
                 field: servers.clone().index(index).join(finding.field),
@@ -216,6 +218,7 @@ impl Kind for IstioGateway {
             };
             server.into_server(&namespace).map_err(at)
         };
+
         Ok(Self {
             selector: spec.selector,
             servers: spec

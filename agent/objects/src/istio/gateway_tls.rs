@@ -133,6 +133,7 @@ impl TlsFields {
                 ServerProtocol::Https | ServerProtocol::Tls => error(&["tls"], "is missing"),
             };
         };
+
         if matches!(protocol, ServerProtocol::Http | ServerProtocol::GrpcWeb) {
             return match tls.mode {
                 Mode::Passthrough => Ok(ServerKind::Http {
@@ -143,9 +144,11 @@ impl TlsFields {
                 }
             };
         }
+
         let options = tls
             .options()
             .map_err(|(field, message)| Finding::new(FieldPath::of(&["tls", field]), message))?;
+
         let clients = match tls.mode {
             Mode::Passthrough => return Ok(ServerKind::Passthrough),
             Mode::Mesh if options != TlsOptions::default() => {
@@ -158,31 +161,37 @@ impl TlsFields {
             }
             Mode::Terminate(clients) => clients,
         };
+
         let names = tls
             .credential_names
             .0
             .into_iter()
             .chain(tls.credential_name);
+
         let mut credentials: Vec<String> = names.filter_map(|SecretName(name)| name).collect();
         let mut authorities = tls
             .ca_cert_credential_name
             .and_then(|SecretName(name)| name)
             .or_else(|| credentials.first().cloned());
+
         if credentials.is_empty() {
             credentials.extend(mounted_secret(tls.server_certificate));
             authorities = mounted_secret(tls.ca_certificates);
         }
+
         if credentials.is_empty() || (clients.is_some() && authorities.is_none()) {
             return error(
                 &["tls", "credentialName"],
                 "is missing: name a Secret with a certificate",
             );
         }
+
         let tls = ServerTls {
             credentials,
             clients: authorities.zip(clients),
             options,
         };
+
         Ok(if protocol == ServerProtocol::Https {
             ServerKind::Https(tls)
         } else {
@@ -198,6 +207,7 @@ impl TlsFields {
             .0
             .iter()
             .flat_map(|group| group.trim_matches(['[', ']']).split('|'));
+
         let options = TlsOptions {
             min_version: self.min_protocol_version.0.unwrap_or_default(),
             max_version: self.max_protocol_version.0,
@@ -213,6 +223,7 @@ impl TlsFields {
                 .map(|Name(name)| name.clone())
                 .collect(),
         };
+
         if options
             .max_version
             .is_some_and(|max| max < options.min_version)
@@ -222,6 +233,7 @@ impl TlsFields {
                 "is below minProtocolVersion, whose default is TLSV1_2",
             ));
         }
+
         if options.cipher_suites.is_empty()
             && named.next().is_some()
             && options.min_version < TlsVersion::V1_3
@@ -231,11 +243,13 @@ impl TlsFields {
                 "has no supported suite, such as ECDHE-RSA-AES256-GCM-SHA384",
             ));
         }
+
         Ok(options)
     }
 }
 
-/// The Secret with a file that Istio mounts into its gateways: `/etc/istio/ingressgateway-certs/` has `istio-ingressgateway-certs`.
+/// The Secret with a file that Istio mounts into its gateways: `/etc/istio/ingressgateway-certs/`
+/// has `istio-ingressgateway-certs`.
 fn mounted_secret(path: Option<String>) -> Option<String> {
     let (directory, _) = path
         .as_ref()?
@@ -244,7 +258,10 @@ fn mounted_secret(path: Option<String>) -> Option<String> {
     let role = directory
         .strip_suffix("-ca-certs")
         .or_else(|| directory.strip_suffix("-certs"))?;
-    ["ingressgateway", "egressgateway"]
-        .contains(&role)
-        .then(|| format!("istio-{directory}"))
+
+    if ["ingressgateway", "egressgateway"].contains(&role) {
+        Some(format!("istio-{directory}"))
+    } else {
+        None
+    }
 }

@@ -47,7 +47,8 @@ impl TryFrom<String> for HeaderName {
     }
 }
 
-/// The value of a header. Envoy replaces variables such as `%REQ(x)%`, and `%%` stands for a percent sign.
+/// The value of a header. Envoy replaces variables such as `%REQ(x)%`, and `%%` stands for a
+/// percent sign.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "Line")]
 struct HeaderValue(String);
@@ -56,9 +57,10 @@ impl TryFrom<Line> for HeaderValue {
     type Error = &'static str;
 
     fn try_from(Line(text): Line) -> Result<Self, Self::Error> {
-        match VARIABLE.replace_all(&text, "").contains('%') {
-            true => Err("contains a variable that is not supported; write %% for a percent sign"),
-            false => Ok(Self(text)),
+        if VARIABLE.replace_all(&text, "").contains('%') {
+            Err("contains a variable that is not supported; write %% for a percent sign")
+        } else {
+            Ok(Self(text))
         }
     }
 }
@@ -66,7 +68,11 @@ impl TryFrom<Line> for HeaderValue {
 impl HeaderValue {
     /// `None` if it has a variable.
     fn literal(&self) -> Option<String> {
-        (!self.0.replace("%%", "").contains('%')).then(|| self.0.replace("%%", "%"))
+        if self.0.replace("%%", "").contains('%') {
+            return None;
+        }
+
+        Some(self.0.replace("%%", "%"))
     }
 }
 
@@ -98,14 +104,17 @@ impl TryFrom<Operations> for Changes {
         if set.len() + add.len() > MAX_CHANGES {
             return Err(format!("has more than {MAX_CHANGES} changes"));
         }
+
         let is_fixed = |HeaderName(name): &HeaderName| name.starts_with(':') || name == "host";
         if let Some(HeaderName(name)) = set.keys().chain(add.keys()).find(|name| is_fixed(name)) {
             return Err(format!("{:?} cannot be changed here", short(name)));
         }
+
         let has_variables = set
             .values()
             .chain(add.values())
             .any(|value| value.literal().is_none());
+
         let text = |value: HeaderValue| {
             if has_variables {
                 value.0
@@ -113,11 +122,13 @@ impl TryFrom<Operations> for Changes {
                 value.literal().unwrap_or(value.0)
             }
         };
+
         let pairs = |map: BTreeMap<HeaderName, HeaderValue>| {
             map.into_iter()
                 .map(|(HeaderName(name), value)| (name, text(value)))
                 .collect()
         };
+
         // Envoy cannot remove these, and Istio skips them too.
         let remove = remove
             .0
@@ -125,6 +136,7 @@ impl TryFrom<Operations> for Changes {
             .filter(|name| !is_fixed(name))
             .map(|HeaderName(name)| name)
             .collect();
+
         Ok(Self(HeaderChanges {
             set: pairs(set),
             add: pairs(add),
@@ -153,11 +165,13 @@ impl TryFrom<Operations> for RequestChanges {
                 .remove(&name)
                 .or_else(|| operations.add.remove(&name))
         };
+
         let host = HOST_NAMES
             .into_iter()
             .find_map(&mut take)
             .map(|host| host.literal().ok_or("the host cannot have a variable"))
             .transpose()?;
+
         let Changes(changes) = operations.try_into()?;
         Ok(Self { changes, host })
     }

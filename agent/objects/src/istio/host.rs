@@ -1,4 +1,5 @@
-//! Hosts of services, also outside of the clusterset, and the namespaces that a resource is exported to.
+//! Hosts of services, also outside of the clusterset, and the namespaces that a resource is
+//! exported to.
 
 use agent_policy::{Clients, DEFAULT_CLUSTER_DOMAIN, Domain, Hostname, ServiceRef, cluster_domain};
 use federation_model::ids::check_label;
@@ -37,16 +38,19 @@ impl TryFrom<String> for Host {
                 Some(domain),
             ))
         };
+
         let suffix = domains()
             .into_iter()
             .find_map(in_domain)
             .or_else(|| Some((host.strip_suffix(".svc")?, None)));
         let (service, domain) = suffix.unwrap_or((&host, None));
+
         let parts = match service.split_once('.') {
             Some((name, namespace)) => name.parse().ok().zip(namespace.parse().ok().map(Some)),
             None if suffix.is_some() => None,
             None => service.parse().ok().map(|name| (name, None)),
         };
+
         match parts {
             Some((name, namespace)) => Ok(Self { name, namespace, domain }),
             None => external(&host).ok_or_else(|| {
@@ -164,6 +168,7 @@ impl ExportTo {
         if self.0.is_empty() || self.0.iter().any(|export| matches!(export, Export::All)) {
             return Clients::All;
         }
+
         let namespace = |export| match export {
             Export::OwnNamespace => Some(own.clone()),
             Export::To(namespace) => Some(namespace),

@@ -65,6 +65,7 @@ impl TryFrom<Fields> for Match {
         {
             return Err(format!("has more than {MAX_CONDITIONS} conditions"));
         }
+
         let text = |condition: Option<TextMatch>| condition.and_then(|TextMatch(text)| text);
         let is = |TextMatch(text)| text.map_or(ValueMatch::Present, ValueMatch::Is);
         let is_not = |TextMatch(text)| text.map_or(ValueMatch::Absent, ValueMatch::IsNot);
@@ -72,10 +73,12 @@ impl TryFrom<Fields> for Match {
             .headers
             .into_iter()
             .map(|(MatchedName(name), value)| (name, is(value)));
+
         let without = fields
             .without_headers
             .into_iter()
             .map(|(MatchedName(name), value)| (name, is_not(value)));
+
         let conditions = HttpMatch {
             path: text(fields.uri).map(Path::Text),
             ignore_path_case: fields.ignore_uri_case,
@@ -92,6 +95,7 @@ impl TryFrom<Fields> for Match {
             client_namespace: fields.source_namespace,
             client_labels: fields.source_labels,
         };
+
         Ok(Self {
             gateways: fields.gateways,
             conditions,

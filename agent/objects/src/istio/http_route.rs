@@ -94,14 +94,15 @@ impl HttpRoute {
         } else {
             namespace
         };
+
         Some(ObjectKey {
             namespace: namespace.into(),
             name: name.as_str().into(),
         })
     }
 
-    /// The conditions, and the rule without them, in a resource of this namespace. With a delegate, it forwards requests to no
-    /// destination.
+    /// The conditions, and the rule without them, in a resource of this namespace. With a delegate,
+    /// it forwards requests to no destination.
     ///
     /// # Errors
     /// With a field below that of the rule.
@@ -117,11 +118,13 @@ impl HttpRoute {
             self.redirect.take(),
             self.direct_response.take(),
         );
+
         let headers = self
             .headers
             .as_ref()
             .map(|headers| headers.response.0.clone())
             .unwrap_or_default();
+
         let action = match actions {
             (true, false, None, None) | (false, true, None, None) => None,
             (false, false, Some(RedirectRule(redirect)), None) => {
@@ -141,9 +144,11 @@ impl HttpRoute {
                 return Err(Finding::new(FieldPath::default(), message));
             }
         };
+
         if let (Some(_), Some(field)) = (&action, self.field_of_forwarding()) {
             return error(field, "is supported only together with route");
         }
+
         let name = self.name.take().filter(|name| !name.is_empty());
         let matches = std::mem::take(&mut self.matches).0.into_iter();
         let matches = Matches::new(matches.map(|one| (one.gateways, one.conditions)), namespace);
@@ -151,6 +156,7 @@ impl HttpRoute {
             Some(action) => action,
             None => Action::Forward(Box::new(self.into_forward(namespace))),
         };
+
         Ok((
             matches,
             HttpRule {
@@ -161,8 +167,9 @@ impl HttpRoute {
         ))
     }
 
-    /// The first field that is set and requires forwarding. Mirrors and `corsPolicy` are valid without it, but have no effect: Envoy's
-    /// CORS filter skips redirects and direct responses, also in Istio.
+    /// The first field that is set and requires forwarding. Mirrors and `corsPolicy` are valid
+    /// without it, but have no effect: Envoy's CORS filter skips redirects and direct responses,
+    /// also in Istio.
     fn field_of_forwarding(&self) -> Option<&'static str> {
         let fields = [
             ("rewrite", self.rewrite.is_some()),
@@ -176,13 +183,13 @@ impl HttpRoute {
     fn into_forward(self, namespace: &Namespace) -> Forward {
         let rewrite = self.rewrite.unwrap_or_default();
         let headers = self.headers.unwrap_or_default();
-        let (host, mut to) = (
-            rewrite.host.or(headers.request.host),
-            self.route.into_destinations(namespace),
-        );
+        let host = rewrite.host.or(headers.request.host);
+
+        let mut to = self.route.into_destinations(namespace);
         if host.is_some() {
             to.iter_mut().for_each(|to| to.host = None);
         }
+
         let share = self
             .mirror_percentage
             .map(Share::from)
@@ -191,11 +198,13 @@ impl HttpRoute {
             to: target.into_destination(namespace),
             share: share.unwrap_or(Share::ALL),
         });
+
         let mirrors = self
             .mirrors
             .0
             .into_iter()
             .map(|mirror| mirror.into_mirror(namespace));
+
         Forward {
             to,
             missing_status: None,

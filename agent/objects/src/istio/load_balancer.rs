@@ -138,6 +138,7 @@ impl TryFrom<Cookie> for HashKey {
             }
             Ok((name, value))
         };
+
         Ok(Self::Cookie {
             name: name.0,
             path: path.and_then(Line::non_empty),
@@ -166,12 +167,14 @@ impl TryFrom<HashFields> for ConsistentHash {
                 .http_query_parameter_name
                 .map(|Name(name)| HashKey::QueryParameter(name)),
         ];
+
         let size = fields
             .ring_hash
             .get("minimumRingSize")
             .unwrap_or(&fields.minimum_ring_size);
         let size = size.as_u64().filter(|size| *size > 0).unwrap_or(RING_SIZE);
         let mut keys = keys.into_iter().flatten();
+
         match (keys.next(), keys.next()) {
             (Some(key), None) => Ok(Self {
                 key,
@@ -195,6 +198,7 @@ impl TryFrom<Fields> for LoadBalancer {
                 (Some(Balancing::Hash(key)), ring_size)
             }
         };
+
         let curve = fields.warmup.as_ref().map(|warm_up| WarmUpCurve {
             minimum: warm_up
                 .minimum_percent
@@ -204,6 +208,7 @@ impl TryFrom<Fields> for LoadBalancer {
                 .map(|Aggression(value)| value)
                 .filter(|value| *value > 0),
         });
+
         let warm_up = fields
             .warmup
             .map(|warm_up| warm_up.duration)
@@ -211,6 +216,7 @@ impl TryFrom<Fields> for LoadBalancer {
         let is_zone_aware =
             fields.locality_lb_setting.is_none() && fields.zone_aware_lb_setting.is_some();
         let locality = fields.locality_lb_setting.or(fields.zone_aware_lb_setting);
+
         Ok(Self(TrafficPolicy {
             balancing,
             ring_size,

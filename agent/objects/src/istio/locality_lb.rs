@@ -44,6 +44,7 @@ impl TryFrom<String> for Pattern {
 
     fn try_from(text: String) -> Result<Self, String> {
         let part = |part: &&str| (*part != "*").then(|| (*part).to_owned());
+
         match text.split('/').collect::<Vec<_>>().as_slice() {
             parts if parts.contains(&"") => Err(format!("{:?} has an empty part", short(&text))),
             [region] => Ok(Self(LocalityPattern {
@@ -72,6 +73,7 @@ impl TryFrom<BTreeMap<String, u32>> for Shares {
         {
             return Err("requires weights from 1 to 100 whose sum is 100".to_owned());
         }
+
         let shares = shares
             .into_iter()
             .map(|(to, share)| Ok((Pattern::try_from(to)?.0, share)));
@@ -91,6 +93,7 @@ impl TryFrom<String> for Priority {
         let (key, value) = text
             .split_once('=')
             .map_or((text.as_str(), None), |(key, value)| (key, Some(value)));
+
         let label = match key {
             "topology.istio.io/network" => TopologyLabel::Network,
             "topology.istio.io/cluster" => TopologyLabel::Cluster,
@@ -104,6 +107,7 @@ impl TryFrom<String> for Priority {
                 ));
             }
         };
+
         Ok(Self(Some((label, value.map(str::to_owned)))))
     }
 }
@@ -121,11 +125,13 @@ impl TryFrom<Fields> for LocalityLbSetting {
         if !(distribute.is_empty() || (failover.is_empty() && priority.is_empty())) {
             return Err("has both distribute and failover or failoverPriority");
         }
+
         if failover.iter().any(|Failover { from, to }| {
             from == to || [from, to].iter().any(|it| it.contains(['/', '*']))
         }) {
             return Err("failover requires two different regions, without zones and wildcards");
         }
+
         Ok(Self(match enabled {
             Some(false) => LocalityLb::Disabled,
             _ if distribute.is_empty() => LocalityLb::Failover {

@@ -16,6 +16,7 @@ pub(super) fn place(name: &str, own: &Namespace) -> GatewayRef {
     if name == SIDECARS {
         return None;
     }
+
     let (namespace, name) = if let Some((namespace, name)) = name.split_once('/') {
         (
             if namespace == "." {
@@ -31,6 +32,7 @@ pub(super) fn place(name: &str, own: &Namespace) -> GatewayRef {
     } else {
         (own.as_str(), name)
     };
+
     Some(ObjectKey {
         namespace: namespace.into(),
         name: name.into(),
@@ -70,6 +72,10 @@ impl<M: Clone> Matches<M> {
         let applies = |places: &[GatewayRef]| places.is_empty() || places.contains(place);
         let applied = self.0.iter().filter(|(places, _)| applies(places));
         let applied: Vec<M> = applied.map(|(_, condition)| condition.clone()).collect();
-        (self.0.is_empty() || !applied.is_empty()).then_some(applied)
+        if self.0.is_empty() || !applied.is_empty() {
+            Some(applied)
+        } else {
+            None
+        }
     }
 }

@@ -61,6 +61,7 @@ impl TryFrom<RedirectFields> for RedirectRule {
             .authority
             .and_then(Line::non_empty)
             .map_or((None, None), split_port);
+
         let port = match (fields.port, port_of_host, fields.derive_port) {
             (Some(_), _, Some(_)) => return Err("has both port and derivePort"),
             (Some(Port(port)), _, None) | (None, Some(port), None) => {
@@ -73,6 +74,7 @@ impl TryFrom<RedirectFields> for RedirectRule {
             (None, None, None) if host.is_some() => RedirectPort::OfScheme,
             (None, None, None) => RedirectPort::Keep,
         };
+
         let uri = fields.uri.and_then(Line::non_empty);
         let path = match (uri, fields.prefix_rewrite.and_then(Line::non_empty)) {
             (Some(_), Some(_)) => return Err("has both uri and prefixRewrite"),
@@ -80,6 +82,7 @@ impl TryFrom<RedirectFields> for RedirectRule {
                 .map(PathRewrite::Full)
                 .or_else(|| prefix.map(PathRewrite::Prefix)),
         };
+
         let scheme = fields.scheme.map(|scheme| match scheme {
             Scheme::Http => "http".to_owned(),
             Scheme::Https => "https".to_owned(),
@@ -87,9 +90,11 @@ impl TryFrom<RedirectFields> for RedirectRule {
         if path.is_none() && host.is_none() && scheme.is_none() && port == RedirectPort::Keep {
             return Err("requires uri, authority, port or scheme");
         }
+
         let status = fields
             .redirect_code
             .map_or(301, |RedirectStatus(status)| status);
+
         Ok(Self(Redirect {
             scheme,
             host,
@@ -144,7 +149,8 @@ impl TryFrom<RewriteFields> for Rewrite {
             fields.uri_regex_rewrite,
         ) {
             (Some(_), Some(_)) => return Err("has both uri and uriRegexRewrite"),
-            // The neutral rule replaces the whole path if the rule matched an exact one, as Istio does.
+            // The neutral rule replaces the whole path if the rule matched an exact one, as Istio
+            // does.
             (Some(uri), None) => Some(PathRewrite::Prefix(uri)),
             (
                 None,
@@ -158,6 +164,7 @@ impl TryFrom<RewriteFields> for Rewrite {
             }),
             (None, None) => None,
         };
+
         Ok(Self {
             path,
             host: fields.authority.and_then(Line::non_empty),

@@ -83,6 +83,7 @@ impl JwtRule {
         if self.issuer.is_empty() && self.jwks_uri.is_empty() {
             return invalid("issuer", "is empty: only a rule with jwksUri needs none");
         }
+
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://");
         let keys = match (self.jwks.is_empty(), self.jwks_uri.is_empty()) {
             (false, false) => return invalid("jwks", "cannot be combined with jwksUri"),
@@ -98,6 +99,7 @@ impl JwtRule {
             (true, true) if !is_url(&self.issuer) => TokenKeys::Inline(NO_KEYS.to_owned()),
             (true, true) => TokenKeys::Discovery,
         };
+
         let header = |header: FromHeader| TokenHeader {
             name: header.name.0,
             prefix: header.prefix.map(|Line(prefix)| prefix).unwrap_or_default(),
@@ -106,6 +108,7 @@ impl JwtRule {
             name: claim.header.0,
             claim: claim.claim,
         };
+
         Ok(TokenIssuer {
             issuer: self.issuer,
             audiences: self.audiences,
@@ -144,9 +147,11 @@ impl Kind for RequestAuthentication {
             target_refs,
             jwt_rules,
         } = spec.unwrap_or_default();
+
         let issuer = |(index, rule): (usize, JwtRule)| {
             rule.issuer(&FieldPath::of(&["spec", "jwtRules"]).index(index))
         };
+
         Ok(Self {
             selection: policy_selection(selector, target_ref, target_refs)?,
             issuers: jwt_rules
@@ -181,14 +186,17 @@ mod tests {
             keys(json!({ "issuer": issuer })),
             Ok(Some(configuration.to_owned()))
         );
+
         let url = "https://id.example.com/keys";
         assert_eq!(
             keys(json!({ "issuer": "a", "jwksUri": url })),
             Ok(Some(url.to_owned()))
         );
         assert_eq!(keys(json!({ "jwksUri": url })), Ok(Some(url.to_owned())));
+
         let jwks = json!({ "keys": [{ "kty": "RSA" }] }).to_string();
         assert_eq!(keys(json!({ "issuer": "a", "jwks": jwks })), Ok(None));
+
         for (rule, expected) in [
             (
                 json!({ "issuer": "a", "jwksUri": "file:///etc/keys" }),

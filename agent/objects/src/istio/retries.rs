@@ -51,6 +51,7 @@ impl TryFrom<Fields> for RetryRule {
         if attempts == 0 && (fields.per_try_timeout.is_some() || !on.is_empty()) {
             return Err("has no attempts, which turns retries off, but other fields");
         }
+
         Ok(Self(Retries {
             attempts,
             per_try_timeout: fields.per_try_timeout.map(|PositiveTime(time)| time),
@@ -90,6 +91,7 @@ impl TryFrom<String> for Conditions {
                 }
             }
         }
+
         if !conditions.on_status.is_empty()
             && !conditions
                 .on
@@ -98,6 +100,7 @@ impl TryFrom<String> for Conditions {
         {
             conditions.on.push(STATUS_CODES.to_owned());
         }
+
         Ok(conditions)
     }
 }

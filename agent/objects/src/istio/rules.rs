@@ -44,12 +44,14 @@ impl Rules {
         if http.is_empty() && tls.is_empty() && tcp.is_empty() {
             return Err(Finding::new(field, "is missing or empty"));
         }
+
         let convert = |(index, route): (usize, HttpRoute)| {
             let delegate = route.delegate(namespace);
             let (matches, rule) = route.into_rule(namespace).map_err(|finding| Finding {
                 field: field.clone().index(index).join(finding.field),
                 ..finding
             })?;
+
             Ok(Http {
                 matches,
                 rule,
@@ -57,6 +59,7 @@ impl Rules {
                 is_removed: false,
             })
         };
+
         let http: Vec<Http> = http
             .into_iter()
             .enumerate()
@@ -68,6 +71,7 @@ impl Rules {
                 format!("has more than {MAX_MATCHES} matches"),
             ));
         }
+
         Ok(Self {
             http,
             tls: tls
@@ -90,12 +94,14 @@ impl Rules {
                 .enumerate()
                 .map(move |(index, TlsMatch(hosts, ..))| (rule, index, hosts))
         });
+
         matches.flat_map(|(rule, index, hosts)| {
             let field = FieldPath::of(&["spec", "tls"])
                 .index(rule)
                 .key("match")
                 .index(index)
                 .key("sniHosts");
+
             hosts
                 .iter()
                 .enumerate()
@@ -109,6 +115,7 @@ impl Rules {
             .iter()
             .flat_map(|(_, to)| to)
             .chain(self.tcp.iter().flat_map(|(_, to)| to));
+
         self.http
             .iter()
             .flat_map(|http| http.rule.action.destinations())
@@ -116,11 +123,13 @@ impl Rules {
     }
 
     pub(super) fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
-        let (tls, tcp) = (self.tls.iter_mut(), self.tcp.iter_mut());
+        let tls = self.tls.iter_mut();
+        let tcp = self.tcp.iter_mut();
         let streams = tls
             .flat_map(|(_, to)| to)
             .chain(tcp.flat_map(|(_, to)| to))
             .map(|(to, _)| to);
+
         self.http
             .iter_mut()
             .flat_map(|http| http.rule.action.destinations_mut())
@@ -140,12 +149,15 @@ impl Rules {
 
     /// What a resource says at a place. `routes` has its other properties.
     pub(super) fn at(&self, place: &GatewayRef, mut routes: HttpRoutes) -> VirtualService {
-        let (mut positions, mut delegations) = (Vec::new(), Vec::new());
+        let mut positions = Vec::new();
+        let mut delegations = Vec::new();
+
         let rules = self
             .http
             .iter()
             .enumerate()
             .filter(|(_, rule)| !rule.is_removed);
+
         for (
             position,
             Http {
@@ -159,10 +171,12 @@ impl Rules {
             let Some(matches) = matches.at(place) else {
                 continue;
             };
+
             let rule = HttpRule {
                 matches,
                 ..rule.clone()
             };
+
             if let Some(to) = delegate.clone() {
                 delegations.push(Delegation { position, to, rule });
             } else {
@@ -170,8 +184,10 @@ impl Rules {
                 routes.rules.push(rule);
             }
         }
+
         // The clients of a gateway have no pod in the mesh.
         let applies = |client: &ClientMatch| place.is_none() || client.is_any();
+
         let tls = self.tls.iter().flat_map(|(matches, to)| {
             let matches = matches.at(place).unwrap_or_default().into_iter();
             matches.map(|TlsMatch(hosts, port, client)| TlsRule {
@@ -181,19 +197,23 @@ impl Rules {
                 client,
             })
         });
+
         let tcp = self.tcp.iter().flat_map(|(matches, to)| {
             let ports = matches
                 .at(place)
                 .into_iter()
                 .flat_map(TcpMatch::ports_by_client);
+
             ports.map(|(client, ports)| TcpRule {
                 ports,
                 to: to.clone(),
                 client,
             })
         });
+
         let tls = tls.filter(|rule| applies(&rule.client)).collect();
         let tcp = tcp.filter(|rule| applies(&rule.client)).collect();
+
         VirtualService {
             routes,
             positions,

@@ -32,7 +32,8 @@ impl From<Selector> for Selection {
 
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
 
-/// The same as [`selection`] for a security policy, which can also name Services and the class of waypoints.
+/// The same as [`selection`] for a security policy, which can also name Services and the class of
+/// waypoints.
 pub(crate) fn policy_selection(
     selector: Option<Selector>,
     target: Option<TargetRef>,
@@ -42,7 +43,11 @@ pub(crate) fn policy_selection(
     if selector.is_some() || targets.iter().all(|target| target.kind == "Gateway") {
         return selection(selector, None, targets);
     }
-    let (mut gateways, mut services, mut all_waypoints) = (Vec::new(), Vec::new(), false);
+
+    let mut gateways = Vec::new();
+    let mut services = Vec::new();
+    let mut all_waypoints = false;
+
     for (index, TargetRef { group, kind, name }) in targets.into_iter().enumerate() {
         match (group.as_str(), kind.as_str()) {
             (GATEWAY_API, "Gateway") => gateways.push(name),
@@ -57,6 +62,7 @@ pub(crate) fn policy_selection(
             }
         }
     }
+
     Ok(Selection::Attached {
         gateways,
         services,
@@ -75,9 +81,11 @@ pub(crate) fn selection(
     if targets.is_empty() {
         return Ok(selector.unwrap_or_default().into());
     }
+
     if selector.is_some() {
         return Err(Finding::new(field, "cannot be combined with selector"));
     }
+
     let name = |(index, target): (usize, TargetRef)| {
         if target.group == GATEWAY_API && target.kind == "Gateway" {
             return Ok(target.name);
@@ -88,6 +96,7 @@ pub(crate) fn selection(
             message,
         ))
     };
+
     Ok(Selection::Gateways(
         targets
             .into_iter()

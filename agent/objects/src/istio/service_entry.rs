@@ -50,6 +50,7 @@ impl TryFrom<String> for Host {
                 "{host} includes the names of Services: list each host"
             ));
         }
+
         match host.id() {
             Some(_) => Ok(Self(host)),
             None => Err(format!(
@@ -154,12 +155,14 @@ impl Kind for ServiceEntry {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
         let resolution = spec.resolution.0.unwrap_or(Resolution::Original);
+
         // Without resolution, Istio ignores the selector.
         let selector = if resolution == Resolution::Original {
             None
         } else {
             spec.workload_selector
         };
+
         let entry = Self {
             hosts: spec.hosts.0.into_iter().map(|Host(host)| host).collect(),
             addresses: spec
@@ -183,6 +186,7 @@ impl Kind for ServiceEntry {
             created: metadata.creation_timestamp.unwrap_or_default(),
             is_confined: false,
         };
+
         match validation::first_error(&entry) {
             Some((field, message)) => {
                 Err(Finding::new(FieldPath::of(&["spec"]).join(field), message))

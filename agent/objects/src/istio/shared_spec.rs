@@ -1,5 +1,5 @@
-//! The `spec` of a shared AuthorizationPolicy for other clusters. An agent of the previous release denies all clients if it cannot read a
-//! field, so trust domains become principals.
+//! The `spec` of a shared AuthorizationPolicy for other clusters. An agent of the previous release
+//! denies all clients if it cannot read a field, so trust domains become principals.
 
 use federation_model::export::MAX_POLICY_SPEC;
 use serde::Deserialize;
@@ -7,12 +7,14 @@ use serde_json::{Value, json};
 
 use super::access_values::TrustDomainText;
 
-/// The text of a valid `spec`. It keeps its trust domains if it would otherwise be too long to share.
+/// The text of a valid `spec`. It keeps its trust domains if it would otherwise be too long to
+/// share.
 pub(super) fn shared_text(spec: Value) -> String {
     let original = spec.to_string();
     if original.len() > MAX_POLICY_SPEC {
         return original;
     }
+
     let rewritten = without_trust_domains(spec).to_string();
     if rewritten.len() > MAX_POLICY_SPEC {
         original
@@ -31,39 +33,50 @@ fn without_trust_domains(mut spec: Value) -> Value {
     spec
 }
 
-/// A source can have `principals` too, so its trust domains move to `when`. That applies to all sources of a rule, so the source gets its
-/// own rule.
+/// A source can have `principals` too, so its trust domains move to `when`. That applies to all
+/// sources of a rule, so the source gets its own rule.
 fn rewrite_rule(mut rule: Value) -> Vec<Value> {
     let conditions = rule
         .get_mut("when")
         .and_then(Value::as_array_mut)
         .into_iter()
         .flatten();
+
     for condition in
         conditions.filter(|it| it.get("key").is_some_and(|key| key == "source.trustDomain"))
     {
         *condition = principals([condition.get("values"), condition.get("notValues")]);
     }
+
     let Some(Value::Array(from)) = rule.get_mut("from") else {
         return vec![rule];
     };
+
     let has_domains = |entry: &mut Value| {
         ["/source/trustDomains", "/source/notTrustDomains"]
             .iter()
             .any(|field| entry.pointer(field).is_some())
     };
     let moved: Vec<Value> = from.extract_if(.., has_domains).collect();
+
     // A rule without sources would match all clients.
-    let rest = (moved.is_empty() || !from.is_empty()).then(|| rule.clone());
+    let rest = if moved.is_empty() || !from.is_empty() {
+        Some(rule.clone())
+    } else {
+        None
+    };
+
     let own_rule = |entry: Value| {
         let mut source = entry
             .get("source")
             .and_then(Value::as_object)
             .cloned()
             .unwrap_or_default();
+
         let [values, others] =
             ["trustDomains", "notTrustDomains"].map(|field| source.remove(field));
         source.retain(|_, list| list.as_array().is_some_and(|list| !list.is_empty()));
+
         let from = Vec::from_iter((!source.is_empty()).then(|| json!({ "source": source })));
         let list = |name| {
             rule.get(name)
@@ -71,11 +84,13 @@ fn rewrite_rule(mut rule: Value) -> Vec<Value> {
                 .cloned()
                 .unwrap_or_default()
         };
+
         let added = Some(principals([values.as_ref(), others.as_ref()]))
             .filter(|condition| *condition != principals([None, None]));
         let when: Vec<Value> = list("when").into_iter().chain(added).collect();
         json!({ "from": from, "to": list("to"), "when": when })
     };
+
     rest.into_iter()
         .chain(moved.into_iter().map(own_rule))
         .collect()
@@ -100,16 +115,16 @@ mod tests {
     #[test]
     fn trust_domains_become_principals() {
         let when = |values: &[&str], others: &[&str]| json!({ "key": "source.principal", "values": values, "notValues": others });
-        let (shop, to) = (
-            json!({ "source": { "namespaces": ["shop"] } }),
-            json!([{ "operation": { "ports": ["80"] } }]),
-        );
+        let shop = json!({ "source": { "namespaces": ["shop"] } });
+        let to = json!([{ "operation": { "ports": ["80"] } }]);
         let of_west = json!({ "source": { "namespaces": ["shop"], "trustDomains": ["west.lab"] } });
+
         let spec = json!({ "rules": [
             { "from": [shop, of_west], "to": to },
             { "from": [{ "source": { "notTrustDomains": ["cluster.*"], "namespaces": [] } }] },
             { "when": [{ "key": "source.trustDomain", "values": ["*"] }] },
         ] });
+
         let expected = json!({ "rules": [
             { "from": [shop], "to": to },
             { "from": [shop], "to": to, "when": [when(&["west.lab/*"], &[])] },

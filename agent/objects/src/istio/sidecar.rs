@@ -68,6 +68,7 @@ impl TryFrom<String> for DefaultEndpoint {
         }
         .parse::<SocketAddr>()
         .ok();
+
         match address.filter(|address| address.ip().is_loopback() || address.ip().is_unspecified())
         {
             Some(address) if PROXY_PORTS.contains(&address.port()) => {
@@ -125,14 +126,17 @@ impl TryFrom<String> for Host {
                 short(&text)
             )
         };
+
         let (namespace, host) = text.split_once('/').ok_or_else(invalid)?;
         let is_excluded = namespace.starts_with('~');
+
         let namespace = match namespace.strip_prefix('~').unwrap_or(namespace) {
             "*" => EgressNamespace::Any,
             "." => EgressNamespace::OfClient,
             "" if is_excluded => EgressNamespace::Any,
             name => EgressNamespace::Named(name.parse().map_err(|_| invalid())?),
         };
+
         let host = Hostname::try_from(host.to_owned()).map_err(|_| invalid())?;
         Ok(Self(
             EgressHost {
@@ -151,10 +155,13 @@ impl Kind for Sidecar {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let has_hosts = !spec.egress.0.is_empty();
-        let (mut hosts, mut excluded) = (Vec::new(), Vec::new());
+        let mut hosts = Vec::new();
+        let mut excluded = Vec::new();
+
         for egress in spec.egress.0 {
             let port = egress.port.map(|port| EntryPort::from(port).number.get());
             let is_only = egress.hosts.0.len() == 1;
+
             for Host(host, is_excluded) in egress.hosts.0 {
                 // Beside other hosts, `~/*` adds none and removes none.
                 if !is_excluded
@@ -171,6 +178,7 @@ impl Kind for Sidecar {
                 }
             }
         }
+
         let ingress = spec.ingress.unwrap_or_default().0.into_iter().map(
             |Ingress {
                  port,
@@ -187,6 +195,7 @@ impl Kind for Sidecar {
                 )
             },
         );
+
         Ok(Self {
             selector: spec.workload_selector.labels,
             outbound: spec.outbound_traffic_policy.mode,

@@ -52,7 +52,12 @@ impl TcpMatch {
     pub(super) fn ports_by_client(
         matches: Vec<Self>,
     ) -> impl Iterator<Item = (ClientMatch, Vec<NonZeroU16>)> {
-        let all = matches.is_empty().then_some(Self::Port(None));
+        let all = if matches.is_empty() {
+            Some(Self::Port(None))
+        } else {
+            None
+        };
+
         let mut ports: BTreeMap<ClientMatch, Vec<Option<NonZeroU16>>> = BTreeMap::new();
         for one in matches.into_iter().chain(all) {
             match one {
@@ -60,6 +65,7 @@ impl TcpMatch {
                 Self::Clients(port, client) => ports.entry(client).or_default().push(port),
             }
         }
+
         ports.into_iter().map(|(client, ports)| {
             (
                 client,
@@ -102,10 +108,12 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
                 },
             )
         };
+
         let targets: Vec<(IstioDestination, u32)> = targets.into_iter().map(weighted).collect();
         if targets.iter().all(|(_, weight)| *weight == 0) {
             return Err("has no destination with a weight");
         }
+
         Ok(Self(targets))
     }
 }
@@ -135,6 +143,7 @@ impl TcpRoute {
                 TcpMatch::new(one.port.map(|Port(port)| port), client),
             )
         });
+
         (
             Matches::new(matches, namespace),
             self.route.into_destinations(namespace),

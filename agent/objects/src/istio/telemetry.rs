@@ -96,7 +96,11 @@ impl TryFrom<String> for Expression {
 impl Expression {
     /// `None` if it is empty, which is the same as no value.
     fn non_empty(self) -> Option<String> {
-        (!self.0.is_empty()).then_some(self.0)
+        if self.0.is_empty() {
+            return None;
+        }
+
+        Some(self.0)
     }
 }
 

@@ -21,6 +21,7 @@ fn decode<K: Kind + PartialEq + std::fmt::Debug>(spec: &Value) -> Result<K, Stri
         crate::decode(&Document::from_json(document.key().clone(), &text)),
         from_file
     );
+
     let prefix = |finding: &Finding| {
         if finding.verdict == Verdict::Unused {
             "ignored: "

@@ -1,4 +1,5 @@
-//! Istio's `TLSRoute`: one rule of a VirtualService for TLS connections that are forwarded as they are.
+//! Istio's `TLSRoute`: one rule of a VirtualService for TLS connections that are forwarded as they
+//! are.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -57,6 +58,7 @@ impl TlsRoute {
                 TlsMatch(one.sni_hosts.0, one.port.map(|Port(port)| port), client),
             )
         });
+
         (
             Matches::new(matches, namespace),
             self.route.into_destinations(namespace),

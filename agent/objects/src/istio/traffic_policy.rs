@@ -85,6 +85,7 @@ impl TryFrom<List<PortFields, 1_000>> for Ports {
         let mut ports = BTreeMap::new();
         for fields in entries {
             let number = fields.port.number.0.get();
+
             let policy = policy(
                 fields.load_balancer,
                 fields.connection_pool,
@@ -95,6 +96,7 @@ impl TryFrom<List<PortFields, 1_000>> for Ports {
                 return Err(format!("has port {number} twice"));
             }
         }
+
         Ok(Self(ports))
     }
 }
@@ -116,6 +118,7 @@ impl From<Fields> for Policies {
                 fields.tls,
             )
         };
+
         Self {
             policy,
             ports: fields.port_level_settings.0,

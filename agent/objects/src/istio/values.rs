@@ -38,7 +38,11 @@ impl<const MIN: u32, const MAX: u32> TryFrom<i64> for Number<MIN, MAX> {
 impl<const MIN: u32, const MAX: u32> Number<MIN, MAX> {
     /// `None` for 0.
     pub(super) fn non_zero(self) -> Option<u32> {
-        (self.0 != 0).then_some(self.0)
+        if self.0 == 0 {
+            return None;
+        }
+
+        Some(self.0)
     }
 }
 
@@ -135,8 +139,10 @@ impl TryFrom<String> for Time {
                 short(&text)
             )
         };
+
         let mut rest = text.as_str();
         let mut total = Duration::ZERO;
+
         while !rest.is_empty() && rest != "0" {
             let (number, unit_and_rest) = split_where(rest, |c| c != '.' && !c.is_ascii_digit());
             let (unit, next) = split_where(unit_and_rest, |c| c == '.' || c.is_ascii_digit());
@@ -149,6 +155,7 @@ impl TryFrom<String> for Time {
                 "ns" => 1e-9,
                 _ => return Err(invalid()),
             };
+
             let part = number.parse::<f64>().map_err(|_| invalid())? * seconds;
             let sum = Duration::try_from_secs_f64(part)
                 .ok()
@@ -158,6 +165,7 @@ impl TryFrom<String> for Time {
                 .ok_or("is longer than 292 years")?;
             rest = next;
         }
+
         if text.is_empty() {
             Err(invalid())
         } else {
@@ -192,7 +200,8 @@ impl TryFrom<Time> for PositiveTime {
     }
 }
 
-/// A text that can be part of an HTTP header. For other ones, Envoy rejects the whole configuration.
+/// A text that can be part of an HTTP header. For other ones, Envoy rejects the whole
+/// configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Line(pub(super) String);
@@ -215,7 +224,11 @@ impl TryFrom<String> for Line {
 impl Line {
     /// `None` if it is empty, which is the same as no value.
     pub(super) fn non_empty(self) -> Option<String> {
-        (!self.0.is_empty()).then_some(self.0)
+        if self.0.is_empty() {
+            return None;
+        }
+
+        Some(self.0)
     }
 }
 

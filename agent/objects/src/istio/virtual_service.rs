@@ -25,7 +25,8 @@ const MAX_HOSTS: usize = 1_000;
 /// Maximum number of gateways.
 const MAX_GATEWAYS: usize = 100;
 
-/// What a valid VirtualService says to sidecars, or [at a gateway](Self::at). Without hosts, other ones can delegate to it.
+/// What a valid VirtualService says to sidecars, or [at a gateway](Self::at). Without hosts, other
+/// ones can delegate to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VirtualService {
     /// Its rules.
@@ -104,15 +105,18 @@ impl Kind for VirtualService {
             .iter()
             .map(|name| place(name, &namespace))
             .collect();
+
         let is_for_sidecars = places.is_empty() || places.contains(&None);
         let names: Vec<ObjectKey> = places.into_iter().flatten().collect();
         let hosts = spec.hosts.0;
         let is_delegate = names.is_empty() && hosts.is_empty();
+
         let parents = if is_for_sidecars {
             parents(&hosts, !names.is_empty(), &namespace)?
         } else {
             Vec::new()
         };
+
         let rules = Rules::new(spec.http.0, spec.tls.0, spec.tcp.0, &namespace)?;
         let routes = HttpRoutes {
             parents,
@@ -121,14 +125,17 @@ impl Kind for VirtualService {
             order: Order::AsWritten,
             created: metadata.creation_timestamp.unwrap_or_default(),
         };
+
         let no_rules = Rules::default();
         let mut service = if is_for_sidecars { &rules } else { &no_rules }.at(&None, routes);
+
         if !names.is_empty() || is_delegate {
             let hosts = hostnames(hosts, is_delegate)?;
             let is_allowed = |name: &Hostname| hosts.iter().any(|host| host.covers(name));
             if let Some((field, _)) = rules.sni_hosts().find(|(_, name)| !is_allowed(name)) {
                 return Err(Finding::new(field, "is not within spec.hosts"));
             }
+
             service.for_gateways = Some(Box::new(ForGateways {
                 names,
                 hosts,
@@ -142,6 +149,7 @@ impl Kind for VirtualService {
             let message = "applies only to gateways that spec.gateways does not name";
             return Err(Finding::unused(FieldPath::of(&["spec", "http"]), message));
         }
+
         Ok(service)
     }
 }
@@ -157,17 +165,21 @@ impl VirtualService {
             ..
         } = &self.routes;
         let applies = names.is_empty() || names.contains(gateway);
-        applies.then(|| {
-            let (clients, order, created) = (clients.clone(), *order, created.clone());
-            let routes = HttpRoutes {
-                parents: Vec::new(),
-                rules: Vec::new(),
-                clients,
-                order,
-                created,
-            };
-            rules.at(&Some(gateway.clone()), routes)
-        })
+        if !applies {
+            return None;
+        }
+
+        let clients = clients.clone();
+        let order = *order;
+        let created = created.clone();
+        let routes = HttpRoutes {
+            parents: Vec::new(),
+            rules: Vec::new(),
+            clients,
+            order,
+            created,
+        };
+        Some(rules.at(&Some(gateway.clone()), routes))
     }
 
     /// Removes the rules that delegate to a resource, for sidecars and for gateways.
@@ -186,6 +198,7 @@ impl VirtualService {
             .rules
             .iter()
             .chain(self.delegations.iter().map(|one| &one.rule));
+
         let tls = self.tls.iter().flat_map(|rule| &rule.to);
         let streams = tls
             .chain(self.tcp.iter().flat_map(|rule| &rule.to))
@@ -194,6 +207,7 @@ impl VirtualService {
             .for_gateways
             .iter()
             .flat_map(|own| own.rules.destinations());
+
         rules
             .flat_map(|rule| rule.action.destinations())
             .chain(streams)
@@ -207,6 +221,7 @@ impl VirtualService {
             .rules
             .iter_mut()
             .chain(self.delegations.iter_mut().map(|one| &mut one.rule));
+
         let tls = self.tls.iter_mut().flat_map(|rule| &mut rule.to);
         let streams = tls
             .chain(self.tcp.iter_mut().flat_map(|rule| &mut rule.to))
@@ -215,6 +230,7 @@ impl VirtualService {
             .for_gateways
             .iter_mut()
             .flat_map(|own| own.rules.destinations_mut());
+
         rules
             .flat_map(|rule| rule.action.destinations_mut())
             .chain(streams)
@@ -231,8 +247,8 @@ impl VirtualService {
     }
 }
 
-/// The services that the rules apply to; none if other resources delegate to this one. If the resource is also for gateways, the
-/// hosts that sidecars cannot have, such as `*`, are for them.
+/// The services that the rules apply to; none if other resources delegate to this one. If the
+/// resource is also for gateways, the hosts that sidecars cannot have, such as `*`, are for them.
 fn parents(
     hosts: &[String],
     has_gateways: bool,
@@ -249,6 +265,7 @@ fn parents(
             message,
         ))),
     };
+
     hosts.iter().enumerate().filter_map(parent).collect()
 }
 
@@ -258,6 +275,7 @@ fn hostnames(hosts: Vec<String>, is_delegate: bool) -> Result<Vec<Hostname>, Fin
     if hosts.is_empty() && !is_delegate {
         return Err(Finding::new(field, "is missing or empty"));
     }
+
     let hostname = |(index, host): (usize, String)| {
         Hostname::try_from(host)
             .map_err(|error| Finding::new(field.clone().index(index), error.to_string()))

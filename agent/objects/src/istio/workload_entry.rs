@@ -1,4 +1,5 @@
-//! `WorkloadEntry`: an endpoint outside of Kubernetes. The endpoints of a ServiceEntry have the same fields.
+//! `WorkloadEntry`: an endpoint outside of Kubernetes. The endpoints of a ServiceEntry have the
+//! same fields.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -58,6 +59,7 @@ impl TryFrom<String> for EndpointAddress {
         let is_socket = address
             .strip_prefix("unix://")
             .is_some_and(|path| path.starts_with('/') && path.len() <= MAX_SOCKET_PATH);
+
         if address.parse::<IpAddr>().is_ok() || is_name() || is_socket {
             Ok(Self(address))
         } else {
@@ -113,6 +115,7 @@ impl Kind for WorkloadEntry {
             ..Self::from(spec)
         };
         entry.labels.extend(metadata.labels);
+
         let annotation = |name| {
             Some(
                 metadata
@@ -123,6 +126,7 @@ impl Kind for WorkloadEntry {
                     .to_owned(),
             )
         };
+
         entry.machine = annotation(TOKEN_HASH)
             .zip(metadata.uid)
             .map(|(token_hash, uid)| Registration {
@@ -132,6 +136,7 @@ impl Kind for WorkloadEntry {
                 has_reported: annotation(READY).is_some(),
                 ports: entry.ports.values().map(|port| port.get()).collect(),
             });
+
         Ok(entry)
     }
 }

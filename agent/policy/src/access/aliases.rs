@@ -8,16 +8,19 @@ use serde::Deserialize;
 
 use super::{Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, ClientIdentity, Glob};
 
-/// A workload of one of these trust domains equals the local one with its namespace and service account.
+/// A workload of one of these trust domains equals the local one with its namespace and service
+/// account.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub struct TrustDomainAliases(pub BTreeSet<TrustDomain>);
 
 impl TrustDomainAliases {
-    /// Adds the equal clients to each condition, also to negated ones. `own` is the local trust domain.
+    /// Adds the equal clients to each condition, also to negated ones. `own` is the local trust
+    /// domain.
     pub fn expand(&self, policies: &mut ByNamespace<AuthorizationPolicy>, own: &TrustDomain) {
         if self.0.is_empty() {
             return;
         }
+
         let policies = policies.values_mut().flat_map(|named| named.values_mut());
         for AuthorizationRule { from, when, .. } in
             policies.flat_map(|policy| &mut Arc::make_mut(policy).rules)
@@ -26,10 +29,12 @@ impl TrustDomainAliases {
                 let Attribute::Identity(clients) = &mut condition.attribute else {
                     continue;
                 };
+
                 let paths: Vec<_> = clients
                     .iter()
                     .filter_map(|client| self.workload_path(client, own))
                     .collect();
+
                 for domain in self.0.iter().filter(|alias| *alias != own).chain([own]) {
                     let equal = paths
                         .iter()
@@ -40,7 +45,8 @@ impl TrustDomainAliases {
         }
     }
 
-    /// What follows `/ns/` in the identities of the clients. So no alias includes an east-west gateway, whose clients have no identity.
+    /// What follows `/ns/` in the identities of the clients. So no alias includes an east-west
+    /// gateway, whose clients have no identity.
     fn workload_path(
         &self,
         client: &ClientIdentity,
@@ -51,12 +57,19 @@ impl TrustDomainAliases {
             let path = path
                 .strip_prefix("ns/")
                 .or_else(|| path.is_empty().then_some(""))?;
-            self.0
+
+            if self
+                .0
                 .iter()
                 .chain([own])
                 .any(|equal| equal.as_str() == domain)
-                .then(|| path.to_owned())
+            {
+                Some(path.to_owned())
+            } else {
+                None
+            }
         };
+
         Some(match client {
             ClientIdentity::Principal(glob) => match glob.with_domain(own).0 {
                 Glob::Exact(text) => (Glob::Exact, in_equal_domain(&text)?),

@@ -1,7 +1,8 @@
 //! Policies that `targetRefs` attaches to Services and to Istio's waypoints.
 //!
-//! Istio enforces them in the waypoint, and those with a selector at the pod. Here, the proxy of the pod enforces both, so that no client
-//! avoids them. They stay two stages: a client needs an `ALLOW` rule of each.
+//! Istio enforces them in the waypoint, and those with a selector at the pod. Here, the proxy of
+//! the pod enforces both, so that no client avoids them. They stay two stages: a client needs an
+//! `ALLOW` rule of each.
 
 mod rules;
 
@@ -17,7 +18,8 @@ use super::{
 };
 use crate::matches_labels;
 
-/// Maximum number of ports in the scope of a policy, because each rule repeats them. With more, they count as unknown.
+/// Maximum number of ports in the scope of a policy, because each rule repeats them. With more,
+/// they count as unknown.
 const MAX_PORTS: usize = 100;
 
 /// Pairs of a service port and a port of its pods.
@@ -52,7 +54,6 @@ pub struct TargetService {
 pub struct RoutedPort {
     /// The name of the Service.
     pub service: String,
-    /// Its port.
     pub port: NonZeroU16,
 }
 
@@ -61,7 +62,8 @@ pub struct RoutedPort {
 pub struct Attachment {
     /// The attached AuthorizationPolicies.
     scopes: BTreeMap<PolicyKey, Scope>,
-    /// If the pod has one of Istio's waypoints: the path of its SPIFFE id, and the ports behind the Services that use it.
+    /// If the pod has one of Istio's waypoints: the path of its SPIFFE id, and the ports behind the
+    /// Services that use it.
     waypoint: Option<(String, BTreeSet<NonZeroU16>)>,
     /// The ingress gateways that Istio would not send through that waypoint.
     gateways: Arc<BTreeSet<String>>,
@@ -90,7 +92,8 @@ struct Placement<'a> {
 }
 
 impl SecurityPolicies {
-    /// Adds the attached policies. `None`: the labels of the pod are not known yet, and they matter.
+    /// Adds the attached policies. `None`: the labels of the pod are not known yet, and they
+    /// matter.
     pub(super) fn attach(
         &self,
         namespace: &Namespace,
@@ -103,8 +106,10 @@ impl SecurityPolicies {
             workload,
             self.targets.get(namespace).unwrap_or(&none),
         );
+
         let scopes = placement.scopes(self, &self.rules);
         let tokens = placement.scopes(self, &self.tokens);
+
         if matches!(workload, PolicyTarget::Pod(None)) {
             return if scopes.is_empty() && tokens.is_empty() {
                 Some(())
@@ -112,6 +117,7 @@ impl SecurityPolicies {
                 None
             };
         }
+
         for (keys, attached) in [
             (&mut selected.rules, &scopes),
             (&mut selected.tokens, &tokens),
@@ -119,6 +125,7 @@ impl SecurityPolicies {
             keys.retain(|key| !attached.contains_key(key));
             keys.extend(attached.keys().cloned());
         }
+
         selected.attachment = placement.attachment(scopes);
         Some(())
     }
@@ -137,11 +144,13 @@ impl<'a> Placement<'a> {
                 PolicyTarget::Pod(Some(labels)) => labels,
                 PolicyTarget::Gateway(gateway) => gateway.labels(),
             };
+
             service
                 .selectors
                 .iter()
                 .any(|selector| matches_labels(selector, labels))
         });
+
         Self {
             namespace,
             workload,
@@ -171,11 +180,13 @@ impl<'a> Placement<'a> {
         if selection.labels().is_some() {
             return None;
         }
+
         let names = if namespace == self.namespace.as_str() {
             selection.services()
         } else {
             &[]
         };
+
         let named = self.services.iter().filter(|(name, service)| {
             names.contains(name)
                 || service
@@ -183,9 +194,11 @@ impl<'a> Placement<'a> {
                     .as_ref()
                     .is_some_and(|name| selection.names_waypoint(name))
         });
+
         let named: Vec<&PortMap> = named.map(|(_, service)| &service.ports).collect();
         let ports: PortMap = named.iter().copied().flatten().copied().collect();
         let is_whole = selection.includes(self.workload) == Some(true);
+
         let is_second_stage = self.waypoint().is_some()
             || matches!(
                 (selection, self.workload),
@@ -194,6 +207,7 @@ impl<'a> Placement<'a> {
         if named.is_empty() && !(is_whole && is_second_stage) {
             return None;
         }
+
         Some(match self.workload {
             PolicyTarget::Routes(_) => Scope::Workload(PortMap::new()),
             _ if ports.len() > MAX_PORTS => Scope::Unknown,
@@ -212,9 +226,11 @@ impl<'a> Placement<'a> {
             attachment.routed = Some(routed.port);
             return attachment;
         }
+
         let Some((name, path)) = self.waypoint() else {
             return attachment;
         };
+
         let services = self
             .services
             .iter()
@@ -222,10 +238,12 @@ impl<'a> Placement<'a> {
         let ports = services
             .flat_map(|(_, service)| &service.ports)
             .map(|(_, target)| *target);
+
         let ports: BTreeSet<_> = ports.take(MAX_PORTS).collect();
         if !ports.is_empty() {
             attachment.waypoint = Some((path.clone(), ports));
         }
+
         if self
             .services
             .iter()
@@ -233,6 +251,7 @@ impl<'a> Placement<'a> {
         {
             attachment.gateways = Arc::clone(&self.targets.gateways);
         }
+
         attachment
     }
 

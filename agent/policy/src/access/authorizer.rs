@@ -51,7 +51,8 @@ impl Authorizer {
 pub struct AuthorizerBody {
     /// Maximum size.
     pub max_bytes: NonZeroU32,
-    /// Whether the authorizer gets the beginning of a larger body. Otherwise the client gets status 413.
+    /// Whether the authorizer gets the beginning of a larger body. Otherwise the client gets
+    /// status 413.
     pub allows_partial: bool,
     /// Whether a gRPC authorizer gets it in `raw_body`, which need not be UTF-8.
     pub is_raw: bool,
@@ -66,12 +67,14 @@ pub enum AuthorizerProtocol {
     Http(HttpAuthorizer),
 }
 
-/// The request to an HTTP authorizer, and what becomes of its response. Names in the lists can begin or end with the wildcard `*`.
+/// The request to an HTTP authorizer, and what becomes of its response. Names in the lists can
+/// begin or end with the wildcard `*`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HttpAuthorizer {
     /// What the path begins with.
     pub path_prefix: String,
-    /// Headers of the client's request that it needs. It always gets `Host`, `Authorization` and the method and path.
+    /// Headers of the client's request that it needs. It always gets `Host`, `Authorization` and
+    /// the method and path.
     pub request_headers: Vec<String>,
     /// Further headers that it gets, in place of the client's. Values can have Envoy's variables.
     pub added_headers: BTreeMap<String, String>,

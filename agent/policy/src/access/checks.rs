@@ -1,5 +1,5 @@
-//! All checks of a connection to a workload. Node proxies, `isthmus authz check` and the review of open connections evaluate them here,
-//! and `agent-xds` compiles them to Envoy's RBAC filters.
+//! All checks of a connection to a workload. Node proxies, `isthmus authz check` and the review of
+//! open connections evaluate them here, and `agent-xds` compiles them to Envoy's RBAC filters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,12 +39,14 @@ impl PolicyStage for Arc<EffectivePolicies> {
 }
 
 impl<P: PolicyStage> ConnectionChecks<P> {
-    /// Decides about a connection or request. `service` is the service port that the client has named.
+    /// Decides about a connection or request. `service` is the service port that the client has
+    /// named.
     pub fn decide(&self, service: Option<&ServicePortId>, call: Call<'_>) -> Decision {
         self.decide_in(service.and_then(|service| self.exports.get(service)), call)
     }
 
-    /// Whether a connection that Envoy has allowed earlier must end. It outlasts the removal of its pod from the export.
+    /// Whether a connection that Envoy has allowed earlier must end. It outlasts the removal of its
+    /// pod from the export.
     pub fn denies_open_connection(&self, call: Call<'_>) -> bool {
         let service = self.requested_export(call.connection.server_name.unwrap_or_default());
         let scope = service
@@ -66,6 +68,7 @@ impl<P: PolicyStage> ConnectionChecks<P> {
 
     fn decide_in(&self, scope: Option<&ExportScope>, call: Call<'_>) -> Decision {
         let requires_mtls = self.mtls_required.contains(call.port.get());
+
         match self.trust.admit(Admission {
             client: call.client,
             serial: call.connection.serial,

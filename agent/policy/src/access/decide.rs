@@ -10,7 +10,7 @@ use super::{
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Condition,
     EffectivePolicies, PolicyAction, RuleSet,
 };
-use crate::{Pattern, Request, Semantics, Text};
+use crate::{Pattern, Request, SecurityBehavior, Text};
 
 /// A request or connection, as far as policies look at it.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +54,8 @@ pub enum Sent<'a> {
 pub enum Verdict {
     /// It is denied.
     Denied,
-    /// It depends on what is not known: the rest of the request, a token, an address, or an external authorizer.
+    /// It depends on what is not known: the rest of the request, a token, an address, or an
+    /// external authorizer.
     Depends,
     /// It is allowed.
     Allowed,
@@ -79,10 +80,12 @@ impl EffectivePolicies {
             }),
             _ => None,
         };
+
         let call = Call {
             sent: normalized.as_ref().map_or(call.sent, Sent::Request),
             ..call
         };
+
         let stages = match call.sent {
             Sent::Request(request)
                 if self.denies_ambiguous_paths && is_ambiguous(&request.path) =>
@@ -101,7 +104,8 @@ impl EffectivePolicies {
             Sent::Request(_) | Sent::Any => &self.http,
             Sent::Tcp => &self.tcp,
         };
-        stages.decide_with(own, call, !self.is_ingress, self.settings.semantics)
+
+        stages.decide_with(own, call, !self.is_ingress, self.settings.behavior)
     }
 }
 
@@ -119,6 +123,7 @@ impl Authorization {
             .into_iter()
             .chain(&self.allow)
             .flat_map(|set| set.enforced.iter().flatten());
+
         let mut conditions =
             rules.flat_map(|named| named.rule.from.iter().flatten().chain(&named.rule.when));
         conditions.any(|condition| {
@@ -129,9 +134,10 @@ impl Authorization {
         })
     }
 
-    /// Evaluates the stages. `is_sidecar` is false for an ingress gateway, whose clients use no east-west gateway.
+    /// Evaluates the stages. `is_sidecar` is false for an ingress gateway, whose clients use no
+    /// east-west gateway.
     pub fn decide(&self, own: &TrustDomain, call: Call<'_>, is_sidecar: bool) -> Decision {
-        self.decide_with(own, call, is_sidecar, Semantics::default())
+        self.decide_with(own, call, is_sidecar, SecurityBehavior::default())
     }
 
     /// The `semantics` matter only for HTTP requests.
@@ -140,7 +146,7 @@ impl Authorization {
         own: &TrustDomain,
         call: Call<'_>,
         is_sidecar: bool,
-        semantics: Semantics,
+        behavior: SecurityBehavior,
     ) -> Decision {
         let Self {
             custom,
@@ -148,36 +154,43 @@ impl Authorization {
             allow,
             ..
         } = self;
+
         // The first rule that certainly matches, or else the first that can.
         let best_match = |rules: &RuleSet, grants| {
             let evaluator = Evaluator {
                 own,
                 grants,
                 is_sidecar,
-                semantics,
+                behavior,
                 call,
             };
+
             let results = rules
                 .enforced
                 .iter()
                 .flatten()
                 .map(|named| (evaluator.rule(&named.rule), named));
+
             let possible = results.filter(|(matches, _)| *matches != Some(false));
             let (matches, named) = possible.min_by_key(|(matches, _)| matches.is_none())?;
+
             let certain = if grants {
                 Verdict::Allowed
             } else {
                 Verdict::Denied
             };
+
             Some(decision(
                 matches.map_or(Verdict::Depends, |_| certain),
                 &named.description,
             ))
         };
+
         let custom = best_match(custom, false).map(|found| Decision {
             verdict: Verdict::Depends,
             ..found
         });
+
         let allow = allow.iter().filter(|rules| rules.enforced.is_some());
         let allow = allow.map(|rules| {
             best_match(rules, true)
@@ -187,6 +200,7 @@ impl Authorization {
             .into_iter()
             .chain(custom)
             .chain(allow);
+
         stages
             .min_by_key(|stage| stage.verdict)
             .unwrap_or_else(|| decision(Verdict::Allowed, "no policy denies it"))
@@ -253,6 +267,7 @@ mod tests {
     use agent_data_plane::ServicePortId;
 
     use super::*;
+    use crate::Semantics;
     use crate::{
         Authorizer, AuthorizerProtocol, ClientIdentity, Glob, HttpSettings, PolicyTarget,
         SecurityPolicies, Selection,
@@ -269,6 +284,7 @@ mod tests {
                 ..AuthorizationRule::default()
             };
             let selection = Selection::Pods([].into());
+
             let policy = AuthorizationPolicy {
                 selection,
                 action,
@@ -278,6 +294,7 @@ mod tests {
             };
             (format!("p{index}").into(), Arc::new(policy))
         };
+
         let of_shop = all.into_iter().enumerate().map(policy).collect();
         let service = ServicePortId {
             service: "opa/opa".parse().unwrap(),
@@ -285,6 +302,7 @@ mod tests {
         };
         let opa = Authorizer::new(service, AuthorizerProtocol::Grpc, Duration::ZERO);
         let authorizers = Arc::new([("opa".to_owned(), opa)].into());
+
         SecurityPolicies {
             rules: [("shop".into(), of_shop)].into(),
             authorizers,
@@ -300,6 +318,7 @@ mod tests {
             path: "/a/../b".to_owned(),
             ..Request::default()
         };
+
         let with = |semantics, action, attribute| {
             let http = HttpSettings::new(semantics, None);
             SecurityPolicies {
@@ -308,7 +327,10 @@ mod tests {
             }
             .effective(&"shop".parse().unwrap(), PolicyTarget::Pod(None))
         };
-        let (allowed, denied) = (Verdict::Allowed, Verdict::Denied);
+
+        let allowed = Verdict::Allowed;
+        let denied = Verdict::Denied;
+
         for (action, attribute, expected) in [
             (
                 PolicyAction::Allow,
@@ -331,20 +353,24 @@ mod tests {
                 [denied, allowed],
             ),
         ] {
-            let (port, sent) = (NonZeroU16::MIN, Sent::Request(&request));
+            let port = NonZeroU16::MIN;
+            let sent = Sent::Request(&request);
             let call = Call {
                 client: None,
                 port,
                 sent,
                 connection: Connection::default(),
             };
+
             let verdicts = [Semantics::Isthmus, Semantics::Istio].map(|semantics| {
                 let policies = with(semantics, action.clone(), attribute.clone());
                 policies.decide(&"east.lab".parse().unwrap(), call).verdict
             });
             assert_eq!(verdicts, expected, "{action:?} {attribute:?}");
         }
-        // No token is verified yet, so the condition would be false, and the authorizer would not be asked.
+
+        // No token is verified yet, so the condition would be false, and the authorizer would not
+        // be asked.
         let ask = PolicyAction::Custom("opa".to_owned());
         let rules = with(Semantics::Istio, ask, Attribute::TokenSubject(glob("*")))
             .http
@@ -361,18 +387,22 @@ mod tests {
                 "web".to_owned(),
             ))])
         };
+
         let get = || Attribute::Method(glob("GET"));
         let claim = Attribute::Claim(vec!["a".to_owned()], glob("b"));
+
         let request = Request {
             method: "GET".to_owned(),
             path: "/".to_owned(),
             ..Request::default()
         };
+
         let post = Request {
             method: "POST".to_owned(),
             ..request.clone()
         };
         let ask = PolicyAction::Custom("opa".to_owned());
+
         for (rules, sent, expected) in [
             (vec![], Sent::Any, (Verdict::Allowed, "no policy denies it")),
             (
@@ -434,14 +464,17 @@ mod tests {
                 (Verdict::Allowed, "no policy denies it"),
             ),
         ] {
-            let (shop, own) = ("shop".parse().unwrap(), "east.lab".parse().unwrap());
+            let shop = "shop".parse().unwrap();
+            let own = "east.lab".parse().unwrap();
             let client = "spiffe://east.lab/ns/web/sa/web".parse().unwrap();
+
             let call = Call {
                 connection: Connection::default(),
                 client: Some(&client),
                 port: NonZeroU16::MIN,
                 sent,
             };
+
             let policies = policies(rules);
             let decision = policies
                 .effective(&shop, PolicyTarget::Pod(None))

@@ -1,4 +1,5 @@
-//! Selects the policies of a workload, and lowers them to the rules that a proxy evaluates in order.
+//! Selects the policies of a workload, and lowers them to the rules that a proxy evaluates in
+//! order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use super::{
     PolicySet, PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies,
     SelectedPolicies,
 };
-use crate::Semantics;
+use crate::SecurityBehavior;
 
 /// What a proxy enforces for one class of workloads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -48,7 +49,8 @@ pub struct Authorization {
     pub custom: RuleSet,
     /// A match is denied.
     pub deny: RuleSet,
-    /// The rules of local policies, and of those that other clusters share. Each set that exists must have a match.
+    /// The rules of local policies, and of those that other clusters share. Each set that exists
+    /// must have a match.
     pub allow: [RuleSet; 2],
 }
 
@@ -81,22 +83,26 @@ impl NamedRule {
 }
 
 impl EffectivePolicies {
-    /// Denies all clients in each stage, because Envoy can apply some stages of a response that it rejects.
+    /// Denies all clients in each stage, because Envoy can apply some stages of a response that it
+    /// rejects.
     pub fn deny_all(id: &str, description: &str) -> Self {
         let stage = |rules| RuleSet {
             enforced: Some(rules),
             dry_run: None,
         };
+
         let all = NamedRule {
             id: id.to_owned(),
             description: description.to_owned(),
             rule: AuthorizationRule::default(),
         };
+
         let rules = Authorization {
             deny: stage(vec![all]),
             allow: [Vec::new(), Vec::new()].map(stage),
             ..Authorization::default()
         };
+
         Self {
             http: rules.clone(),
             tcp: rules,
@@ -106,7 +112,8 @@ impl EffectivePolicies {
 }
 
 impl SecurityPolicies {
-    /// The policies of a workload. They deny everything if its labels are unknown and a selector needs them.
+    /// The policies of a workload. They deny everything if its labels are unknown and a selector
+    /// needs them.
     pub fn effective(
         &self,
         namespace: &Namespace,
@@ -131,12 +138,11 @@ impl SecurityPolicies {
     }
 
     fn lower_selected(&self, selected: &SelectedPolicies) -> EffectivePolicies {
-        let (local, shared) = (
-            find(&self.rules, &selected.rules),
-            find(&self.shared, &selected.shared),
-        );
+        let local = find(&self.rules, &selected.rules);
+        let shared = find(&self.shared, &selected.shared);
         let authentications = owned(find(&self.tokens, &selected.tokens));
         let rate_limits = owned(find(&self.limits, &selected.limits));
+
         let enforced = || {
             local
                 .iter()
@@ -144,6 +150,7 @@ impl SecurityPolicies {
                 .map(|(.., policy)| *policy)
                 .filter(|policy| policy.can_deny())
         };
+
         // Envoy has one external authorizer.
         let authorizer = enforced().find_map(|policy| {
             let PolicyAction::Custom(name) = &policy.action else {
@@ -151,15 +158,16 @@ impl SecurityPolicies {
             };
             Some((name.clone(), self.authorizers.get(name)?.clone()))
         });
-        let (provider, semantics) = (
-            authorizer.as_ref().map(|(name, _)| name),
-            self.http.semantics,
-        );
+
+        let provider = authorizer.as_ref().map(|(name, _)| name);
+        let behavior = self.http.behavior;
+
         let lower = |is_http, provider: Option<&String>| {
             selected.attachment.lower([&local, &shared], |all| {
-                Authorization::new(all, is_http, provider, semantics)
+                Authorization::new(all, is_http, provider, behavior)
             })
         };
+
         EffectivePolicies {
             is_ingress: selected.is_ingress,
             settings: self.http,
@@ -189,7 +197,7 @@ impl Authorization {
         policies: [&[Named<'_, AuthorizationPolicy>]; 2],
         is_http: bool,
         authorizer: Option<&String>,
-        semantics: Semantics,
+        behavior: SecurityBehavior,
     ) -> Self {
         let mut stages = Self::default();
         for (policies, allow) in policies.into_iter().zip(&mut stages.allow) {
@@ -206,19 +214,26 @@ impl Authorization {
                         (&mut stages.deny, format!(": {provider} cannot decide"))
                     }
                 };
+
                 // A condition that the proxy cannot evaluate never lets a client in.
                 let closed = policy.action != PolicyAction::Allow;
-                let precedes_tokens =
-                    semantics.is_istio() && matches!(policy.action, PolicyAction::Custom(_));
+                let precedes_tokens = behavior.authorizer_precedes_tokens
+                    && matches!(policy.action, PolicyAction::Custom(_));
                 let is_unknown = |Condition { attribute, .. }: &Condition| {
                     (!is_http && attribute.is_about_requests())
                         || (precedes_tokens && attribute.is_about_tokens())
                 };
+
                 let rules = policy.rules.iter().enumerate().filter_map(|(index, rule)| {
-                    // Istio leaves out the whole rule, and not only the entry with such a condition.
-                    if semantics.is_istio() && !closed && rule.conditions().any(is_unknown) {
+                    // Istio leaves out the whole rule, and not only the entry with such a
+                    // condition.
+                    if behavior.drops_unknown_allow_rules
+                        && !closed
+                        && rule.conditions().any(is_unknown)
+                    {
                         return None;
                     }
+
                     Some(NamedRule {
                         rule: rule.simplify(|condition| is_unknown(condition).then_some(closed))?,
                         id: format!("ns[{namespace}]-policy[{name}]-rule[{index}]"),
@@ -228,6 +243,7 @@ impl Authorization {
                         ),
                     })
                 });
+
                 let set = if policy.is_dry_run {
                     &mut stage.dry_run
                 } else {
@@ -236,6 +252,7 @@ impl Authorization {
                 set.get_or_insert_default().extend(rules);
             }
         }
+
         stages
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use federation_model::TrustDomain;
 
 use super::{Attribute, AuthorizationRule, Call, Condition, Glob, IpRange, Sent, path_condition};
-use crate::Semantics;
+use crate::SecurityBehavior;
 
 /// Conditions are true, false, or not known.
 pub(super) struct Evaluator<'a> {
@@ -13,12 +13,13 @@ pub(super) struct Evaluator<'a> {
     /// Whether a match gives access.
     pub(super) grants: bool,
     pub(super) is_sidecar: bool,
-    pub(super) semantics: Semantics,
+    pub(super) behavior: SecurityBehavior,
     pub(super) call: Call<'a>,
 }
 
 impl AuthorizationRule {
-    /// The rule without the conditions whose `value` is known. `None` if it then matches nothing; an empty rule matches everything.
+    /// The rule without the conditions whose `value` is known. `None` if it then matches nothing;
+    /// an empty rule matches everything.
     pub fn simplify(&self, mut value: impl FnMut(&Condition) -> Option<bool>) -> Option<Self> {
         let mut all_of = |conditions: &Vec<Condition>| {
             let mut unknown = Vec::new();
@@ -29,16 +30,24 @@ impl AuthorizationRule {
                     None => unknown.push(condition.clone()),
                 }
             }
+
             Some(unknown)
         };
+
         let when = all_of(&self.when)?;
+
         let mut any_of = |entries: &[Vec<Condition>]| {
             let possible: Vec<_> = entries.iter().filter_map(&mut all_of).collect();
             if entries.is_empty() || possible.iter().any(Vec::is_empty) {
                 return Some(Vec::new());
             }
-            (!possible.is_empty()).then_some(possible)
+            if possible.is_empty() {
+                return None;
+            }
+
+            Some(possible)
         };
+
         Some(Self {
             to: any_of(&self.to)?,
             from: any_of(&self.from)?,
@@ -59,7 +68,13 @@ impl Evaluator<'_> {
     pub(super) fn rule(&self, rule: &AuthorizationRule) -> Option<bool> {
         match rule.simplify(|condition| self.condition(condition)) {
             None => Some(false),
-            Some(rest) => (rest == AuthorizationRule::default()).then_some(true),
+            Some(rest) => {
+                if rest == AuthorizationRule::default() {
+                    Some(true)
+                } else {
+                    None
+                }
+            }
         }
     }
 
@@ -84,6 +99,7 @@ impl Evaluator<'_> {
         {
             return Some(!grants);
         }
+
         is_in(ranges, self.call.connection.source)
     }
 
@@ -93,6 +109,7 @@ impl Evaluator<'_> {
             Sent::Any | Sent::Tcp => None,
         };
         let globs = |globs: &[Glob], text: &str| Some(globs.iter().any(|glob| glob.matches(text)));
+
         match attribute {
             Attribute::Identity(ids) => {
                 Some(self.call.client.is_some_and(|client| {
@@ -103,11 +120,12 @@ impl Evaluator<'_> {
             Attribute::Host(hosts) => {
                 let host = request?.authority.to_ascii_lowercase();
                 let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-                let is_literal = grants && self.semantics.is_istio();
+                let is_literal = grants && self.behavior.allow_compares_host_port;
                 let name = match host.rsplit_once(':') {
                     Some((name, port)) if !is_literal && is_port(port) => name,
                     _ => host.as_str(),
                 };
+
                 Some(
                     hosts
                         .iter()

@@ -2,23 +2,30 @@
 
 use serde::Deserialize;
 
-use crate::Semantics;
+use crate::{SecurityBehavior, Semantics};
 
 /// The mesh-wide settings of all HTTP listeners.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HttpSettings {
-    /// With Istio's, an authorizer precedes JWT validation, and a sidecar appends to `x-forwarded-client-cert`.
-    pub semantics: Semantics,
-    /// `None`: sidecars forward paths unchanged, and ingress gateways apply [`PathNormalization::Base`].
+    pub behavior: SecurityBehavior,
+    /// `None`: sidecars forward paths unchanged, and ingress gateways apply
+    /// [`PathNormalization::Base`].
     pub paths: Option<PathNormalization>,
 }
 
 impl HttpSettings {
     /// Completes `paths` with the default of the semantics.
     pub fn new(semantics: Semantics, paths: Option<PathNormalization>) -> Self {
+        let behavior = semantics.security();
+        let default = if behavior.normalizes_paths {
+            Some(PathNormalization::Base)
+        } else {
+            None
+        };
+
         Self {
-            semantics,
-            paths: paths.or_else(|| semantics.is_istio().then_some(PathNormalization::Base)),
+            behavior,
+            paths: paths.or(default),
         }
     }
 }
@@ -29,7 +36,8 @@ impl HttpSettings {
 pub enum PathNormalization {
     /// Paths stay unchanged.
     None,
-    /// Decodes unreserved characters, reads a backslash as a slash, and resolves dot segments (RFC 3986, section 6.2.2).
+    /// Decodes unreserved characters, reads a backslash as a slash, and resolves dot segments (RFC
+    /// 3986, section 6.2.2).
     Base,
     /// Merges adjacent slashes.
     MergeSlashes,
@@ -43,16 +51,20 @@ impl PathNormalization {
         if self == Self::None {
             return path.to_owned();
         }
+
         let without_parameters = path
             .split('/')
             .map(|segment| match segment.split_once(';') {
                 Some((dots @ ("." | ".."), _)) => dots,
                 _ => segment,
             });
+
         let decoded = self
             .decode(&without_parameters.collect::<Vec<_>>().join("/"))
             .replace('\\', "/");
-        let (mut segments, mut is_directory) = (Vec::new(), false);
+        let mut segments = Vec::new();
+        let mut is_directory = false;
+
         for segment in decoded.split('/').skip(1) {
             match segment {
                 "." => {}
@@ -61,12 +73,17 @@ impl PathNormalization {
             }
             is_directory = matches!(segment, "." | "..");
         }
-        segments.extend(is_directory.then_some(""));
+
+        if is_directory {
+            segments.push("");
+        }
+
         if self >= Self::MergeSlashes {
             let last = segments.pop();
             segments.retain(|segment| !segment.is_empty());
             segments.extend(last);
         }
+
         format!("/{}", segments.join("/"))
     }
 
@@ -76,6 +93,7 @@ impl PathNormalization {
                 || "-._~".contains(*character)
                 || (self == Self::DecodeAndMergeSlashes && r"/\".contains(*character))
         };
+
         let decode = |escaped: &str| {
             let (hex, rest) = escaped.split_at_checked(2)?;
             let character = u8::from_str_radix(hex, 16)
@@ -84,6 +102,7 @@ impl PathNormalization {
                 .filter(is_decoded)?;
             Some(format!("{character}{rest}"))
         };
+
         let mut parts = path.split('%');
         let start = parts.next().unwrap_or_default().to_owned();
         parts.fold(start, |text, part| {

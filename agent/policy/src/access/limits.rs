@@ -22,7 +22,6 @@ pub struct RateLimitPolicy {
 pub struct RequestLimit {
     /// The number of requests in an interval.
     pub requests: NonZeroU32,
-    /// The interval.
     pub interval: Duration,
     /// Whether each client identity has a limit of its own. Clients without mTLS count as one.
     pub is_per_client: bool,

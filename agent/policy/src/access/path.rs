@@ -1,12 +1,13 @@
 //! Path conditions that hold however the application decodes a path.
 //!
-//! Sidecars forward paths unchanged. Applications decode `%61`, and some also decode `%2F`, merge slashes, accept backslashes or drop
-//! `;parameters`. A condition that denies matches if any of these readings does, and one that grants access only if all do.
+//! Sidecars forward paths unchanged. Applications decode `%61`, and some also decode `%2F`, merge
+//! slashes, accept backslashes or drop `;parameters`. A condition that denies matches if any of
+//! these readings does, and one that grants access only if all do.
 
 use crate::{Pattern, Text};
 
-/// Paths with a dot segment or a zero byte in any reading. They can resolve to any other path, so they are denied where policies depend
-/// on paths.
+/// Paths with a dot segment or a zero byte in any reading. They can resolve to any other path, so
+/// they are denied where policies depend on paths.
 pub const AMBIGUOUS_PATH: &str =
     r"(?i).*(?:(?:/|\\|%2f|%5c)(?:\.|%2e){1,2}(?:(?:/|\\|%2f|%5c|;|%3b).*)?|%00.*)";
 
@@ -17,7 +18,8 @@ const SEGMENT: &str = "[^/]+";
 const ANY: &str = ".*";
 const NOT_EMPTY: &str = ".+";
 
-/// The condition that a proxy checks for a path of a policy. `grants` says whether a match gives access.
+/// The condition that a proxy checks for a path of a policy. `grants` says whether a match gives
+/// access.
 pub fn path_condition(path: &Text, grants: bool) -> Text {
     let pattern = match path {
         _ if !grants => any_reading(path),
@@ -34,6 +36,7 @@ pub fn any_reading(path: &Text) -> String {
         Text::Prefix(text) => regex::escape(text) + ANY,
         Text::Regex(pattern) => pattern.as_str().to_owned(),
     };
+
     let spellings = |token| match token {
         SEGMENT | ANY | NOT_EMPTY => token.to_owned(),
         "/" => format!("(?:{PARAMETERS}{SEPARATOR})+"),
@@ -47,6 +50,7 @@ pub fn any_reading(path: &Text) -> String {
 
 fn all_readings(pattern: &str) -> String {
     let mut tokens = tokens(pattern).peekable();
+
     let mut narrowed = String::new();
     while let Some(token) = tokens.next() {
         narrowed.push_str(match token {
@@ -56,6 +60,7 @@ fn all_readings(pattern: &str) -> String {
             _ => token,
         });
     }
+
     narrowed
 }
 
@@ -65,12 +70,14 @@ fn tokens(mut pattern: &str) -> impl Iterator<Item = &str> {
         let wildcard = [SEGMENT, ANY, NOT_EMPTY]
             .into_iter()
             .find(|wildcard| pattern.starts_with(wildcard));
+
         let length = match (wildcard, pattern.chars().next()?) {
             (Some(wildcard), _) => wildcard.len(),
             (None, '\\') => 2,
             (None, _) if percent_decode(pattern).is_some() => 3,
             (None, character) => character.len_utf8(),
         };
+
         let (token, rest) = pattern.split_at_checked(length)?;
         pattern = rest;
         Some(token)
@@ -102,11 +109,11 @@ mod tests {
 
     #[test]
     fn path_is_denied_in_any_reading_and_allowed_only_in_all() {
-        let (admin, keys) = (
-            Text::Prefix("/admin".to_owned()),
-            Text::Exact("/a.b/my%20ké".to_owned()),
-        );
-        let (user, styles) = (pattern("/users/[^/]+"), pattern(r".*\.css"));
+        let admin = Text::Prefix("/admin".to_owned());
+        let keys = Text::Exact("/a.b/my%20ké".to_owned());
+        let user = pattern("/users/[^/]+");
+        let styles = pattern(r".*\.css");
+
         // Whether it matches in a DENY policy, and in an ALLOW policy.
         for (condition, path, expected) in [
             (&admin, "/admin/a%2Fb", [true, true]),
@@ -141,6 +148,7 @@ mod tests {
         ] {
             assert!(pattern(AMBIGUOUS_PATH).matches(path), "{path}");
         }
+
         for path in [
             "/",
             "/a%2Fb",

@@ -15,7 +15,8 @@ use crate::{RootNamespaces, matches_labels};
 /// Policies by their namespace and name.
 pub type ByNamespace<T> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<T>>>;
 
-/// Label of an ambient pod, its Service or its namespace: the name of the Gateway of its waypoint, or `none`.
+/// Label of an ambient pod, its Service or its namespace: the name of the Gateway of its waypoint,
+/// or `none`.
 pub const USE_WAYPOINT: &str = "isthmus.dev/use-waypoint";
 
 /// What a policy applies to.
@@ -23,7 +24,8 @@ pub const USE_WAYPOINT: &str = "isthmus.dev/use-waypoint";
 pub enum Selection {
     /// Pods with these labels. Empty: all pods of its scope.
     Pods(BTreeMap<String, String>),
-    /// Gateways of its namespace with one of these names, and the pods that use them as their waypoint.
+    /// Gateways of its namespace with one of these names, and the pods that use them as their
+    /// waypoint.
     Gateways(Vec<String>),
     /// More than Gateways. Only AuthorizationPolicies and RequestAuthentications can have it.
     Attached {
@@ -64,8 +66,8 @@ pub struct GatewayTarget {
 }
 
 impl GatewayTarget {
-    /// A gateway with the labels that its pods would have in Istio, and `labels`. The name of an Istio Gateway is its
-    /// [selector](gateway_labels).
+    /// A gateway with the labels that its pods would have in Istio, and `labels`. The name of an
+    /// Istio Gateway is its [selector](gateway_labels).
     pub fn new(name: &str, mut labels: BTreeMap<String, String>) -> Self {
         let selector = name.split(',').filter_map(|label| label.split_once('='));
         let names = [
@@ -73,14 +75,17 @@ impl GatewayTarget {
             "istio.io/gateway-name",
         ]
         .map(|key| (key, name));
+
         labels.extend(
             selector
                 .chain(names)
                 .map(|(key, value)| (key.to_owned(), value.to_owned())),
         );
+
         if let Some(app) = labels.get("istio").map(|name| format!("istio-{name}")) {
             labels.entry("app".to_owned()).or_insert(app);
         }
+
         Self {
             name: name.to_owned(),
             labels,
@@ -108,7 +113,8 @@ pub struct SecurityPolicies {
     pub root: RootNamespaces,
     /// Authorization policies.
     pub rules: ByNamespace<AuthorizationPolicy>,
-    /// Those of other clusters. Where they allow clients, they do not replace the ones in `rules`: both must allow them.
+    /// Those of other clusters. Where they allow clients, they do not replace the ones in `rules`:
+    /// both must allow them.
     pub shared: ByNamespace<AuthorizationPolicy>,
     /// Which tokens are accepted.
     pub tokens: ByNamespace<RequestAuthentication>,
@@ -130,6 +136,7 @@ pub fn gateway_labels(labels: &BTreeMap<String, String>) -> String {
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()))
         .collect();
+
     // Istio's own gateways have both `istio: ingressgateway` and `app: istio-ingressgateway`.
     if let Some(name) = labels.get("app").and_then(|app| app.strip_prefix("istio-"))
         && labels.get("istio").is_none_or(|other| *other == name)
@@ -137,6 +144,7 @@ pub fn gateway_labels(labels: &BTreeMap<String, String>) -> String {
         labels.insert("istio", name);
         labels.remove("app");
     }
+
     let labels: Vec<String> = labels
         .iter()
         .map(|(key, value)| format!("{key}={value}"))
@@ -187,7 +195,8 @@ impl Selection {
         }
     }
 
-    /// Whether it includes a workload, apart from its Services. `None`: the labels of the pod are not known yet.
+    /// Whether it includes a workload, apart from its Services. `None`: the labels of the pod are
+    /// not known yet.
     pub fn includes(&self, workload: PolicyTarget<'_>) -> Option<bool> {
         match (self, workload) {
             (_, PolicyTarget::Routes(_)) => Some(false),
@@ -212,7 +221,8 @@ impl Selection {
 }
 
 impl SecurityPolicies {
-    /// Those of `policies` in the root namespaces and in `namespace`, with their namespaces and names.
+    /// Those of `policies` in the root namespaces and in `namespace`, with their namespaces and
+    /// names.
     pub fn in_scope<'a, T>(
         &'a self,
         policies: &'a ByNamespace<T>,
@@ -224,7 +234,8 @@ impl SecurityPolicies {
         })
     }
 
-    /// The policies of other clusters in a namespace. They never apply to other namespaces, not even from a root namespace.
+    /// The policies of other clusters in a namespace. They never apply to other namespaces, not
+    /// even from a root namespace.
     pub fn shared_in<'a>(
         &'a self,
         namespace: &'a Namespace,
@@ -242,8 +253,8 @@ impl SecurityPolicies {
         select(self.shared_in(namespace), workload)
     }
 
-    /// Those of `policies` that apply to a workload, with their namespaces and names. `None`: its labels are not known yet, and they
-    /// matter.
+    /// Those of `policies` that apply to a workload, with their namespaces and names. `None`: its
+    /// labels are not known yet, and they matter.
     pub fn select<'a, T: Selective>(
         &'a self,
         policies: &'a ByNamespace<T>,
@@ -253,7 +264,8 @@ impl SecurityPolicies {
         select(self.candidates(policies, namespace), workload)
     }
 
-    /// Those in scope that can apply to a namespace. In Istio, `targetRefs` names only the Gateways of the policy's own namespace.
+    /// Those in scope that can apply to a namespace. In Istio, `targetRefs` names only the Gateways
+    /// of the policy's own namespace.
     pub(super) fn candidates<'a, T: Selective>(
         &'a self,
         policies: &'a ByNamespace<T>,
@@ -262,7 +274,7 @@ impl SecurityPolicies {
         self.in_scope(policies, namespace)
             .filter(move |(own, _, policy)| {
                 *own == namespace.as_str()
-                    || !self.http.semantics.is_istio()
+                    || !self.http.behavior.confines_target_refs
                     || matches!(
                         policy.selection(),
                         Selection::Pods(_)
@@ -280,6 +292,7 @@ fn select<'a, T: Selective>(
     workload: PolicyTarget<'_>,
 ) -> Option<Vec<(&'a str, &'a str, &'a T)>> {
     let needs_selector = !T::COVERS_GATEWAYS && matches!(workload, PolicyTarget::Gateway(_));
+
     let mut applying = Vec::new();
     for policy in policies {
         let selection = policy.2.selection();
@@ -289,6 +302,7 @@ fn select<'a, T: Selective>(
             applying.push(policy);
         }
     }
+
     Some(applying)
 }
 
@@ -314,19 +328,23 @@ mod tests {
                 rules: Vec::new(),
             })
         };
+
         let labels = |labels: &[(&str, &str)]| -> BTreeMap<String, String> {
             labels
                 .iter()
                 .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
                 .collect()
         };
+
         let pods = |of: &[(&str, &str)]| policy(Selection::Pods(labels(of)));
         let edge = policy(Selection::Gateways(vec!["edge".to_owned()]));
+
         let shop = [
             ("web", pods(&[("app", "web")])),
             ("every", pods(&[])),
             ("edge", edge),
         ];
+
         let rules = [
             ("mesh".into(), [("all".into(), pods(&[]))].into()),
             (
@@ -335,11 +353,13 @@ mod tests {
             ),
             ("other".into(), [("x".into(), pods(&[]))].into()),
         ];
+
         let policies = SecurityPolicies {
             root: "mesh".parse().unwrap(),
             rules: rules.into(),
             ..Default::default()
         };
+
         let of = |namespace: &str, workload| {
             let namespace = namespace.parse().unwrap();
             let found = policies.select(&policies.rules, &namespace, workload)?;
@@ -351,12 +371,14 @@ mod tests {
                     .join(" "),
             )
         };
+
         let cart = labels(&[("app", "cart")]);
         assert_eq!(
             of("shop", PolicyTarget::Pod(Some(&cart))).as_deref(),
             Some("all every")
         );
         assert_eq!(of("shop", PolicyTarget::Pod(None)), None);
+
         assert_eq!(
             of("other", PolicyTarget::Pod(None)).as_deref(),
             Some("all x")
@@ -365,6 +387,7 @@ mod tests {
             of("mesh", PolicyTarget::Pod(Some(&cart))).as_deref(),
             Some("all")
         );
+
         assert_eq!(
             of(
                 "shop",
@@ -373,6 +396,7 @@ mod tests {
             .as_deref(),
             Some("all edge every")
         );
+
         for (selector, expected) in [
             (vec![("istio", "ingressgateway")], true),
             (vec![("app", "istio-ingressgateway")], true),

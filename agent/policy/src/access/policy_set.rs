@@ -52,9 +52,11 @@ impl SecurityPolicies {
                 limits: keys(self.select(&self.limits, namespace, workload)?),
                 attachment: Attachment::default(),
             };
+
             self.attach(namespace, workload, &mut selected)?;
             Some(selected)
         };
+
         selected().map_or(PolicySet::UnknownLabels, PolicySet::Selected)
     }
 }

@@ -1,6 +1,7 @@
 //! Which JSON Web Tokens (JWTs) a workload accepts.
 //!
-//! A request with an invalid token is rejected. One without a token is not, unless an issuer or an AuthorizationPolicy requires it.
+//! A request with an invalid token is rejected. One without a token is not, unless an issuer or an
+//! AuthorizationPolicy requires it.
 
 use std::sync::Arc;
 
@@ -26,7 +27,8 @@ pub struct TokenIssuer {
     pub audiences: Vec<String>,
     /// The keys that sign the tokens.
     pub keys: TokenKeys,
-    /// Headers with the token. If there are no headers, parameters and cookies: `Authorization` or the parameter `access_token`.
+    /// Headers with the token. If there are no headers, parameters and cookies: `Authorization` or
+    /// the parameter `access_token`.
     pub headers: Vec<TokenHeader>,
     /// Parameters of the query with the token.
     pub parameters: Vec<String>,
@@ -60,7 +62,6 @@ pub enum TokenKeys {
 /// A header with a token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenHeader {
-    /// Its name.
     pub name: String,
     /// What its value begins with, before the token.
     pub prefix: String,
@@ -98,24 +99,29 @@ impl RequestAuthentication {
 }
 
 impl SecurityPolicies {
-    /// Keeps the last version of a policy, or none, until the first attempt to fetch each of its keys has ended.
+    /// Keeps the last version of a policy, or none, until the first attempt to fetch each of its
+    /// keys has ended.
     pub fn wait_for_keys(&mut self, last: &Self) {
         let keys = Arc::make_mut(&mut self.jwks);
+
         for (namespace, policies) in &mut self.tokens {
             policies.retain(|name, policy| {
                 if policy.urls().all(|url| keys.contains_key(&url)) {
                     return true;
                 }
+
                 let Some(last_version) = last.tokens.get(namespace).and_then(|last| last.get(name))
                 else {
                     return false;
                 };
+
                 *policy = Arc::clone(last_version);
                 for url in policy.urls() {
                     if let Some(last_keys) = last.jwks.get(&url) {
                         keys.entry(url).or_insert_with(|| Arc::clone(last_keys));
                     }
                 }
+
                 true
             });
         }
@@ -146,6 +152,7 @@ mod tests {
             space_delimited_claims: Vec::new(),
             is_required: false,
         };
+
         Arc::new(RequestAuthentication {
             selection: Selection::Pods([].into()),
             issuers: vec![issuer],
@@ -163,18 +170,21 @@ mod tests {
                 .iter()
                 .map(|url| ((*url).to_owned(), Arc::from("keys")))
                 .collect();
+
             SecurityPolicies {
                 tokens: [("shop".into(), policies)].into(),
                 jwks: Arc::new(keys),
                 ..SecurityPolicies::default()
             }
         };
+
         let last = policies(&[("changed", "old"), ("deleted", "old")], &["old"]);
         let of = |keys| {
             let mut next = policies(&[("changed", "new"), ("added", "new")], keys);
             next.wait_for_keys(&last);
             next
         };
+
         assert_eq!(of(&[]), policies(&[("changed", "old")], &["old"]));
         assert_eq!(
             of(&["new"]),

@@ -28,6 +28,7 @@ fn describe(entries: &[Vec<Condition>], all: &str) -> String {
     if entries.is_empty() {
         return all.to_owned();
     }
+
     let entry = |entry: &Vec<Condition>| {
         entry
             .iter()
@@ -53,6 +54,7 @@ impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let globs =
             |globs: &[Glob]| list(globs.iter().map(|glob| quoted(&String::from(glob.clone()))));
+
         let ranges = |ranges: &[IpRange]| list(ranges.iter().map(|range| String::from(*range)));
         let (name, values) = match &self.attribute {
             Attribute::Identity(clients) => ("client", list(clients)),
@@ -79,6 +81,7 @@ impl fmt::Display for Condition {
                 );
             }
         };
+
         write!(
             f,
             "{name} {}{values}",

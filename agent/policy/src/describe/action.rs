@@ -58,6 +58,7 @@ impl fmt::Display for Forward {
             cors,
             ..
         } = self;
+
         if !to.is_empty() && to.iter().all(|to| to.weight == 0) {
             let status = self.missing_status();
             return write!(
@@ -65,8 +66,10 @@ impl fmt::Display for Forward {
                 "respond with status {status}, because no destination has a weight"
             );
         }
+
         let mut parts = vec![destinations(to)];
         parts.extend(path.as_ref().map(rewrite));
+
         let hosts = host
             .iter()
             .chain(to.iter().filter_map(|to| to.host.as_ref()));
@@ -75,22 +78,26 @@ impl fmt::Display for Forward {
             "request",
             std::iter::once(request).chain(to.iter().map(|to| &to.request)),
         ));
+
         parts.extend(headers(
             "response",
             std::iter::once(response).chain(to.iter().map(|to| &to.response)),
         ));
         parts.extend(timeout.map(|timeout| format!("timeout {timeout:?}")));
+
         parts.extend(
             retries
                 .as_ref()
                 .map(|retries| format!("up to {} retries", retries.attempts)),
         );
+
         parts.extend(faults(fault));
         parts.extend(
             mirrors
                 .iter()
                 .map(|mirror| format!("mirror {} to {}", mirror.share, mirror.to)),
         );
+
         parts.extend(cors.as_ref().map(|_| "CORS".to_owned()));
         f.write_str(&parts.join("; "))
     }
@@ -104,12 +111,14 @@ fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
             ToString::to_string,
         )
     };
+
     let used: Vec<_> = to.iter().filter(|to| to.weight > 0).collect();
     match used.as_slice() {
         [] => return "the requested service".to_owned(),
         [single] => return name(single.to.as_ref()),
         _ => {}
     }
+
     let total: u64 = used.iter().map(|to| u64::from(to.weight)).sum();
     let describe =
         |(number, WeightedDestination { to, weight, .. }): (usize, &&'a WeightedDestination)| {
@@ -122,6 +131,7 @@ fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
                 Some(subset) if same_service => format!("subset {subset}"),
                 _ => name(to.as_ref()),
             };
+
             // One decimal place.
             let thousandths = (u64::from(*weight) * 1_000 + total / 2) / total;
             match (thousandths / 10, thousandths % 10) {
@@ -129,6 +139,7 @@ fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
                 (whole, tenths) => format!("{whole}.{tenths} % {name}"),
             }
         };
+
     used.iter()
         .enumerate()
         .map(describe)
@@ -144,13 +155,18 @@ fn headers<'a>(of: &str, changes: impl Iterator<Item = &'a HeaderChanges>) -> Op
     let mut names: Vec<&str> = changes.flat_map(names).collect();
     names.sort_unstable();
     names.dedup();
-    (!names.is_empty()).then(|| format!("changed {of} headers: {}", names.join(", ")))
+    if names.is_empty() {
+        return None;
+    }
+
+    Some(format!("changed {of} headers: {}", names.join(", ")))
 }
 
 fn faults(Fault { delay, abort }: &Fault) -> impl Iterator<Item = String> {
     let delay = delay
         .as_ref()
         .map(|delay| format!("delay {} by {:?}", delay.share, delay.time));
+
     let abort = abort.as_ref().map(|abort| {
         let of = if abort.is_grpc {
             "gRPC status"
@@ -191,6 +207,7 @@ impl fmt::Display for Redirect {
             status,
             ..
         } = self;
+
         write!(f, "redirect with status {status}")?;
         let port = match port {
             RedirectPort::Number(port) => Some(format!("port becomes {port}")),
@@ -199,6 +216,7 @@ impl fmt::Display for Redirect {
         let scheme = scheme
             .as_ref()
             .map(|scheme| format!("scheme becomes {}", quoted(scheme)));
+
         let host = host
             .as_ref()
             .map(|host| format!("host becomes {}", quoted(host)));

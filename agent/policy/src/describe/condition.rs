@@ -24,6 +24,7 @@ impl fmt::Display for HttpMatch {
             .into_iter()
             .map(|(description, _)| description)
             .collect();
+
         if conditions.is_empty() {
             f.write_str("all requests")
         } else {
@@ -46,8 +47,10 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
         client_namespace,
         client_labels,
     } = matching;
+
     let any = HttpMatch::default;
     let mut all = Vec::new();
+
     if let Some(namespace) = client_namespace {
         let condition = HttpMatch {
             client_namespace: Some(namespace.clone()),
@@ -55,6 +58,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
         };
         all.push((format!("client in {namespace}"), condition));
     }
+
     for (name, value) in client_labels {
         let condition = HttpMatch {
             client_labels: [(name.clone(), value.clone())].into(),
@@ -62,6 +66,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
         };
         all.push((format!("client with label {name}={value}"), condition));
     }
+
     if let Some(port) = port {
         all.push((
             format!("port is {port}"),
@@ -71,6 +76,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
             },
         ));
     }
+
     if let Some(text) = method {
         all.push((
             format!("method {}", is(text)),
@@ -80,6 +86,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
             },
         ));
     }
+
     if let Some(path) = path
         .as_ref()
         .filter(|path| **path != Path::Segments(String::new()))
@@ -89,6 +96,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
         } else {
             ""
         };
+
         let condition = HttpMatch {
             path: Some(path.clone()),
             ignore_path_case: *ignore_path_case,
@@ -96,6 +104,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
         };
         all.push((format!("path {}{case}", describe_path(path)), condition));
     }
+
     if let Some(text) = scheme {
         all.push((
             format!("scheme {}", is(text)),
@@ -105,6 +114,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
             },
         ));
     }
+
     if let Some(text) = authority {
         all.push((
             format!("host {}", is(text)),
@@ -114,6 +124,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
             },
         ));
     }
+
     for (name, value) in headers {
         let condition = HttpMatch {
             headers: vec![(name.clone(), value.clone())],
@@ -121,6 +132,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
         };
         all.push((describe_header(name, value), condition));
     }
+
     for (name, text) in query {
         let value = text.as_ref().map_or_else(|| "exists".to_owned(), is);
         let condition = HttpMatch {
@@ -132,6 +144,7 @@ pub(super) fn split(matching: &HttpMatch) -> Vec<(String, HttpMatch)> {
             condition,
         ));
     }
+
     all
 }
 

@@ -18,12 +18,14 @@ fn to(subset: Option<&str>, weight: u32) -> WeightedDestination {
         id: "shop/reviews".parse().unwrap(),
         domain: None,
     };
+
     let to = Some(Destination {
         service,
         port: None,
         subset: subset.map(str::to_owned),
         route_namespace: None,
     });
+
     WeightedDestination {
         to,
         weight,
@@ -38,6 +40,7 @@ fn conditions_are_described_in_one_line() {
         path: Some(path),
         ..any()
     };
+
     let header = |value| HttpMatch {
         headers: vec![("user".to_owned(), value)],
         ..any()
@@ -47,6 +50,7 @@ fn conditions_are_described_in_one_line() {
         ..any()
     };
     let text = |text: &str| text.to_owned();
+
     for (matching, expected) in [
         (any(), "all requests"),
         (path(Path::Segments(text(""))), "all requests"),
@@ -96,6 +100,7 @@ fn conditions_are_described_in_one_line() {
     ] {
         assert_eq!(matching.to_string(), expected);
     }
+
     assert_eq!(
         Clients::In(["a".parse().unwrap(), "b".parse().unwrap()].into()).to_string(),
         "clients in a, b"
@@ -111,6 +116,7 @@ fn actions_are_described_in_one_line() {
     let half = Share {
         millionths: 500_000,
     };
+
     let everything = Forward {
         path: Some(PathRewrite::Prefix("/".to_owned())),
         host: Some("web.example".to_owned()),
@@ -144,6 +150,7 @@ fn actions_are_described_in_one_line() {
         cors: Some(Cors::default()),
         ..forward(vec![to(Some("v1"), 1)])
     };
+
     let redirect = Redirect {
         scheme: Some("https".to_owned()),
         host: None,
@@ -152,6 +159,7 @@ fn actions_are_described_in_one_line() {
         status: 301,
         headers: Default::default(),
     };
+
     for (action, expected) in [
         (Action::Forward(Box::default()), "the requested service"),
         (
@@ -202,6 +210,7 @@ fn evaluation_gives_a_reason_for_each_rule_that_does_not_match() {
         matching,
         action: Action::Forward(Box::default()).into(),
     };
+
     let shop: Clients = Clients::In(["shop".parse().unwrap()].into());
     let label = HttpMatch {
         client_labels: [("app".to_owned(), "x".to_owned())].into(),
@@ -211,6 +220,7 @@ fn evaluation_gives_a_reason_for_each_rule_that_does_not_match() {
         method: Some(exact("GET")),
         ..HttpMatch::default()
     };
+
     let routes = PortRoutes(vec![
         route(Clients::All, false, label),
         route(Clients::All, false, get.clone()),
@@ -224,16 +234,19 @@ fn evaluation_gives_a_reason_for_each_rule_that_does_not_match() {
         ),
         route(shop, true, get),
     ]);
+
     let request = Request {
         method: "GET".to_owned(),
         ..Request::default()
     };
+
     let reasons = |namespace: &str| {
         let namespace = namespace.parse().unwrap();
         let client = Client {
             namespace: Some(&namespace),
             labels: &BTreeMap::new(),
         };
+
         let reasons: Vec<_> = routes
             .evaluate(client, &request)
             .map(|(_, reason)| reason)
@@ -243,17 +256,20 @@ fn evaluation_gives_a_reason_for_each_rule_that_does_not_match() {
             .iter()
             .position(|route| Some(route) == routes.select(client, &request));
         assert_eq!(reasons.iter().position(Option::is_none), selected);
+
         reasons
             .into_iter()
             .map(Option::unwrap_or_default)
             .collect::<Vec<_>>()
     };
+
     let label = "requires: client with label app=x";
     let own = "is replaced by the rules of the client's namespace";
     assert_eq!(
         reasons("shop"),
         [label, own, "requires: scheme is https", ""]
     );
+
     assert_eq!(
         reasons("other"),
         [

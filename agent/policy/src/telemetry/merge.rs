@@ -71,10 +71,12 @@ fn metrics(
     let has_prometheus = |names: &[String]| names.iter().any(|name| name == PROMETHEUS);
     let mut is_selected = has_prometheus(&providers.defaults.metrics);
     let mut all = Metric::ALL.map(|metric| (metric, false, TagOverrides::new()));
+
     for rule in levels.iter().flat_map(|level| &level.metrics) {
         if !rule.providers.is_empty() {
             is_selected = has_prometheus(&rule.providers);
         }
+
         for change in rule
             .overrides
             .iter()
@@ -89,6 +91,7 @@ fn metrics(
             }
         }
     }
+
     let enabled = all
         .into_iter()
         .filter(|(_, disabled, _)| is_selected && !disabled);
@@ -107,6 +110,7 @@ fn logs(
         .iter()
         .map(|name| (name, (false, None)))
         .collect();
+
     for level in levels {
         let rules = level
             .access_logging
@@ -114,19 +118,23 @@ fn logs(
             .filter(|rule| applies(rule.mode));
         let named: BTreeSet<&String> = rules.clone().flat_map(|rule| &rule.providers).collect();
         selected.retain(|name, _| named.is_empty() || named.contains(name));
+
         for rule in rules {
             selected.extend(
                 rule.providers
                     .iter()
                     .map(|name| (name, (rule.disabled, rule.filter.as_ref()))),
             );
+
             if rule.providers.is_empty() {
                 for (disabled, filter) in selected.values_mut() {
-                    (*disabled, *filter) = (rule.disabled, rule.filter.as_ref().or(*filter));
+                    *disabled = rule.disabled;
+                    *filter = rule.filter.as_ref().or(*filter);
                 }
             }
         }
     }
+
     let enabled = selected.into_iter().filter(|(_, (disabled, _))| !disabled);
     enabled
         .filter_map(|(name, (_, filter))| {
@@ -164,5 +172,9 @@ fn tracing(
             .find_map(|rule| rule.tags.clone())
             .unwrap_or_default(),
     };
-    (rules().find_map(|rule| rule.disabled) != Some(true)).then_some(tracing)
+    if rules().find_map(|rule| rule.disabled) == Some(true) {
+        return None;
+    }
+
+    Some(tracing)
 }

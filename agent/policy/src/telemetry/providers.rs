@@ -89,6 +89,7 @@ impl Default for Providers {
         let by_name = stdout
             .map(|(name, format)| (name.to_owned(), Provider::Stdout(format)))
             .into();
+
         Self {
             by_name,
             defaults: DefaultProviders::default(),
@@ -97,7 +98,8 @@ impl Default for Providers {
 }
 
 impl Providers {
-    /// The collector and the format, if the provider takes access logs. No collector means standard output.
+    /// The collector and the format, if the provider takes access logs. No collector means standard
+    /// output.
     pub fn for_logs(&self, name: &str) -> Option<(Option<&Collector>, &LogFormat)> {
         match self.by_name.get(name)? {
             Provider::Stdout(format) => Some((None, format)),

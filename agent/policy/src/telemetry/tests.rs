@@ -25,17 +25,20 @@ fn signals(resources: Vec<(&str, Telemetry)>, mode: Mode) -> Signals {
         "zipkin".to_owned(),
         Provider::Zipkin("root/zipkin:9411".parse().unwrap()),
     );
+
     let mut all = Telemetries {
         root: "root".parse().unwrap(),
         providers: providers.into(),
         ..Telemetries::default()
     };
+
     for (index, (namespace, resource)) in resources.into_iter().enumerate() {
         all.resources
             .entry(namespace.into())
             .or_default()
             .insert(index.to_string().into(), resource.into());
     }
+
     let labels = [("app".to_owned(), "web".to_owned())].into();
     all.signals(
         &"shop".parse().unwrap(),
@@ -62,6 +65,7 @@ fn only_metrics_are_enabled_by_default() {
         logs,
         tracing,
     } = signals(Vec::new(), Mode::Client);
+
     assert_eq!(
         (metrics.len(), logs, tracing),
         (Metric::ALL.len(), Vec::new(), None)
@@ -74,6 +78,7 @@ fn oldest_resource_of_each_level_overrides_the_level_above() {
         provider: Some("zipkin".to_owned()),
         ..TracingRule::default()
     };
+
     let mesh = (
         "root",
         Telemetry {
@@ -81,10 +86,12 @@ fn oldest_resource_of_each_level_overrides_the_level_above() {
             ..resource(None)
         },
     );
+
     let older = Telemetry {
         created: "1".to_owned(),
         ..sampling(None, 3)
     };
+
     for (resources, expected) in [
         (vec![], 10_000),
         (
@@ -123,10 +130,12 @@ fn each_mode_has_its_own_log_filter() {
         disabled: false,
         filter: Some(filter.to_owned()),
     };
+
     let mesh = Telemetry {
         access_logging: vec![rule(Mode::Client, "a"), rule(Mode::Server, "b")],
         ..resource(None)
     };
+
     for (mode, filter) in [(Mode::Client, "a"), (Mode::Server, "b")] {
         assert_eq!(
             signals(vec![("root", mesh.clone())], mode).logs[0]
@@ -147,7 +156,10 @@ fn log_rules_replace_or_change_the_inherited_providers() {
         }],
         ..resource(app)
     };
-    let (text, json) = (LogFormat::Text(None), LogFormat::Fields(BTreeMap::new()));
+
+    let text = LogFormat::Text(None);
+    let json = LogFormat::Fields(BTreeMap::new());
+
     for (resources, expected) in [
         (
             vec![("shop", logs(None, &["envoy-json"], false))],
@@ -170,6 +182,7 @@ fn log_rules_replace_or_change_the_inherited_providers() {
             [vec![("root", logs(None, &["envoy"], false))], resources].concat(),
             Mode::Client,
         );
+
         assert_eq!(
             signals
                 .logs
@@ -190,6 +203,7 @@ fn overrides_of_metrics_apply_in_order() {
         }],
         ..resource(None)
     };
+
     let tags = TagOverrides::from([("host".to_owned(), Some("request.host".to_owned()))]);
     let resources = vec![
         (
@@ -210,6 +224,7 @@ fn overrides_of_metrics_apply_in_order() {
             }),
         ),
     ];
+
     assert_eq!(
         signals(resources.clone(), Mode::Server).metrics,
         [(Metric::RequestCount, tags)].into()

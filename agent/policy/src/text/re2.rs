@@ -1,4 +1,5 @@
-//! The expressions that Rust's parser accepts and RE2 rejects. Envoy would reject all routes for one of them.
+//! The expressions that Rust's parser accepts and RE2 rejects. Envoy would reject all routes for
+//! one of them.
 
 use regex_syntax::ast::parse::Parser;
 use regex_syntax::ast::{
@@ -23,6 +24,7 @@ pub(super) fn check(pattern: &str) -> Result<(), String> {
 /// `repetitions` is the count that the enclosing repetitions leave. The parser limits the depth.
 fn expression(ast: &Ast, repetitions: u32) -> Result<(), &'static str> {
     let all = |asts: &[Ast]| asts.iter().try_for_each(|ast| expression(ast, repetitions));
+
     match ast {
         Ast::Empty(_) | Ast::Dot(_) | Ast::Assertion(_) | Ast::ClassPerl(_) => Ok(()),
         Ast::Flags(set) => flags(&set.flags),
@@ -41,12 +43,14 @@ fn expression(ast: &Ast, repetitions: u32) -> Result<(), &'static str> {
                 }
                 _ => {}
             }
+
             expression(&group.ast, repetitions)
         }
         Ast::Repetition(repetition) => {
             if matches!(*repetition.ast, Ast::Repetition(_)) {
                 return Err("a repetition cannot follow another one; put the first into a group");
             }
+
             let count = match repetition.op.kind {
                 RepetitionKind::Range(
                     RepetitionRange::Exactly(count)
@@ -55,9 +59,11 @@ fn expression(ast: &Ast, repetitions: u32) -> Result<(), &'static str> {
                 ) => count,
                 _ => 1,
             };
+
             if count > repetitions {
                 return Err("a count, or the product of nested counts, is above 1000");
             }
+
             expression(&repetition.ast, repetitions / count.max(1))
         }
     }
@@ -70,6 +76,7 @@ fn flags(flags: &Flags) -> Result<(), &'static str> {
             FlagsItemKind::Flag(Flag::Unicode | Flag::CRLF | Flag::IgnoreWhitespace)
         )
     };
+
     if flags.items.iter().any(|item| is_unknown(&item.kind)) {
         Err("the flags are i, m, s and U")
     } else {
@@ -120,6 +127,7 @@ fn unicode_class(class: &ClassUnicode) -> Result<(), &'static str> {
         ClassUnicodeKind::Named(name) => is_category(name) || is_script(name),
         ClassUnicodeKind::NamedValue { .. } => false,
     };
+
     if is_known {
         Ok(())
     } else {
@@ -127,11 +135,13 @@ fn unicode_class(class: &ClassUnicode) -> Result<(), &'static str> {
     }
 }
 
-/// RE2 knows only the long name of a script, with capital initials. Its code has four letters, like `Grek`.
+/// RE2 knows only the long name of a script, with capital initials. Its code has four letters, like
+/// `Grek`.
 fn is_script(name: &str) -> bool {
     const LONG_NAMES_WITH_FOUR_LETTERS: [&str; 8] = [
         "Ahom", "Cham", "Kawi", "Lisu", "Miao", "Modi", "Newa", "Thai",
     ];
+
     let is_capitalized = |word: &str| {
         let mut letters = word.chars();
         letters
@@ -139,6 +149,7 @@ fn is_script(name: &str) -> bool {
             .is_some_and(|first| first.is_ascii_uppercase())
             && letters.all(|letter| letter.is_ascii_lowercase())
     };
+
     let is_long = name.len() != 4 || LONG_NAMES_WITH_FOUR_LETTERS.contains(&name);
     is_long
         && name.split('_').all(is_capitalized)
@@ -161,6 +172,7 @@ mod tests {
         ] {
             assert_eq!(Pattern::try_from(valid.to_owned()).err(), None, "{valid}");
         }
+
         for invalid in [
             "/[a-z]{1,1024}",
             "(a{40}){40}",

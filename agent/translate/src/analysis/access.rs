@@ -20,6 +20,7 @@ fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
     let has_entries = |wide: &[Vec<Condition>], narrow: &[Vec<Condition>]| {
         wide.is_empty() || (!narrow.is_empty() && narrow.iter().all(|entry| wide.contains(entry)))
     };
+
     has_entries(&wide.from, &narrow.from)
         && has_entries(&wide.to, &narrow.to)
         && wide
@@ -47,10 +48,12 @@ impl Checker<'_> {
             let field = FieldPath::of(&["spec", "provider", "name"]);
             self.add(Severity::Error, Reason::UnknownProvider, field, message);
         }
+
         self.authorizer(policy);
         let Selection::Pods(selector) = &policy.selection else {
             return;
         };
+
         self.selection(selector);
         for (index, rule) in policy.rules.iter().enumerate() {
             let field = FieldPath::of(&["spec", "rules"]).index(index);
@@ -66,9 +69,11 @@ impl Checker<'_> {
         let Some(pods) = self.inventory.pods.as_ref() else {
             return;
         };
+
         let selects_pod = pods.iter().any(|(namespace, labels)| {
             self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels)
         });
+
         let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
             || selects_istio_gateway(self.objects, &Selection::Pods(selector.clone()));
         if !selector.is_empty() && !selects_pod && !is_for_gateway {
@@ -87,16 +92,22 @@ impl Checker<'_> {
                 Attribute::Identity(identities) => Some(identities),
                 _ => None,
             });
+
         for identity in identities.flatten() {
             let account = |namespace: &str, name: &str| {
                 let accounts = self.inventory.accounts.as_ref()?;
                 let is_used = accounts
                     .iter()
                     .any(|known| (known.0.as_str(), known.1.as_str()) == (namespace, name));
-                (!is_used).then(|| {
-                    format!("no pod with a sidecar uses the service account {namespace}/{name}")
-                })
+                if is_used {
+                    return None;
+                }
+
+                Some(format!(
+                    "no pod with a sidecar uses the service account {namespace}/{name}"
+                ))
             };
+
             let problem = match identity {
                 ClientIdentity::Account { namespace, name } => account(namespace, name),
                 ClientIdentity::Principal(Glob::Exact(text) | Glob::Prefix(text))
@@ -107,6 +118,7 @@ impl Checker<'_> {
                     let workload = path
                         .strip_prefix("ns/")
                         .and_then(|path| path.split_once("/sa/"));
+
                     match (domain, workload, self.inventory.trust_domains.as_ref()) {
                         ("cluster.local", Some((namespace, name)), _)
                             if matches!(identity, ClientIdentity::Principal(Glob::Exact(_))) =>
@@ -115,13 +127,17 @@ impl Checker<'_> {
                         }
                         ("cluster.local", ..) | (.., None) => None,
                         (domain, _, Some(known)) => {
-                            (!known.iter().any(|known| known.as_str() == domain))
-                                .then(|| format!("no cluster has the trust domain {domain}"))
+                            if known.iter().any(|known| known.as_str() == domain) {
+                                None
+                            } else {
+                                Some(format!("no cluster has the trust domain {domain}"))
+                            }
                         }
                     }
                 }
                 _ => None,
             };
+
             if let Some(problem) = problem {
                 let message = format!(
                     "{problem}; correct the name: isthmus trust status lists trust domains"
@@ -148,6 +164,7 @@ impl Checker<'_> {
                 .required_by_labels(&self.key.namespace, selector)
                 .by_default
         };
+
         if policy.action == PolicyAction::Deny && has_identity && !is_strict() {
             let message = "does not deny these clients if they send plaintext, because they have no identity then; require \
                            mTLS with a PeerAuthentication";
@@ -173,6 +190,7 @@ impl Checker<'_> {
         {
             return;
         }
+
         if let Some(port) = self.tcp_port(selector) {
             let effect = match policy.action {
                 PolicyAction::Allow => "allows nothing there",
@@ -192,6 +210,7 @@ impl Checker<'_> {
             .endpoints
             .iter()
             .filter(|(id, _)| self.reaches(self.key, id.namespace.as_str()));
+
         services.find_map(|(id, endpoints)| {
             let is_selected = endpoints
                 .iter()
@@ -201,7 +220,12 @@ impl Checker<'_> {
                 .tcp
                 .iter()
                 .find(|(_, app)| **app == AppProtocol::Tcp)?;
-            is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
+
+            if is_selected {
+                Some(format!("port {} of Service {id} is TCP", port.0))
+            } else {
+                None
+            }
         })
     }
 
@@ -216,6 +240,7 @@ impl Checker<'_> {
         if policy.action != PolicyAction::Allow || policy.is_dry_run {
             return;
         }
+
         let denying = self
             .objects
             .authorization_policies
@@ -230,6 +255,7 @@ impl Checker<'_> {
                         .is_some_and(|other| matches_labels(other, selector))
                     && other.rules.iter().any(|other| covers(other, rule))
             });
+
         if let Some((key, _)) = denying {
             let message =
                 format!("has no effect, because AuthorizationPolicy {key} denies all of this");
@@ -246,6 +272,7 @@ impl Checker<'_> {
             self.reaches(key, &self.key.namespace) || self.reaches(self.key, &key.namespace)
         };
         let mut policies = self.objects.authorization_policies.iter();
+
         if !policy.issuers.is_empty()
             && !policy.issuers.iter().any(|issuer| issuer.is_required)
             && !policies.any(|(key, policy)| is_in_scope(key) && requires_token(policy))
@@ -257,7 +284,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Where other Services of the namespace have policies, one without them was probably forgotten.
+    /// Where other Services of the namespace have policies, one without them was probably
+    /// forgotten.
     pub(super) fn open_service(&mut self, service: &Service) {
         let Some(labels) = service
             .spec
@@ -266,11 +294,13 @@ impl Checker<'_> {
         else {
             return;
         };
+
         let enforced = self
             .objects
             .authorization_policies
             .iter()
             .filter(|(_, policy)| policy.can_deny());
+
         let is_attached = enforced.clone().any(|(key, policy)| {
             key.namespace == self.key.namespace
                 && policy
@@ -279,17 +309,20 @@ impl Checker<'_> {
                     .iter()
                     .any(|name| **name == *self.key.name)
         });
+
         let mut selectors =
             enforced.filter_map(|(key, policy)| Some((key, policy.selection.labels()?)));
         let has_others = selectors
             .clone()
             .any(|(key, _)| key.namespace == self.key.namespace);
+
         let could_apply = selectors.any(|(key, selector)| {
             self.reaches(key, &self.key.namespace)
                 && selector
                     .iter()
                     .all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
         });
+
         if has_others && !could_apply && !is_attached {
             let message = "its pods allow all clients, because no AuthorizationPolicy applies to them, although the namespace has \
                            some";
@@ -310,16 +343,19 @@ pub(super) fn check(
             checker.authorization_policy(policy)
         });
     }
+
     for (key, policy) in &objects.request_authentications {
         check(&RequestAuthentication::RESOURCE, key, &|checker| {
             checker.request_authentication(policy)
         });
     }
+
     let namespaces: BTreeSet<_> = objects
         .authorization_policies
         .keys()
         .map(|key| &*key.namespace)
         .collect();
+
     for (id, service) in objects
         .services
         .iter()

@@ -1,4 +1,5 @@
-//! Policies that a node proxy cannot enforce as they are written, and Services in `targetRefs` whose pods enforce none.
+//! Policies that a node proxy cannot enforce as they are written, and Services in `targetRefs`
+//! whose pods enforce none.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ impl Checker<'_> {
             name: name.as_str().into(),
             ..self.key.clone()
         };
+
         selection
             .services()
             .iter()
@@ -30,6 +32,7 @@ impl Checker<'_> {
         if inventory.pods.is_none() {
             return;
         }
+
         for id in self.named_services(selection) {
             let message = if inventory.catalog.get(Domain::Cluster, &id).is_none() {
                 format!("there is no Service {id}; create it or correct the name")
@@ -46,6 +49,7 @@ impl Checker<'_> {
             } else {
                 continue;
             };
+
             self.warn(
                 Reason::SelectsNothing,
                 FieldPath::of(&["spec", "targetRefs"]),
@@ -55,7 +59,9 @@ impl Checker<'_> {
     }
 
     fn needs_http(&mut self, selection: &Selection, effect: &str) {
-        let (inventory, services) = (self.inventory, self.named_services(selection));
+        let inventory = self.inventory;
+
+        let services = self.named_services(selection);
         let is_selected =
             |namespace: &Namespace, labels: &BTreeMap<String, String>| match selection.labels() {
                 Some(selector) => {
@@ -71,6 +77,7 @@ impl Checker<'_> {
                             .any(|own| **own == *labels)
                 }),
             };
+
         let mut pods = inventory.ambient.iter();
         if let Some((namespace, _)) = pods.find(|(namespace, labels)| {
             !labels.contains_key(USE_WAYPOINT) && is_selected(namespace, labels)
@@ -92,14 +99,17 @@ pub(super) fn check(
             checker.needs_proxies(&policy.selection)
         });
     }
+
     for (key, policy) in &objects.request_authentications {
         check(&RequestAuthentication::RESOURCE, key, &|checker| {
             checker.needs_proxies(&policy.selection)
         });
     }
+
     let mut needs_http = |kind, key, selection, effect| {
         check(kind, key, &|checker| checker.needs_http(selection, effect))
     };
+
     for (key, policy) in objects
         .authorization_policies
         .iter()
@@ -112,6 +122,7 @@ pub(super) fn check(
             "connections that could carry a denied request",
         );
     }
+
     let effect = "connections to all ports that are not declared as TCP";
     for (key, policy) in &objects.request_authentications {
         needs_http(
@@ -121,6 +132,7 @@ pub(super) fn check(
             effect,
         );
     }
+
     for (key, policy) in &objects.rate_limit_policies {
         needs_http(&RateLimitPolicy::RESOURCE, key, &policy.selection, effect);
     }

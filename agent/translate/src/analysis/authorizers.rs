@@ -14,6 +14,7 @@ impl Checker<'_> {
         if !is_asking(policy) {
             return;
         }
+
         self.second_authorizer(policy);
         let has_no_ports = |rule: &AuthorizationRule| {
             !rule
@@ -23,10 +24,12 @@ impl Checker<'_> {
         let Some(index) = policy.rules.iter().position(has_no_ports) else {
             return;
         };
+
         let of_service = policy
             .selection
             .labels()
             .and_then(|selector| self.tcp_port(selector));
+
         if let Some(port) = of_service.or_else(|| self.tcp_server(&policy.selection)) {
             let message = format!(
                 "{port}, where it denies connections without asking the authorizer; add the ports of the pods that it is for"
@@ -44,6 +47,7 @@ impl Checker<'_> {
             (Some(own), Some(other)) => matches_labels(own, other) || matches_labels(other, own),
             _ => policy.selection == *other,
         };
+
         let other = self
             .objects
             .authorization_policies
@@ -54,11 +58,13 @@ impl Checker<'_> {
                     && self.reaches(key, &self.key.namespace)
                     && overlaps(&other.selection)
             });
+
         if let Some((key, _)) = other {
             let message = format!(
                 "AuthorizationPolicy {key} names another provider for these workloads, and a proxy denies what needs a second one; use one \
                  provider"
             );
+
             self.warn(
                 Reason::AuthorizerNotAsked,
                 FieldPath::of(&["spec", "provider", "name"]),
@@ -71,6 +77,7 @@ impl Checker<'_> {
     fn tcp_server(&self, selection: &Selection) -> Option<String> {
         let gateways = self.objects.istio_gateways.iter();
         let mut reached = gateways.filter(|(key, _)| self.reaches(self.key, &key.namespace));
+
         reached.find_map(|(key, gateway)| {
             let server = gateway.servers.iter().find(|server| {
                 !matches!(
@@ -80,9 +87,13 @@ impl Checker<'_> {
                         | ServerKind::Mesh { is_http: true }
                 )
             })?;
+
             let target = GatewayTarget::new(&gateway_labels(&gateway.selector), [].into());
-            (selection.includes(PolicyTarget::Gateway(&target)) == Some(true))
-                .then(|| format!("port {} of Gateway {key} is not HTTP", server.port))
+            if selection.includes(PolicyTarget::Gateway(&target)) == Some(true) {
+                Some(format!("port {} of Gateway {key} is not HTTP", server.port))
+            } else {
+                None
+            }
         })
     }
 }

@@ -20,6 +20,7 @@ impl Checker<'_> {
     pub(super) fn destination_rule(&mut self, rule: &Arc<DestinationRule>) {
         let host = FieldPath::of(&["spec", "host"]);
         let source = Source::new(self.kind.kind, self.key);
+
         for message in rule
             .credentials()
             .chain([&String::new()])
@@ -36,6 +37,7 @@ impl Checker<'_> {
                 format!("connections fail, because {message}"),
             );
         }
+
         if rule.selector.is_empty()
             && names_files(rule)
             && !may_use_files(&self.key.namespace, None, Caller::Sidecar, self.settings)
@@ -44,37 +46,50 @@ impl Checker<'_> {
                            workloadSelector and give those clients a rule of their own, or move it to a root namespace";
             self.warn(Reason::FileNotAllowed, FieldPath::of(&["spec"]), message);
         }
+
         let RuleHost::Service(service) = &rule.host else {
             return;
         };
+
         if self.is_ignored(rule, service)
-            || (self.settings.semantics.is_istio() && service.to_string().starts_with('*'))
+            || (self
+                .settings
+                .semantics
+                .destinations()
+                .expands_service_wildcards
+                && service.to_string().starts_with('*'))
         {
             return;
         }
+
         let Some(found) = self.find(service) else {
             return;
         };
         if found.is_empty() {
             return self.add_unknown_service(Severity::Warning, host, service);
         }
+
         let is_extended = self
             .inventory
             .catalog
             .get(Domain::Cluster, &service.id)
             .is_some_and(|entry| entry.spans_clusters);
+
         let is_local = service.domain != Some(Domain::Clusterset) && !is_extended;
         let local = if is_local {
             self.inventory.endpoints.get(&service.id)
         } else {
             None
         };
+
         let endpoints: Vec<_> = local.into_iter().flatten().collect();
+
         for (name, subset) in &rule.subsets {
             let is_by_topology = subset
                 .labels
                 .keys()
                 .any(|label| label.starts_with(TOPOLOGY_LABELS));
+
             // Without any endpoint, the subset is not the cause.
             if !endpoints.is_empty()
                 && !is_by_topology
@@ -86,6 +101,7 @@ impl Checker<'_> {
                     "no ready pod of Service {} with a sidecar has the labels of the subset {name:?}: correct them, or start such pods",
                     service.id
                 );
+
                 self.warn(
                     Reason::EmptySubset,
                     FieldPath::of(&["spec", "subsets"]),
@@ -97,15 +113,16 @@ impl Checker<'_> {
 
     /// Reports why not even the clients of its own namespace follow a rule.
     fn is_ignored(&mut self, rule: &DestinationRule, service: &ServiceRef) -> bool {
-        let (field, own) = (
-            FieldPath::of(&["spec", "host"]),
-            self.key.namespace.parse().ok(),
-        );
-        let (mut owners, is_istio) = (self.owners(service), self.settings.semantics.is_istio());
+        let field = FieldPath::of(&["spec", "host"]);
+        let own = self.key.namespace.parse().ok();
+        let mut owners = self.owners(service);
+        let behavior = self.settings.semantics.destinations();
         let namespaces: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.clone()).collect();
-        let is_for_any_owner =
-            is_istio || !rule.selector.is_empty() || self.root.contains(&self.key.namespace);
+        let is_for_any_owner = behavior.depends_on_client
+            || !rule.selector.is_empty()
+            || self.root.contains(&self.key.namespace);
         owners.retain(|(_, owner)| is_for_any_owner || own.as_ref() == Some(owner));
+
         if owners.is_empty() && !namespaces.is_empty() {
             let message = format!(
                 "is ignored, because it must be in the namespace of its Service or ServiceEntry, or in a root namespace: move it to {}",
@@ -114,6 +131,7 @@ impl Checker<'_> {
             self.warn(Reason::OtherNamespace, field, message);
             return true;
         }
+
         let client = Client {
             namespace: own.as_ref(),
             labels: &rule.selector,
@@ -122,16 +140,18 @@ impl Checker<'_> {
             .iter()
             .filter_map(|(host, owner)| self.rules.select(host, owner, client))
             .collect();
+
         let is_own = |entry: &&RuleEntry| {
             own.as_ref() == Some(&entry.namespace) && entry.name == self.key.name
         };
-        // Istio merges them.
-        if is_istio || applied.iter().any(is_own) {
+        if behavior.merges_rules || applied.iter().any(is_own) {
             return false;
         }
+
         let Some(other) = applied.first() else {
             return false;
         };
+
         let message = format!(
             "is ignored, because DestinationRule {other} has the same host: only the oldest one applies, so merge them"
         );

@@ -16,6 +16,7 @@ impl Checker<'_> {
                 message,
             );
         }
+
         for (index, patch) in filter.patches.iter().enumerate() {
             if patch.operation == Operation::OtherVersion {
                 let field = FieldPath::of(&["spec", "configPatches"]).index(index);

@@ -9,8 +9,9 @@ use federation_model::AppProtocol;
 use super::{AnalysisFinding, Checker};
 use crate::MeshSettings;
 
-/// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike [`super::check`], it also lists those without
-/// `exportTo`, which earlier releases gave to all namespaces.
+/// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike
+/// [`super::check`], it also lists those without `exportTo`, which earlier releases gave to all
+/// namespaces.
 pub fn narrowed_service_entries(
     objects: &LocalObjects,
     settings: &MeshSettings,
@@ -32,9 +33,12 @@ fn narrowed(
             .clients
             .listed()
             .any(|other| *other.as_str() != *key.namespace);
-    let is_narrowed =
-        names_others && !settings.semantics.is_istio() && !settings.root.contains(&key.namespace);
-    is_narrowed.then(|| AnalysisFinding {
+    let is_narrowed = names_others && settings.is_local_entry(&key.namespace);
+    if !is_narrowed {
+        return None;
+    }
+
+    Some(AnalysisFinding {
         kind: &ServiceEntry::RESOURCE,
         key: key.clone(),
         field: FieldPath::of(&["spec", "exportTo"]),
@@ -48,12 +52,14 @@ fn narrowed(
 }
 
 impl Checker<'_> {
-    /// Whether a route can use a backend that may be external. At a gateway, the ServiceEntries of its namespace also count.
+    /// Whether a route can use a backend that may be external. At a gateway, the ServiceEntries of
+    /// its namespace also count.
     pub(super) fn has_entry(&self, id: &BackendId, is_at_gateway: bool) -> bool {
         let mut namespaces = vec![&self.key.namespace];
         if is_at_gateway {
             namespaces.extend(self.objects.istio_gateways.keys().map(|key| &key.namespace));
         }
+
         !self.settings.is_local_entry(&self.key.namespace)
             || namespaces
                 .into_iter()
@@ -69,6 +75,7 @@ impl Checker<'_> {
             });
             tcp.map(|port| port.number).collect()
         };
+
         for port in ports(entry) {
             let others = self.objects.service_entries.iter().filter(|(key, other)| {
                 let is_in_scope = key.namespace == self.key.namespace
@@ -77,6 +84,7 @@ impl Checker<'_> {
                     && other.clients.includes(Some(&self.key.namespace))
                     && ports(other).contains(&port)
             });
+
             if let Some(host) = others
                 .flat_map(|(_, other)| &other.hosts)
                 .find(|host| entry.hosts.first() != Some(host))
@@ -100,14 +108,17 @@ impl Checker<'_> {
             self.findings
                 .extend(narrowed(self.key, entry, self.settings));
         }
+
         for (index, host) in entry.hosts.iter().enumerate() {
             let of_host = host
                 .id()
                 .and_then(|id| self.entries.get(&id))
                 .into_iter()
                 .flatten();
+
             let older = of_host.take_while(|(key, ..)| *key != self.key);
             let mut older = older.filter(|(key, ..)| key.namespace == self.key.namespace);
+
             let has_port = |other: &ServiceEntry| {
                 let number = other
                     .ports
@@ -115,6 +126,7 @@ impl Checker<'_> {
                     .find(|port| entry.ports.iter().any(|own| own.number == port.number))?;
                 Some(number.number)
             };
+
             if let Some((other, port)) =
                 older.find_map(|(key, _, other)| Some((key, has_port(other)?)))
             {

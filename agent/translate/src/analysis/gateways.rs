@@ -9,7 +9,8 @@ use super::Checker;
 use crate::ingress::istio::is_shared;
 
 impl Checker<'_> {
-    /// Reports pods outside of its namespace that served a Gateway in earlier releases. In a cluster, the finding ends with these pods.
+    /// Reports pods outside of its namespace that served a Gateway in earlier releases. In a
+    /// cluster, the finding ends with these pods.
     pub(super) fn istio_gateway(&mut self, gateway: &IstioGateway) {
         let Self {
             key,
@@ -17,13 +18,13 @@ impl Checker<'_> {
             inventory,
             ..
         } = *self;
-        if settings.semantics.is_istio() {
+        if settings.semantics.gateways().selects_existing_pods {
             return;
         }
-        let (field, selector) = (
-            FieldPath::of(&["spec", "selector"]),
-            gateway_labels(&gateway.selector),
-        );
+
+        let field = FieldPath::of(&["spec", "selector"]);
+        let selector = gateway_labels(&gateway.selector);
+
         let foreign = || {
             inventory
                 .pods
@@ -31,11 +32,13 @@ impl Checker<'_> {
                 .flatten()
                 .filter(|(namespace, _)| *namespace.as_str() != *key.namespace)
         };
+
         let label = label_value(&selector);
         let has_system_pods = inventory.pods.is_none()
             || foreign().any(|(namespace, labels)| {
                 settings.is_root(namespace.as_str()) && labels.get(GATEWAY_LABEL) == Some(&label)
             });
+
         if has_system_pods && !selector.is_empty() && !is_shared(key, gateway, settings) {
             let message = format!(
                 "its pods run in {}, with another address and identity than in the system namespace, where earlier releases ran them: \
@@ -44,11 +47,13 @@ impl Checker<'_> {
             );
             self.warn(Reason::GatewayMoved, field.clone(), message);
         }
+
         let selects_other_team = foreign().any(|(namespace, labels)| {
             !settings.is_root(namespace.as_str())
                 && labels.contains_key(GATEWAY_POD_LABEL)
                 && matches_labels(&gateway.selector, labels)
         });
+
         if selects_other_team {
             let message = "matches gateway pods of another namespace, which serve only the Gateways of that namespace: to use them, \
                            move the Gateway there, or add that namespace to the chart value sidecars.rootNamespaces";
@@ -61,11 +66,13 @@ impl Checker<'_> {
         let Some(own) = &service.for_gateways else {
             return;
         };
+
         for name in &own.names {
             let Some(gateway) = self.objects.istio_gateways.get(name) else {
                 let message = format!(
                     "there is no valid Istio Gateway {name}; create it or correct the name"
                 );
+
                 self.warn(
                     Reason::UnknownGateway,
                     FieldPath::of(&["spec", "gateways"]),
@@ -73,10 +80,12 @@ impl Checker<'_> {
                 );
                 continue;
             };
+
             let is_common = |host: &ServerHost| {
                 host.namespaces.includes(Some(&self.key.namespace))
                     && own.hosts.iter().any(|own| host.name.common(own).is_some())
             };
+
             let IstioGateway { servers, .. } = gateway.as_ref();
             if !servers
                 .iter()
@@ -92,6 +101,7 @@ impl Checker<'_> {
                     message,
                 );
             }
+
             if let Some(service) = service.at(name) {
                 self.virtual_service(&service, true);
             }

@@ -1,7 +1,8 @@
-//! Finds rules that never apply, because earlier rules of the same resource match all of their requests.
+//! Finds rules that never apply, because earlier rules of the same resource match all of their
+//! requests.
 //!
-//! Conditions are compared without examples of requests, so that some hidden rules remain unnoticed, but there are no false
-//! positives.
+//! Conditions are compared without examples of requests, so that some hidden rules remain
+//! unnoticed, but there are no false positives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +16,15 @@ const MAX_COMPARED: usize = 100;
 /// The hidden rules of a resource, each with a rule that hides it, from 0.
 pub(super) fn hidden_rules(routes: &HttpRoutes) -> BTreeMap<usize, usize> {
     let all_requests = HttpMatch::default();
+
     let mut conditions: Vec<(usize, &HttpMatch)> = Vec::new();
     for (rule, HttpRule { matches, .. }) in routes.rules.iter().enumerate() {
-        let is_for_all = matches.is_empty().then_some(&all_requests);
+        let is_for_all = if matches.is_empty() {
+            Some(&all_requests)
+        } else {
+            None
+        };
+
         conditions.extend(
             matches
                 .iter()
@@ -25,10 +32,14 @@ pub(super) fn hidden_rules(routes: &HttpRoutes) -> BTreeMap<usize, usize> {
                 .map(|condition| (rule, condition)),
         );
     }
+
     if routes.order == Order::MostSpecific {
         conditions.sort_by_key(|(_, condition)| condition.precedence());
     }
-    let (mut hidden, mut applied) = (BTreeMap::new(), BTreeSet::new());
+
+    let mut hidden = BTreeMap::new();
+
+    let mut applied = BTreeSet::new();
     for (position, (rule, condition)) in conditions.iter().enumerate() {
         let mut earlier = conditions.iter().take(position.min(MAX_COMPARED));
         match earlier.find(|(_, earlier)| includes(earlier, condition)) {
@@ -38,6 +49,7 @@ pub(super) fn hidden_rules(routes: &HttpRoutes) -> BTreeMap<usize, usize> {
             None => drop(applied.insert(*rule)),
         }
     }
+
     hidden.retain(|rule, _| !applied.contains(rule));
     hidden
 }
@@ -49,11 +61,13 @@ fn includes(a: &HttpMatch, b: &HttpMatch) -> bool {
             .iter()
             .any(|(other, narrower)| other == name && includes_value(condition, narrower))
     };
+
     let parameter = |(name, condition): &(String, Option<Text>)| {
         b.query.iter().any(|(other, narrower)| {
             other == name && includes_text(condition.as_ref(), narrower.as_ref())
         })
     };
+
     includes_path(a, b)
         && includes_text(a.scheme.as_ref(), b.scheme.as_ref())
         && includes_text(a.method.as_ref(), b.method.as_ref())
@@ -69,6 +83,7 @@ pub(crate) fn includes_path(a: &HttpMatch, b: &HttpMatch) -> bool {
     let (Some(wide), Some(narrow)) = (&a.path, &b.path) else {
         return a.path.is_none();
     };
+
     match (wide, narrow) {
         // Every path begins with a slash.
         (Path::Text(Text::Prefix(prefix)) | Path::Segments(prefix), _)

@@ -29,7 +29,8 @@ pub struct Inventory {
     pub(super) aliases: Aliases,
     /// The labels of the ready endpoints of each Service; empty for those without a sidecar.
     pub(super) endpoints: BTreeMap<ServiceId, Vec<Labels>>,
-    /// The namespaces and labels of pods with a sidecar, and of gateways. Unlike workloads, they outlast a rollout, so it starts no analysis.
+    /// The namespaces and labels of pods with a sidecar, and of gateways. Unlike workloads, they
+    /// outlast a rollout, so it starts no analysis.
     pub(super) pods: Option<BTreeSet<(Namespace, Labels)>>,
     /// The service accounts of these pods.
     pub(super) accounts: Option<BTreeSet<(Namespace, String)>>,
@@ -78,7 +79,8 @@ impl Inventory {
         }
     }
 
-    /// A cluster whose imports are unknown. Without `mesh`, only the Services among the resources are known.
+    /// A cluster whose imports are unknown. Without `mesh`, only the Services among the resources
+    /// are known.
     pub fn without_federation(
         objects: &LocalObjects,
         mesh: Option<&MeshObjects>,
@@ -91,12 +93,14 @@ impl Inventory {
         let imports = BTreeMap::new();
         let (resources, left_out) = Admission::default().admit(objects, &known, &imports, settings);
         let hosts = RouteHosts::new(&resources, &known, &imports, settings.semantics);
+
         let catalog = Arc::new(catalog(
             &known,
             &imports,
             &routing(&resources, &hosts, settings),
             settings,
         ));
+
         let inventory = match mesh {
             Some(mesh) => {
                 let filter =
@@ -108,6 +112,7 @@ impl Inventory {
                 ..Self::default()
             },
         };
+
         Self {
             left_out,
             aliases: Aliases::new(&known, &imports),
@@ -131,6 +136,7 @@ impl Inventory {
                 .iter()
                 .map(|ip| (*ip, Arc::clone(&pod.labels)))
         });
+
         let labels: HashMap<IpAddr, Labels> = labels.collect();
         let endpoints = mesh.services.iter().map(|(id, service)| {
             let addresses: BTreeSet<IpAddr> = service
@@ -139,6 +145,7 @@ impl Inventory {
                 .flat_map(|port| &port.endpoints)
                 .map(|endpoint| endpoint.ip())
                 .collect();
+
             (
                 id.clone(),
                 addresses
@@ -147,8 +154,10 @@ impl Inventory {
                     .collect(),
             )
         });
+
         let pods = || mesh.pods.values().chain(mesh.gateway_pods());
         let selectable = |pod: &Arc<MeshPod>| (pod.namespace.clone(), Arc::clone(&pod.labels));
+
         Self {
             catalog,
             endpoints: endpoints.collect(),

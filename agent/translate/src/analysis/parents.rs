@@ -14,9 +14,11 @@ use super::{Checker, list, name_of};
 impl<'a> Checker<'a> {
     /// With Istio's semantics, sidecars follow only one VirtualService for each host.
     pub(super) fn other_virtual_service(&mut self, VirtualService { routes, .. }: &VirtualService) {
-        if !self.settings.semantics.is_istio() || routes.rules.is_empty() {
+        if !self.settings.semantics.routes().follows_one_virtual_service || routes.rules.is_empty()
+        {
             return;
         }
+
         let overlaps = |other: &Parent| {
             routes.parents.iter().any(|own| {
                 own.service.id == other.service.id
@@ -26,6 +28,7 @@ impl<'a> Checker<'a> {
                         .any(|host| other.service.hosts().any(|it| it == host))
             })
         };
+
         let older = self
             .objects
             .virtual_services
@@ -38,6 +41,7 @@ impl<'a> Checker<'a> {
                     && !other.rules.is_empty()
                     && other.parents.iter().any(overlaps)
             });
+
         if let Some((key, _)) = older {
             let message = format!(
                 "sidecars follow only the older VirtualService {key} for the same host: merge them"
@@ -59,6 +63,7 @@ impl<'a> Checker<'a> {
         if found.is_empty() {
             return self.parent_without_ports(field, service);
         }
+
         if let Some(port) = port.filter(|port| !has_port(&found, *port)) {
             let message = format!(
                 "{} has no TCP port {port}; it has {}",
@@ -67,10 +72,12 @@ impl<'a> Checker<'a> {
             );
             return self.warn(Reason::UnknownPort, field.clone(), message);
         }
+
         let all = found.iter().flat_map(|service| &service.tcp);
         let mut concerned = all
             .filter(|(number, _)| port.is_none_or(|port| port == **number))
             .peekable();
+
         if has_http
             && concerned.peek().is_some()
             && concerned.all(|(_, app)| *app == AppProtocol::Tcp)
@@ -84,6 +91,7 @@ impl<'a> Checker<'a> {
                     "appProtocol"
                 },
             );
+
             self.warn(Reason::NotHttp, field.clone(), message);
         }
     }
@@ -99,9 +107,11 @@ impl<'a> Checker<'a> {
             .map(AsRef::as_ref)
     }
 
-    /// A host that is not in the catalog: an alias, a wildcard of Services, a host for gateways, or an error.
+    /// A host that is not in the catalog: an alias, a wildcard of Services, a host for gateways, or
+    /// an error.
     fn parent_without_ports(&mut self, field: &FieldPath, service: &ServiceRef) {
-        let (own, inventory) = (self.own_virtual_service(), self.inventory);
+        let own = self.own_virtual_service();
+        let inventory = self.inventory;
         if let Some(alias) = inventory.aliases.get(service) {
             if own.is_none() || alias.service().is_none() {
                 let message = format!(
@@ -111,20 +121,24 @@ impl<'a> Checker<'a> {
                 );
                 self.warn(Reason::UnsupportedBackend, field.clone(), message);
             }
+
             return;
         }
+
         let is_external = |host: &ServiceRef| host.domain == Some(Domain::External);
         let is_for_gateways = is_external(service)
             && own.is_some_and(|own| {
                 own.for_gateways.is_some()
                     && !own.routes.parents.iter().all(|it| is_external(&it.service))
             });
+
         if !is_for_gateways && service.service_wildcard().is_none() {
             self.add_unknown_service(Severity::Warning, field.clone(), service);
         }
     }
 
-    /// The TCP and TLS routes of a Service replace its endpoints, so they cannot lead to the host of a ServiceEntry.
+    /// The TCP and TLS routes of a Service replace its endpoints, so they cannot lead to the host
+    /// of a ServiceEntry.
     pub(super) fn streams(&mut self, service: &VirtualService) {
         let is_service = |parent: &Parent| {
             self.entries(&parent.service)
@@ -134,6 +148,7 @@ impl<'a> Checker<'a> {
         if !service.routes.parents.iter().any(is_service) {
             return;
         }
+
         let tcp = service.tcp.iter().map(|rule| ("tcp", &rule.to));
         for (field, to) in tcp.chain(service.tls.iter().map(|rule| ("tls", &rule.to))) {
             for (to, _) in to
@@ -144,6 +159,7 @@ impl<'a> Checker<'a> {
                     "sidecars send no connections for a Service to the host {}: use a Service",
                     to.service
                 );
+
                 self.warn(
                     Reason::UnsupportedBackend,
                     FieldPath::of(&["spec", field]),
@@ -164,18 +180,22 @@ impl<'a> Checker<'a> {
             .iter()
             .map(|parent| self.find(&parent.service))
             .collect();
+
         let is_known = |services: &Vec<Vec<_>>| {
             !services.is_empty() && services.iter().all(|found| !found.is_empty())
         };
         let Some(services) = services.filter(is_known) else {
             return;
         };
+
         let services = services.concat();
+
         for (index, rule) in routes.rules.iter().enumerate() {
             let named = rule
                 .matches
                 .iter()
                 .filter_map(|condition| NonZeroU16::new(condition.port?));
+
             for port in named
                 .collect::<BTreeSet<_>>()
                 .into_iter()

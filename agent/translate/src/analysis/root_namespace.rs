@@ -20,22 +20,26 @@ pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Anal
     let MeshSettings {
         root, semantics, ..
     } = settings;
+
     let shared = || {
         objects
             .istio_gateways
             .iter()
             .filter(|(key, gateway)| is_shared(key, gateway, settings))
     };
+
     let mesh_wide = Selection::Pods([].into());
     let peers = objects
         .peer_authentications
         .iter()
         .filter(|(_, policy)| policy.selector.is_empty());
+
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
     let access = objects
         .authorization_policies
         .iter()
         .map(|(key, policy)| (&AuthorizationPolicy::RESOURCE, key, &policy.selection));
+
     let tokens = objects
         .request_authentications
         .iter()
@@ -45,16 +49,18 @@ pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Anal
         .iter()
         .filter(|(_, telemetry)| telemetry.has_no_selector());
     let telemetries = telemetries.map(|(key, _)| (&Telemetry::RESOURCE, key, &mesh_wide));
+
     let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {
         let message = match selection {
             Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => format!(
                 "applies only to {ISTIO_ROOT}, which is not a root namespace; add it to the chart value sidecars.rootNamespaces"
             ),
-            _ if !semantics.is_istio() && selects_any(shared().map(|(_, gateway)| gateway), selection) => {
+            _ if !semantics.gateways().selects_existing_pods && selects_any(shared().map(|(_, gateway)| gateway), selection) => {
                 "selects an Istio Gateway, which runs in the system namespace; move the policy to a root namespace".to_owned()
             }
             _ => return None,
         };
+
         let field = FieldPath::of(&["metadata", "namespace"]);
         Some(AnalysisFinding {
             kind,
@@ -65,6 +71,7 @@ pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Anal
             message,
         })
     };
+
     peers
         .chain(access)
         .chain(tokens)

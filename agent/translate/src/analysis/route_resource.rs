@@ -83,6 +83,7 @@ impl Checker<'_> {
                 message,
             );
         }
+
         self.http_routes(&ROUTE, routes, |rule| rule, false);
     }
 
@@ -95,6 +96,7 @@ impl Checker<'_> {
         is_at_ingress: bool,
     ) {
         let field = |rule| FieldPath::of(&["spec", fields.rules]).index(position(rule));
+
         for (index, rule) in routes.rules.iter().enumerate() {
             if let Action::Forward(forward) = &rule.action {
                 let origins = if is_at_ingress {
@@ -103,6 +105,7 @@ impl Checker<'_> {
                     self.origins(&routes.parents, rule)
                 };
                 self.forward(fields, &field(index), forward, &origins);
+
                 // Gateways of other controllers may support more.
                 let severity = if routes.parents.is_empty() {
                     Severity::Warning
@@ -112,6 +115,7 @@ impl Checker<'_> {
                 self.unsupported_backends(severity, field(index).key(fields.destinations), forward);
             }
         }
+
         for (rule, by) in hidden_rules(routes) {
             let next_step = match routes.order {
                 Order::AsWritten => "move this rule before it, or remove one of them",
@@ -123,10 +127,12 @@ impl Checker<'_> {
             );
             self.warn(Reason::HiddenRule, field(rule), message);
         }
+
         let parents = FieldPath::of(&["spec", fields.parents]);
         for parent in &routes.parents {
             self.parent(&parents, parent, !routes.rules.is_empty());
         }
+
         self.ports_of_matches(routes, field);
     }
 
@@ -146,6 +152,7 @@ impl Checker<'_> {
                 origins.extend(ports.map(|(port, _)| Origin::Service(domain, *port)));
             }
         }
+
         origins
     }
 
@@ -157,20 +164,24 @@ impl Checker<'_> {
         origins: &BTreeSet<Origin>,
     ) {
         let destinations = rule.clone().key(fields.destinations);
+
         for (index, weighted) in forward.to.iter().enumerate() {
             let severity = if weighted.weight == 0 {
                 Severity::Warning
             } else {
                 Severity::Error
             };
+
             let field = destinations.clone().index(index);
             if let Some(to) = &weighted.to {
                 self.destination(severity, to, origins, &field, &fields.destination);
             }
         }
+
         for mirror in &forward.mirrors {
             self.destination(Severity::Warning, &mirror.to, origins, rule, &MIRROR);
         }
+
         let sum: u32 = forward.to.iter().map(|weighted| weighted.weight).sum();
         if *self.kind == VirtualService::RESOURCE && forward.to.len() > 1 && sum != 100 {
             let message = format!(
@@ -182,12 +193,14 @@ impl Checker<'_> {
 
     fn delegations(&mut self, service: &VirtualService) {
         let all = &self.objects.virtual_services;
+
         // In files, the delegate can be in the cluster already.
         let severity = if self.inventory.is_complete() {
             Severity::Error
         } else {
             Severity::Warning
         };
+
         for (delegation, delegate) in service
             .delegations
             .iter()
@@ -226,11 +239,13 @@ impl Checker<'_> {
             .own_virtual_service()
             .into_iter()
             .flat_map(|own| &own.for_gateways);
+
         let gateways = names
             .flat_map(|own| &own.names)
             .filter_map(|name| self.objects.istio_gateways.get(name));
         let mut servers = gateways.flat_map(|gateway| &gateway.servers);
-        self.settings.semantics.is_istio() && servers.any(|server| ports.contains(&server.port))
+        self.settings.semantics.gateways().defaults_to_server_port
+            && servers.any(|server| ports.contains(&server.port))
     }
 
     /// `severity` is that of a destination that does not exist.
@@ -244,15 +259,20 @@ impl Checker<'_> {
     ) {
         let field = |below: &[&str]| field.clone().join(FieldPath::of(below));
         let service = &to.service;
+
         // Routes of an external service search all domains, which also suits an unknown origin.
-        let unknown = origins
-            .is_empty()
-            .then_some(Origin::Service(Domain::External, NonZeroU16::MAX));
+        let unknown = if origins.is_empty() {
+            Some(Origin::Service(Domain::External, NonZeroU16::MAX))
+        } else {
+            None
+        };
+
         let results: BTreeSet<_> = origins
             .iter()
             .chain(&unknown)
             .map(|origin| self.inventory.catalog.resolve(to, *origin))
             .collect();
+
         if let Some(Ok(id)) = results.first()
             && !self.has_entry(id, origins.contains(&Origin::Ingress))
         {
@@ -262,21 +282,26 @@ impl Checker<'_> {
             );
             self.warn(Reason::OtherNamespace, field(fields.service), message);
         }
+
         let Some(Err(reason)) = results.last() else {
             return;
         };
+
         // Only the requests to some ports or names fail.
         let severity = if results.first().is_some_and(Result::is_ok) {
             Severity::Warning
         } else {
             severity
         };
+
         let name = name_of(service);
+
         match (reason, self.find(service)) {
             (Unresolved::Service, _) if self.inventory.aliases.get(service).is_some() => {
                 let message = format!(
                     "{name} is of type ExternalName, and this route cannot follow it: name its target"
                 );
+
                 return self.add(
                     severity,
                     Reason::UnsupportedBackend,
@@ -295,6 +320,7 @@ impl Checker<'_> {
                 let message = format!(
                     "{name} exists only as a local or only as an imported service, so requests to the other name fail: use the full name"
                 );
+
                 return self.add(
                     severity,
                     Reason::UnknownService,
@@ -308,25 +334,32 @@ impl Checker<'_> {
                         "{name} has no TCP port {port}; it has {}",
                         list(known)
                     )),
-                    None => unknown.is_none().then(|| {
-                        format!(
-                            "is required, because {name} has the TCP ports {}",
-                            list(known)
-                        )
-                    }),
+                    None => {
+                        if unknown.is_none() {
+                            Some(format!(
+                                "is required, because {name} has the TCP ports {}",
+                                list(known)
+                            ))
+                        } else {
+                            None
+                        }
+                    }
                 };
+
                 if let Some(message) = message {
                     self.add(severity, Reason::UnknownPort, field(fields.port), message);
                 }
             }
             _ => {}
         }
+
         let Some(subset) = &to.subset else { return };
         let rules = self.rules_of(service);
         let defines = |entry: &&RuleEntry| entry.rule.subsets.contains_key(subset);
         if *reason != Unresolved::Subset && rules.iter().any(defines) {
             return;
         }
+
         let (severity, message) = match rules.iter().find(|rule| !defines(rule)) {
             Some(key @ RuleEntry { rule, .. }) => {
                 let subsets = list(rule.subsets.keys());
@@ -342,6 +375,7 @@ impl Checker<'_> {
                 let message = format!(
                     "no known DestinationRule for {service} defines the subset {subset:?}; add one"
                 );
+
                 (
                     if self.inventory.is_complete() {
                         severity
@@ -352,6 +386,7 @@ impl Checker<'_> {
                 )
             }
         };
+
         self.add(
             severity,
             Reason::UnknownSubset,

@@ -26,6 +26,7 @@ impl Checker<'_> {
             .iter()
             .flatten()
             .filter(|(namespace, _)| *namespace.as_str() == *self.key.namespace);
+
         let overlaps = |other: &Telemetry| match (&telemetry.selection, &other.selection) {
             (Selection::Gateways(one), Selection::Gateways(other)) => {
                 one.iter().any(|name| other.contains(name))
@@ -40,11 +41,13 @@ impl Checker<'_> {
             }
             _ => false,
         };
+
         let older = self.objects.telemetries.iter().find(|(key, other)| {
             key.namespace == self.key.namespace
                 && (&other.created, *key) < (&telemetry.created, self.key)
                 && overlaps(other)
         });
+
         if let Some((key, _)) = older {
             let message = format!(
                 "has no effect on the workloads of the older Telemetry {}; merge the two resources",
@@ -64,6 +67,7 @@ impl Checker<'_> {
                 );
             }
         }
+
         for (index, rule) in telemetry.access_logging.iter().enumerate() {
             for name in &rule.providers {
                 self.provider(
@@ -73,6 +77,7 @@ impl Checker<'_> {
                 );
             }
         }
+
         for (index, rule) in telemetry.tracing.iter().enumerate() {
             if let Some(name) = &rule.provider {
                 self.provider(
@@ -92,6 +97,7 @@ impl Checker<'_> {
         found: Option<Option<Collector>>,
     ) {
         let field = FieldPath::of(&["spec", list]).index(index).key("providers");
+
         match found {
             None => {
                 let message = format!(

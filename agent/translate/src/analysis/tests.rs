@@ -37,6 +37,7 @@ fn mesh(name: &str) -> MeshObjects {
         gateway: None,
         network: None,
     };
+
     let port = MeshPort {
         unready: [].into(),
         port: 80.try_into().unwrap(),
@@ -45,11 +46,13 @@ fn mesh(name: &str) -> MeshObjects {
         endpoints: [(address, 8080).into()].into(),
         zones: Default::default(),
     };
+
     let service = MeshService {
         addresses: vec!["10.96.0.1".parse().unwrap()],
         ports: vec![port],
         ..MeshService::default()
     };
+
     let id: ServiceId = format!("shop/{name}").parse().unwrap();
     MeshObjects {
         pods: [(ObjectKey::from(&id), Arc::new(pod))].into(),
@@ -66,6 +69,7 @@ fn settings(root: &str) -> MeshSettings {
 fn resources_are_checked_after_a_change_of_what_they_depend_on() {
     let subsets =
         ["v1", "v2"].map(|version| json!({ "name": version, "labels": { "version": version } }));
+
     let routes = ["web", "web.shop.svc.clusterset.local"]
         .map(|host| json!({ "destination": { "host": host }, "weight": 50 }));
     let objects = LocalObjects {
@@ -76,14 +80,17 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
         .into(),
         ..LocalObjects::default()
     };
+
     let mut view = clusterset();
     let mut checks = Analyzer::new(settings("isthmus-system"));
+
     let mut update =
         |mesh: &MeshObjects, view: &Clusterset| -> Option<Vec<(Severity, &'static str, String)>> {
             let findings = checks.update(
                 &objects,
                 Inventory::new(&translate(&objects, mesh.clone(), view.clone())),
             )?;
+
             let describe = |finding: AnalysisFinding| {
                 (
                     finding.severity,
@@ -93,6 +100,7 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
             };
             Some(findings.into_iter().map(describe).collect())
         };
+
     let empty_subset = (Severity::Warning, "empty_subset", "spec.subsets".to_owned());
     let unknown = |index| {
         (
@@ -101,6 +109,7 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
             format!("spec.http[0].route[{index}].destination.host"),
         )
     };
+
     let web = mesh("web");
     assert_eq!(
         update(&web, &view),
@@ -108,11 +117,13 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
         "not exported"
     );
     assert_eq!(update(&web, &view), None, "unchanged");
+
     view.imports.insert(
         "shop/web:80".parse().unwrap(),
         ImportedPort::new(PortEndpoints::new(AppProtocol::Http, Vec::new())).into(),
     );
     assert_eq!(update(&web, &view), Some(vec![empty_subset]));
+
     let without_web = update(&mesh("other"), &clusterset()).unwrap();
     assert!(without_web.contains(&unknown(0)), "{without_web:?}");
 }
@@ -127,6 +138,7 @@ fn routes_that_are_only_for_gateways_are_not_checked() {
             http_routes: [route].into(),
             ..LocalObjects::default()
         };
+
         let mut checks = Analyzer::new(settings("isthmus-system"));
         let findings = checks.update(
             &objects,
@@ -141,12 +153,14 @@ fn policies_are_compared_with_pods_and_trust_domains() {
     let mut mesh = mesh("web");
     let service = Arc::make_mut(mesh.services.values_mut().next().unwrap());
     service.ports[0].app = AppProtocol::Tcp;
+
     let from = |source: Value| json!([{ "source": source }]);
     let version = |version: &str| json!({ "matchLabels": { "version": version } });
     let mut view = clusterset();
     Arc::make_mut(&mut view.trust)
         .cluster_domains
         .insert("west.lab".parse().unwrap(), "west".parse().unwrap());
+
     for (spec, expected) in [
         (json!({ "selector": version("v1"), "rules": [{}] }), &[][..]),
         (
@@ -182,6 +196,7 @@ fn policies_are_compared_with_pods_and_trust_domains() {
             authorization_policies: [decode(&spec)].into(),
             ..LocalObjects::default()
         };
+
         let mut checks = Analyzer::new(settings("isthmus-system"));
         let findings = checks
             .update(
@@ -189,6 +204,7 @@ fn policies_are_compared_with_pods_and_trust_domains() {
                 Inventory::new(&translate(&objects, mesh.clone(), view.clone())),
             )
             .unwrap();
+
         let codes: Vec<_> = findings
             .iter()
             .map(|finding| finding.reason.as_str())
@@ -206,6 +222,7 @@ fn mesh_wide_policy_in_istio_system_needs_it_as_root_namespace() {
         peer_authentications,
         ..LocalObjects::default()
     };
+
     let findings = |root: &str| root_namespace::check(&objects, &settings(root)).len();
     assert_eq!(
         [findings("isthmus-system"), findings("istio-system")],

@@ -1,4 +1,5 @@
-//! Policies for HTTP and waypoints on ports without a declared protocol. There, the first bytes of a client decide whether a proxy reads HTTP.
+//! Policies for HTTP and waypoints on ports without a declared protocol. There, the first bytes of
+//! a client decide whether a proxy reads HTTP.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -36,12 +37,14 @@ fn undeclared_ports(inventory: &Inventory) -> Vec<UndeclaredPort<'_>> {
                 .tcp
                 .iter()
                 .find(|(_, app)| **app == AppProtocol::Undeclared)?;
+
             let mut found = UndeclaredPort {
                 service,
                 port: *port,
                 pods: Vec::new(),
                 has_waypoint: false,
             };
+
             for labels in endpoints.iter().filter(|labels| !labels.is_empty()) {
                 let is_ambient = inventory
                     .ambient
@@ -51,8 +54,10 @@ fn undeclared_ports(inventory: &Inventory) -> Vec<UndeclaredPort<'_>> {
                     found.has_waypoint |= is_ambient;
                 }
             }
+
             Some(found)
         });
+
     ports.collect()
 }
 
@@ -66,10 +71,12 @@ impl Checker<'_> {
         let Selection::Pods(selector) = selection else {
             return;
         };
+
         let selected = ports.iter().find(|UndeclaredPort { service, pods, .. }| {
             self.reaches(self.key, service.namespace.as_str())
                 && pods.iter().any(|labels| matches_labels(selector, labels))
         });
+
         if let Some(UndeclaredPort { service, port, .. }) = selected {
             let message = format!(
                 "port {port} of Service {service} declares no protocol, so a connection that is not detected as HTTP {effect}; {NEXT_STEP}"
@@ -93,6 +100,7 @@ pub(super) fn check(
         let message = format!(
             "port {port} declares no protocol, so a connection that is not detected as HTTP avoids the waypoint; {NEXT_STEP}"
         );
+
         check(&Service::RESOURCE, &ObjectKey::from(*service), &|checker| {
             checker.warn(
                 Reason::UndeclaredProtocol,
@@ -101,11 +109,13 @@ pub(super) fn check(
             );
         });
     }
+
     let mut check_policy = |kind, key, selection, effect| {
         check(kind, key, &|checker| {
             checker.needs_declared_protocol(&ports, selection, effect)
         });
     };
+
     for (key, policy) in &objects.authorization_policies {
         if policy.can_deny() && policy.is_about_requests() {
             let effect = "is denied if it could carry a denied request";
@@ -117,6 +127,7 @@ pub(super) fn check(
             );
         }
     }
+
     for (key, policy) in &objects.request_authentications {
         check_policy(
             &RequestAuthentication::RESOURCE,
@@ -125,6 +136,7 @@ pub(super) fn check(
             "avoids the validation of tokens",
         );
     }
+
     for (key, policy) in &objects.rate_limit_policies {
         check_policy(
             &RateLimitPolicy::RESOURCE,

@@ -40,42 +40,60 @@ impl Context<'_> {
         match backend.policy.tls.clone() {
             Some(TlsMode::Disable | TlsMode::Server(_))
                 if backend.id.domain == Domain::External
-                    && (!self.settings.semantics.is_istio() || backend.port.is_plaintext()) => {}
+                    && (!self
+                        .settings
+                        .semantics
+                        .destinations()
+                        .tls_mode_replaces_entry_mtls
+                        || backend.port.is_plaintext()) => {}
             Some(TlsMode::Disable | TlsMode::Server(_)) => backend.port.filter_map(|endpoint| {
                 Some(Endpoint {
                     via: Via::Plain,
                     ..endpoint
                 })
             }),
-            Some(TlsMode::Mesh) if self.settings.semantics.is_istio() => {
+            Some(TlsMode::Mesh)
+                if self
+                    .settings
+                    .semantics
+                    .destinations()
+                    .istio_mutual_requires_mtls =>
+            {
                 self.require_mtls(backend, None)
             }
             Some(TlsMode::MeshWithSni(sni)) => self.require_mtls(backend, Some(&sni)),
             Some(TlsMode::MeshWithNames { sni, .. }) => self.require_mtls(backend, sni.as_ref()),
             Some(TlsMode::Mesh) | None => {}
         }
+
         if let Some((tls, name)) = backend.policy.origination().zip(backend.secret()) {
             let rule = self
                 .routing
                 .destination_rules
                 .select(&backend.id.host(), owner, client);
+
             let namespace = self.secret_namespace(rule, name, client, caller);
             let credentials = namespace
                 .clone()
                 .and_then(|namespace| self.credentials(tls, &secret(namespace, name)));
-            (backend.credentials, backend.secret_namespace) =
-                (credentials, namespace.ok().cloned());
+            backend.credentials = credentials;
+            backend.secret_namespace = namespace.ok().cloned();
         }
+
         self.restrict_files(backend, owner, client, caller);
         if backend.credentials.is_err() {
-            (backend.discovery, backend.port.priorities) = (Discovery::Static, Arc::default());
+            backend.discovery = Discovery::Static;
+            backend.port.priorities = Arc::default();
         }
-        // The sidecar of an endpoint would pass HTTP/2 on to its application, which gets HTTP/1.1 in Istio.
+
+        // The sidecar of an endpoint would pass HTTP/2 on to its application, which gets HTTP/1.1
+        // in Istio.
         let upgrades = backend
             .policy
             .limits
             .as_ref()
             .is_some_and(|limits| limits.http_version == Some(HttpVersion::Http2));
+
         if upgrades
             && backend
                 .port
@@ -95,19 +113,24 @@ impl Context<'_> {
         caller: Caller,
     ) -> Result<&'a Namespace, SecretError> {
         let (rule, proxy) = rule.zip(client.namespace).ok_or(SecretError::NotAllowed)?;
+
         // A rule with a selector applies only in its namespace.
         if caller == Caller::Sidecar && rule.rule.selector.is_empty() {
             return Err(SecretError::NotAllowed);
         }
-        let (namespace, settings) = (rule.namespace.as_str(), self.settings);
+
+        let namespace = rule.namespace.as_str();
+        let settings = self.settings;
         let user = SecretUser::DestinationRule {
             namespace,
             proxy: proxy.as_str(),
             settings,
         };
+
         let allowed = [proxy, &rule.namespace]
             .into_iter()
             .find(|owner| may_use_secret(user, &secret(owner, name)));
+
         allowed.ok_or_else(|| {
             SecretError::Invalid(format!(
                 "a gateway in {proxy} cannot use its Secret: give that gateway a DestinationRule with a workloadSelector in {proxy}"
@@ -129,16 +152,19 @@ impl Context<'_> {
         if *tls.files == TlsFiles::default() {
             return;
         }
+
         let rule = self
             .routing
             .destination_rules
             .select(&backend.id.host(), owner, client);
         let proxy = client.namespace.map(Namespace::as_str);
+
         if rule.is_some_and(|rule| {
             may_use_files(rule.namespace.as_str(), proxy, caller, self.settings)
         }) {
             return;
         }
+
         *tls.files = TlsFiles::default();
         backend.credentials = Err(match proxy {
             Some(proxy) if caller != Caller::Sidecar => SecretError::Invalid(format!(
@@ -152,6 +178,7 @@ impl Context<'_> {
     /// Gateways get mTLS only on request, because most of their ports expect none.
     fn require_mtls(&self, backend: &mut Backend, gateway_sni: Option<&String>) {
         backend.discovery = Discovery::Static;
+
         backend.port.filter_map(|mut endpoint| {
             if endpoint.via == Via::Plain {
                 let identity = self
@@ -160,12 +187,14 @@ impl Context<'_> {
                     .filter(|pod| pod.mode == DataPlaneMode::Gateway)?
                     .id
                     .clone();
+
                 endpoint.via =
                     Via::sidecar(backend.id.port.port.get(), backend.id.host(), [identity]);
                 if let (Via::Mtls { sni, .. }, Some(name)) = (&mut endpoint.via, gateway_sni) {
                     sni.clone_from(name);
                 }
             }
+
             Some(endpoint)
         });
     }
@@ -175,14 +204,26 @@ impl Context<'_> {
             let message = "the agent reads Secrets only with the chart value sidecars.readSecrets";
             return Err(SecretError::Invalid(message.to_owned()));
         }
+
         if !references(secret).all(|reference| self.contents.has(&reference)) {
             return Err(SecretError::Unread);
         }
-        let certificate = tls
-            .is_mutual
-            .then(|| first_valid(&self.contents.certificates, [secret.clone()]));
-        let authorities = (!tls.is_unverified)
-            .then(|| first_valid(&self.contents.secret_authorities, authority_secrets(secret)));
+
+        let certificate = if tls.is_mutual {
+            Some(first_valid(&self.contents.certificates, [secret.clone()]))
+        } else {
+            None
+        };
+
+        let authorities = if tls.is_unverified {
+            None
+        } else {
+            Some(first_valid(
+                &self.contents.secret_authorities,
+                authority_secrets(secret),
+            ))
+        };
+
         Ok(Credentials {
             certificate: certificate
                 .transpose()
@@ -196,7 +237,8 @@ impl Context<'_> {
     }
 }
 
-/// Why a Secret cannot be used, by the resource that names it and by its name. The name is empty for files.
+/// Why a Secret cannot be used, by the resource that names it and by its name. The name is empty
+/// for files.
 pub(crate) type SecretErrors = BTreeMap<(Source, String), String>;
 
 /// The Secrets that DestinationRules name for clients that may read them.
@@ -214,6 +256,7 @@ pub(crate) fn used_secrets<'a>(
     let of_sidecars = sidecars.values().flat_map(|all| all.values());
     let of_gateways = gateways.flat_map(|gateway| gateway.backends.values().flatten());
     let mut used = UsedSecrets::default();
+
     for backend in of_sidecars.chain(of_gateways) {
         let name = backend.secret().map_or("", String::as_str);
         if let Err(SecretError::Invalid(error)) = &backend.credentials {
@@ -221,11 +264,13 @@ pub(crate) fn used_secrets<'a>(
             used.errors
                 .extend(sources.map(|source| ((source.clone(), name.to_owned()), error.clone())));
         }
+
         if let Some(namespace) = &backend.secret_namespace {
             let rule = backend
                 .sources
                 .iter()
                 .find(|source| source.kind == DestinationRule::RESOURCE.kind);
+
             let user = rule
                 .and_then(|rule| rule.key.split('/').next())
                 .unwrap_or(namespace.as_str());
@@ -234,6 +279,7 @@ pub(crate) fn used_secrets<'a>(
             );
         }
     }
+
     used
 }
 

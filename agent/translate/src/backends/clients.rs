@@ -19,11 +19,10 @@ impl Context<'_> {
         external: &[Arc<ExternalPort>],
         headless: &HeadlessPods,
     ) -> ClientBackends {
-        let (rules, classes) = (
-            &self.routing.destination_rules,
-            LazyCell::new(|| self.classes()),
-        );
+        let rules = &self.routing.destination_rules;
+        let classes = LazyCell::new(|| self.classes());
         let mut all = ClientBackends::new();
+
         let mut add = |namespaces: BTreeSet<&Namespace>,
                        backends: &dyn Fn(&ClientClass) -> Vec<Backend>| {
             for namespace in namespaces {
@@ -33,6 +32,7 @@ impl Context<'_> {
                     .into_iter()
                     .flatten()
                     .filter(|class| **class != unselected);
+
                 for class in selected.chain([&unselected]) {
                     let backends = backends(class)
                         .into_iter()
@@ -41,6 +41,7 @@ impl Context<'_> {
                 }
             }
         };
+
         for (id, ..) in self.catalog.ports() {
             let routes = self
                 .routing
@@ -48,30 +49,37 @@ impl Context<'_> {
                 .get(&(id.domain, id.port.service.clone()))
                 .into_iter()
                 .flatten();
+
             let by_labels = routes
                 .clone()
                 .filter(|route| !route.rule.client.labels.is_empty());
             let port = id.port.port;
+
             let selected = by_labels.flat_map(|route| {
                 let all = classes.values().flatten();
                 all.filter(move |class| route.applies(class.client(), port))
                     .map(|class| &class.namespace)
             });
+
             let namespaces = self
                 .exceptions(&id.host(), &id.port.service.namespace)
                 .chain(routes.flat_map(|route| route.clients.listed()))
                 .chain(selected)
                 .collect();
+
             add(namespaces, &|class| {
                 self.port_backends(&id, headless, class.client())
             });
         }
+
         let lists = EndpointLists::default();
+
         for port in external {
             let uses_port = |client: &&Namespace| {
                 preferred(external, &port.id, Some(client))
                     .is_some_and(|used| Arc::ptr_eq(used, port))
             };
+
             add(
                 port.exceptions.iter().filter(uses_port).collect(),
                 &|class| {
@@ -79,10 +87,12 @@ impl Context<'_> {
                 },
             );
         }
+
         all
     }
 
-    /// The namespaces whose clients can have other backends for a host. A rule for all clients has its files only in its own namespace.
+    /// The namespaces whose clients can have other backends for a host. A rule for all clients has
+    /// its files only in its own namespace.
     pub(super) fn exceptions(
         &self,
         host: &str,
@@ -110,6 +120,7 @@ impl Context<'_> {
                     .class(&pod.namespace, &pod.labels),
             );
         }
+
         classes
     }
 }

@@ -28,8 +28,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Context<'_> {
     pub(crate) fn external_ports(&self) -> Vec<Arc<ExternalPort>> {
-        let (rules, routed) = (&self.routing.destination_rules, self.routed_hosts());
-        let (lists, no_routes, mut all) = (EndpointLists::default(), Arc::default(), Vec::new());
+        let rules = &self.routing.destination_rules;
+        let routed = self.routed_hosts();
+        let lists = EndpointLists::default();
+        let no_routes = Arc::default();
+        let mut all = Vec::new();
+
         for (service, host) in self
             .routing
             .external
@@ -42,12 +46,14 @@ impl Context<'_> {
                     .cloned()
                     .collect(),
             );
+
             let has_rule = rules
                 .select(host.host.as_str(), &host.namespace, Client::UNKNOWN)
                 .is_some();
             let is_routed =
                 host.serves_other_clients() && routed.contains(&(service.clone(), &host.namespace));
             let for_routes = is_routed.then(|| Some(host.namespace.clone()));
+
             for entry_namespace in [None].into_iter().chain(for_routes) {
                 all.extend(host.entry.ports.iter().map(|port| {
                     let id = BackendId {
@@ -60,6 +66,7 @@ impl Context<'_> {
                         address: None,
                         entry_namespace: entry_namespace.clone(),
                     };
+
                     let backends = self.external_backends(&id, host, port, Client::UNKNOWN, &lists);
                     let (routes, streams) = match port.app {
                         _ if entry_namespace.is_some() => (None, Vec::new()),
@@ -69,6 +76,7 @@ impl Context<'_> {
                             Vec::new(),
                         ),
                     };
+
                     Arc::new(ExternalPort {
                         id,
                         host: Arc::clone(host),
@@ -85,6 +93,7 @@ impl Context<'_> {
                 }));
             }
         }
+
         all
     }
 
@@ -93,12 +102,14 @@ impl Context<'_> {
         if self.routing.external.is_empty() {
             return BTreeSet::new();
         }
+
         let rules = self
             .routing
             .http
             .values()
             .flatten()
             .flat_map(|resource| &resource.routes.rules);
+
         let destinations = rules.flat_map(|rule| rule.action.destinations());
         destinations
             .filter_map(|to| Some((to.service.external_id()?, to.route_namespace.as_ref()?)))
@@ -129,10 +140,12 @@ impl Context<'_> {
                 *weight,
             )
         };
+
         let streams = host
             .streams
             .iter()
             .filter(|stream| stream.has_port(port.number));
+
         streams
             .map(
                 |StreamRule {
@@ -184,23 +197,30 @@ impl Context<'_> {
             });
             ranked.min_by_key(|(rank, _)| *rank).map(|(_, port)| port)
         };
+
         let port = select(to.route_namespace.as_ref())?;
-        // The routes of several namespaces can have different ServiceEntries for a host, which need different clusters.
+
+        // The routes of several namespaces can have different ServiceEntries for a host, which need
+        // different clusters.
         let is_default = select(None).is_some_and(|default| Arc::ptr_eq(default, port));
+
         let entry_namespace = if is_default {
             None
         } else {
             to.route_namespace.clone()
         };
+
         let id = BackendId {
             entry_namespace,
             ..id.clone()
         };
         let backend =
             self.external_backend(id, (&port.host, &port.port), gateway, caller, lists)?;
+
         // These namespaces can reach the admin interface anyway.
         let owner = &port.host.namespace;
         let is_trusted = gateway.namespace == Some(owner) || self.settings.is_root(owner.as_str());
+
         if is_trusted {
             Some(backend)
         } else {
@@ -208,16 +228,18 @@ impl Context<'_> {
         }
     }
 
-    /// A gateway uses the ServiceEntry with the lowest rank for the routes of a namespace. `None` if it must not use this one.
+    /// A gateway uses the ServiceEntry with the lowest rank for the routes of a namespace. `None`
+    /// if it must not use this one.
     fn gateway_rank(
         &self,
         host: &ExternalHost,
         gateway: &Namespace,
         route: Option<&Namespace>,
     ) -> Option<u8> {
-        let (is_of_gateway, is_of_route) =
-            (host.namespace == *gateway, Some(&host.namespace) == route);
-        if self.settings.semantics.is_istio() {
+        let is_of_gateway = host.namespace == *gateway;
+        let is_of_route = Some(&host.namespace) == route;
+
+        if self.settings.semantics.routes().shares_service_entries {
             let rank = if is_of_gateway {
                 0
             } else if is_of_route {
@@ -225,13 +247,25 @@ impl Context<'_> {
             } else {
                 2
             };
-            return host.is_visible(Some(gateway)).then_some(rank);
+
+            return if host.is_visible(Some(gateway)) {
+                Some(rank)
+            } else {
+                None
+            };
         }
+
         match (is_of_route, is_of_gateway) {
             (_, false) if host.entry.is_confined => None,
             (true, _) => Some(0),
             (_, true) => Some(1),
-            _ => (host.is_visible(route) || host.is_visible(Some(gateway))).then_some(2),
+            _ => {
+                if host.is_visible(route) || host.is_visible(Some(gateway)) {
+                    Some(2)
+                } else {
+                    None
+                }
+            }
         }
     }
 
@@ -249,37 +283,45 @@ impl Context<'_> {
             subset,
             sources,
         } = self.rule_for(&id, &host.namespace, client)?;
+
         if let Some(TlsMode::Server(tls)) = &mut policy.tls
             && tls.names.is_empty()
             && !entry.is_internal
         {
             tls.names = entry.names.iter().cloned().collect();
         }
+
         let (endpoints, mut discovery) = self.external_endpoints(host, port, subset, lists);
         if policy.balancing == Some(Balancing::Passthrough) {
             discovery = Discovery::OriginalDestination(port.target);
         }
+
         let has_addresses = id.subset.is_none() && id.entry_namespace.is_none();
         let vip = if has_addresses {
             entry.single_addresses().collect()
         } else {
             Vec::new()
         };
+
         let port = PortEndpoints {
             vip,
             connect_timeout: CONNECT_TIMEOUT,
             ..endpoints
         };
+
         let sources = [host.source.clone()].into_iter().chain(sources).collect();
-        let semantics = self.settings.semantics;
+        let behavior = self.settings.semantics.upstreams();
+
         let mut backend = Backend {
             discovery,
             sources,
-            semantics,
+            behavior,
             ..Backend::new(id, port, policy)
         };
+
         self.apply_connection_settings(&mut backend, &host.namespace, client, caller);
         identities::restrict(&mut backend.port, self.accepted_identities(&backend.policy));
+        self.revoked.exclude_from(&mut backend.port);
         Some(backend)
     }
 }

@@ -1,4 +1,5 @@
-//! The endpoints of ServiceEntries. The hosts of an entry share them, so that they take memory once for each port.
+//! The endpoints of ServiceEntries. The hosts of an entry share them, so that they take memory once
+//! for each port.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -40,9 +41,11 @@ impl Context<'_> {
         if let Some(list) = lists.0.borrow().get(&key) {
             return list.clone();
         }
+
         let entry = &host.entry;
         let mut endpoints = self.external_workloads(host);
         endpoints.retain(|endpoint| subset.is_none_or(|subset| subset.selects(&endpoint.labels)));
+
         let discovery = match entry.resolution {
             Resolution::Static => endpoints
                 .first()
@@ -57,11 +60,13 @@ impl Context<'_> {
                 first_only: resolution == Resolution::DnsFirst,
             },
         };
+
         let targets = endpoints
             .iter()
             .map(|endpoint| self.external_target(host, port, endpoint))
             .collect();
         let targets = PortEndpoints::new(port.app, targets);
+
         // Otherwise the host is the endpoint, or a part of its SNI.
         if entry.has_endpoints() && targets.is_plaintext() {
             lists
@@ -69,6 +74,7 @@ impl Context<'_> {
                 .borrow_mut()
                 .insert(key, (targets.clone(), discovery.clone()));
         }
+
         (targets, discovery)
     }
 
@@ -92,11 +98,13 @@ impl Context<'_> {
             machine: None,
             created: String::new(),
         };
+
         let is_usable = |workload: &&WorkloadEntry| {
             entry.resolution != Resolution::Static || workload.address.parse::<IpAddr>().is_ok()
         };
         let workloads = workloads.iter().map(AsRef::as_ref).filter(is_usable);
         let mut endpoints: Vec<_> = entry.endpoints.iter().chain(workloads).cloned().collect();
+
         if !entry.selector.is_empty() {
             let pods = self.workloads.peers().filter(|(_, pod)| {
                 pod.namespace == *namespace && matches_labels(&entry.selector, &pod.labels)
@@ -111,6 +119,7 @@ impl Context<'_> {
         {
             endpoints.push(endpoint(host.to_string(), BTreeMap::new()));
         }
+
         endpoints
     }
 
@@ -131,6 +140,7 @@ impl Context<'_> {
             .workloads
             .at(address.ip())
             .filter(|pod| pod.mtls_accepted.contains(number));
+
         let ids: Vec<SpiffeId> = match (pod, &endpoint.service_account) {
             _ if !entry.is_internal || entry.resolution != Resolution::Static => Vec::new(),
             (Some(pod), _) => vec![pod.id.clone()],
@@ -145,6 +155,7 @@ impl Context<'_> {
                 .filter_map(|name| self.identity(name))
                 .collect(),
         };
+
         let via = Via::sidecar(port.number.get(), server_name(pod, host), ids);
         Endpoint {
             weight: endpoint.weight,

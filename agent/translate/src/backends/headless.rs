@@ -1,4 +1,5 @@
-//! Routes and DestinationRules for headless Services, with Istio's semantics. Their clients connect to a pod, and stay with it.
+//! Routes and DestinationRules for headless Services, with Istio's semantics. Their clients connect
+//! to a pod, and stay with it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,13 +16,15 @@ pub(crate) type HeadlessPods = BTreeMap<BackendId, Vec<SocketAddr>>;
 
 impl Context<'_> {
     pub(crate) fn headless_pods(&self) -> HeadlessPods {
-        if !self.settings.semantics.is_istio() {
+        if !self.settings.semantics.routes().covers_headless_services {
             return HeadlessPods::new();
         }
+
         let ports = self.catalog.ports();
         let headless = ports
             .map(|(id, ..)| id)
             .filter(|id| id.domain == Domain::Cluster && id.address.is_none());
+
         let with_rules = headless.filter(
             |id @ BackendId {
                  port: ServicePortId { service, .. },
@@ -42,6 +45,7 @@ impl Context<'_> {
                         .is_some()
             },
         );
+
         let pods = |id: &BackendId| {
             Some(
                 self.local_ports
@@ -51,6 +55,7 @@ impl Context<'_> {
                     .collect(),
             )
         };
+
         with_rules
             .filter_map(|id| Some((id.clone(), pods(&id)?)))
             .collect()
@@ -62,6 +67,7 @@ fn pod_id(service: &BackendId, pod: SocketAddr) -> BackendId {
         port: pod.port().try_into().unwrap_or(service.port.port),
         ..service.port.clone()
     };
+
     BackendId {
         address: Some(pod.ip()),
         port,
@@ -69,25 +75,29 @@ fn pod_id(service: &BackendId, pod: SocketAddr) -> BackendId {
     }
 }
 
-/// A backend for each pod, with the settings of the service. Sidecars detect the protocol of connections to pods.
+/// A backend for each pod, with the settings of the service. Sidecars detect the protocol of
+/// connections to pods.
 pub(crate) fn pod_backends(service: &Backend, pods: &[SocketAddr]) -> Vec<Backend> {
     let endpoints: BTreeMap<SocketAddr, &Endpoint> = service
         .port
         .endpoints()
         .map(|endpoint| (endpoint.address, endpoint))
         .collect();
+
     let backend = |pod: &SocketAddr| {
         let port = PortEndpoints::new(
             AppProtocol::Undeclared,
             endpoints.get(pod).copied().cloned().into_iter().collect(),
         );
+
         Backend {
             sources: service.sources.clone(),
-            semantics: service.semantics,
+            behavior: service.behavior,
             credentials: service.credentials.clone(),
             ..Backend::new(pod_id(&service.id, *pod), port, service.policy.clone())
         }
     };
+
     pods.iter().map(backend).collect()
 }
 
@@ -97,6 +107,7 @@ pub(crate) fn with_pod_routes(mut table: RouteTable, headless: &HeadlessPods) ->
         let Some(routes) = table.get(service).cloned() else {
             continue;
         };
+
         table.extend(pods.iter().map(|pod| {
             (
                 pod_id(service, *pod),
@@ -104,6 +115,7 @@ pub(crate) fn with_pod_routes(mut table: RouteTable, headless: &HeadlessPods) ->
             )
         }));
     }
+
     table
 }
 
@@ -117,6 +129,7 @@ fn pod_routes(routes: &Routes, service: &BackendId, pod: SocketAddr) -> Routes {
     {
         *backend = pod_id(service, pod);
     }
+
     // A request that names the pod by its address, such as a scrape, is not for the Service.
     let by_address = routes.rules.0.iter().map(|rule| PortRoute {
         matching: HttpMatch {
@@ -133,6 +146,7 @@ fn pod_routes(routes: &Routes, service: &BackendId, pod: SocketAddr) -> Routes {
         action: Action::Forward(Box::default()).into(),
         ..rule.clone()
     });
+
     let mut first: Vec<_> = by_address.collect();
     first.dedup();
     routes.rules.0.splice(0..0, first);

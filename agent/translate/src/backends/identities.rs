@@ -22,11 +22,13 @@ impl Context<'_> {
         Some(id)
     }
 
-    /// The `subjectAltNames` of `ISTIO_MUTUAL`, also in the aliases of the local trust domain. `None` without any.
+    /// The `subjectAltNames` of `ISTIO_MUTUAL`, also in the aliases of the local trust domain.
+    /// `None` without any.
     pub(super) fn accepted_identities(&self, policy: &TrafficPolicy) -> Option<BTreeSet<SpiffeId>> {
         let Some(TlsMode::MeshWithNames { names, .. }) = &policy.tls else {
             return None;
         };
+
         let equal = || {
             self.settings
                 .aliases
@@ -34,6 +36,7 @@ impl Context<'_> {
                 .iter()
                 .chain([&self.clusterset.trust.trust_domain])
         };
+
         let mut accepted = BTreeSet::new();
         for id in names.iter().filter_map(|name| self.identity(name)) {
             if equal().any(|domain| domain == id.trust_domain()) {
@@ -41,6 +44,7 @@ impl Context<'_> {
             }
             accepted.insert(id);
         }
+
         Some(accepted)
     }
 }
@@ -49,7 +53,8 @@ fn in_domain(id: &SpiffeId, domain: &TrustDomain) -> Option<SpiffeId> {
     format!("spiffe://{domain}{}", id.path()).parse().ok()
 }
 
-/// Removes the endpoints that cannot prove one of the `accepted` identities. No endpoint gains an identity.
+/// Removes the endpoints that cannot prove one of the `accepted` identities. No endpoint gains an
+/// identity.
 pub(super) fn restrict(port: &mut PortEndpoints, accepted: Option<BTreeSet<SpiffeId>>) {
     let Some(accepted) = accepted else { return };
     port.filter_map(|mut endpoint| {
@@ -61,6 +66,7 @@ pub(super) fn restrict(port: &mut PortEndpoints, accepted: Option<BTreeSet<Spiff
         else {
             return None;
         };
+
         let ids: BTreeSet<SpiffeId> = accepted
             .iter()
             .filter(|id| expect.accepts(trust_domain, id))
@@ -69,6 +75,7 @@ pub(super) fn restrict(port: &mut PortEndpoints, accepted: Option<BTreeSet<Spiff
         if ids.is_empty() {
             return None;
         }
+
         *expect = ExpectedPeer::OneOf(ids);
         Some(endpoint)
     });

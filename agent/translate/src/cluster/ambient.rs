@@ -1,5 +1,5 @@
-//! Selects the pods for ambient mode. Clients use mTLS only after the node proxy has redirected the connections of a pod, and stop before
-//! it removes the rules.
+//! Selects the pods for ambient mode. Clients use mTLS only after the node proxy has redirected the
+//! connections of a pod, and stop before it removes the rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,8 @@ pub fn waypoint_labels(metadata: &ObjectMeta) -> Labels {
 /// The settings of ambient mode.
 #[derive(Debug, Clone)]
 pub struct AmbientSettings {
-    /// The system namespace. Node proxies depend on its pods and on those of `kube-system`, so these never join.
+    /// The system namespace. Node proxies depend on its pods and on those of `kube-system`, so
+    /// these never join.
     pub system: Namespace,
     /// The namespace of the node proxies. Its pods never join either.
     pub nodes: Namespace,
@@ -43,9 +44,11 @@ pub struct AmbientSettings {
 }
 
 impl AmbientSettings {
-    /// Fills [`MeshObjects::ambient`] and [`MeshObjects::service_waypoints`], and makes the pods with redirected connections peers.
+    /// Fills [`MeshObjects::ambient`] and [`MeshObjects::service_waypoints`], and makes the pods
+    /// with redirected connections peers.
     pub fn enroll(&self, objects: &MeshObjects, entries: &Table<WorkloadEntry>) -> MeshObjects {
         let mut enrolled = objects.clone();
+
         // The Services of the namespaces in which one of them names a waypoint.
         let mut labeled: BTreeMap<&Namespace, Vec<&MeshService>> = BTreeMap::new();
         for (id, service) in &objects.services {
@@ -53,27 +56,33 @@ impl AmbientSettings {
             if own.is_some() {
                 labeled.entry(&id.namespace).or_default();
             }
+
             let name = own.or_else(|| self.waypoint_of_namespace(&id.namespace, objects));
             enrolled.service_waypoints.extend(
                 name.filter(|name| name != NONE)
                     .map(|name| (id.clone(), name)),
             );
         }
+
         for (id, service) in &objects.services {
             labeled
                 .entry(&id.namespace)
                 .and_modify(|services| services.push(service));
         }
+
         let machines = if self.has_machines {
             machines::as_pods(objects, entries)
         } else {
             BTreeMap::new()
         };
+
         for (key, pod) in objects.pods_without_sidecar.iter().chain(&machines) {
             let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else {
                 continue;
             };
-            // The labels of a namespace are unknown during its deletion, when its pods still need their policies.
+
+            // The labels of a namespace are unknown during its deletion, when its pods still need
+            // their policies.
             if network.machine.is_some()
                 || self
                     .selects(pod, objects)
@@ -84,6 +93,7 @@ impl AmbientSettings {
                     labeled.get(&pod.namespace).map_or(&[][..], Vec::as_slice),
                     objects,
                 );
+
                 enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
                 if network.is_redirected() {
                     enrolled.pods_without_sidecar.remove(key);
@@ -91,6 +101,7 @@ impl AmbientSettings {
                 }
             }
         }
+
         enrolled
     }
 
@@ -105,6 +116,7 @@ impl AmbientSettings {
             .named_waypoint(&pod.labels, &pod.namespace)
             .or_else(|| self.waypoint_of_services(pod, services))
             .or_else(|| self.waypoint_of_namespace(&pod.namespace, objects));
+
         let mut resolved = Arc::clone(pod);
         if let Some(name) = named {
             let labels = Arc::make_mut(&mut Arc::make_mut(&mut resolved).labels);
@@ -113,10 +125,12 @@ impl AmbientSettings {
                 labels.insert(USE_WAYPOINT.to_owned(), name);
             }
         }
+
         resolved
     }
 
-    /// That of the first Service of the pod that names one. [`NONE`] only if all its Services say so.
+    /// That of the first Service of the pod that names one. [`NONE`] only if all its Services say
+    /// so.
     fn waypoint_of_services(&self, pod: &MeshPod, services: &[&MeshService]) -> Option<String> {
         let own = services.iter().filter(|service| {
             if !service.selector.is_empty() {
@@ -128,6 +142,7 @@ impl AmbientSettings {
                 .flat_map(|port| port.endpoints.iter().chain(&port.unready));
             endpoints.any(|endpoint| pod.addresses.contains(&endpoint.ip()))
         });
+
         let names =
             own.map(|service| self.named_waypoint(&service.waypoint_labels, &pod.namespace));
         names
@@ -143,7 +158,8 @@ impl AmbientSettings {
         self.named_waypoint(objects.namespaces.get(namespace)?, namespace)
     }
 
-    /// A waypoint of another namespace gets a name that no Gateway can have, so that no local one takes its place.
+    /// A waypoint of another namespace gets a name that no Gateway can have, so that no local one
+    /// takes its place.
     fn named_waypoint(&self, labels: &Labels, namespace: &Namespace) -> Option<String> {
         if labels.contains_key(USE_WAYPOINT) || !self.reads_istio_label {
             return labels.get(USE_WAYPOINT).cloned();
@@ -161,6 +177,7 @@ impl AmbientSettings {
         {
             return Some(false);
         }
+
         let of_namespace = || {
             Some(
                 is_requested(

@@ -1,7 +1,9 @@
-//! Removes the pods and Services of other namespaces from the endpoints of a Service, unless a ReferenceGrant allows the pod.
+//! Removes the pods and Services of other namespaces from the endpoints of a Service, unless a
+//! ReferenceGrant allows the pod.
 //!
-//! Only the address decides, because a user can write all other fields and the labels of an EndpointSlice. So a pod also gets no traffic
-//! from an outdated slice that lists its reused address.
+//! Only the address decides, because a user can write all other fields and the labels of an
+//! EndpointSlice. So a pod also gets no traffic from an outdated slice that lists its reused
+//! address.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -26,8 +28,8 @@ pub struct EndpointFilter<'a> {
 }
 
 impl<'a> EndpointFilter<'a> {
-    /// `mesh` must not contain virtual machines yet. Any namespace can register one with any address, which would then remove the external
-    /// endpoints of other namespaces.
+    /// `mesh` must not contain virtual machines yet. Any namespace can register one with any
+    /// address, which would then remove the external endpoints of other namespaces.
     pub fn new(
         mesh: &'a MeshObjects,
         vips: impl IntoIterator<Item = (&'a ServiceId, &'a Vip)>,
@@ -51,12 +53,14 @@ impl<'a> EndpointFilter<'a> {
             let addresses = ports
                 .flat_map(|port| port.endpoints.iter().chain(&port.unready))
                 .map(SocketAddr::ip);
+
             let ignored: BTreeSet<_> = addresses
                 .filter(|address| !self.allows(&id.namespace, *address))
                 .collect();
             let Some(first) = ignored.first() else {
                 continue;
             };
+
             mesh.ignored_endpoints.insert(id.clone(), *first);
             let service = Arc::make_mut(service);
             for port in service.ports.iter_mut().chain(&mut service.udp) {
@@ -66,10 +70,12 @@ impl<'a> EndpointFilter<'a> {
                     .retain(|endpoint| !ignored.contains(&endpoint.ip()));
             }
         }
+
         mesh
     }
 
-    /// The objects for exports. They can be newer than the Services of the mesh, so their addresses are checked separately.
+    /// The objects for exports. They can be newer than the Services of the mesh, so their addresses
+    /// are checked separately.
     pub fn filter_slices<'b>(&self, objects: &'b LocalObjects) -> Cow<'b, LocalObjects> {
         let mut filtered = Cow::Borrowed(objects);
         for (id, slices) in &objects.slices {
@@ -81,6 +87,7 @@ impl<'a> EndpointFilter<'a> {
                     .and_then(|address| address.parse().ok());
                 address.is_none_or(|address| self.allows(&id.namespace, address))
             };
+
             if slices
                 .values()
                 .flat_map(|slice| slice.endpoints.iter().flatten())
@@ -88,6 +95,7 @@ impl<'a> EndpointFilter<'a> {
             {
                 continue;
             }
+
             let mut slices = slices.as_ref().clone();
             for endpoints in slices
                 .values_mut()
@@ -95,8 +103,10 @@ impl<'a> EndpointFilter<'a> {
             {
                 endpoints.retain(is_allowed);
             }
+
             filtered.to_mut().slices.insert(id.clone(), slices.into());
         }
+
         filtered
     }
 
@@ -157,6 +167,7 @@ mod tests {
                 gateway: None,
                 network: None,
             };
+
             (
                 ObjectKey {
                     namespace: namespace.into(),
@@ -165,12 +176,14 @@ mod tests {
                 Arc::new(pod),
             )
         };
+
         let pods = [
             pod("shop", "web", "10.1.0.1"),
             pod("shop", "db", "10.1.0.2"),
             pod("team", "new", "10.1.0.3"),
             pod("web", "ended", "10.1.0.3"),
         ];
+
         let mesh = MeshObjects {
             pods_without_sidecar: pods.into(),
             ..MeshObjects::default()
@@ -180,17 +193,18 @@ mod tests {
         });
         let object = json!({"metadata": {"namespace": "shop", "name": "team"}, "spec": spec});
         let document = Document::from_value(&object).unwrap();
+
         let grants = [(
             document.key().clone(),
             Arc::new(ReferenceGrant::decode(&document).unwrap()),
         )]
         .into();
-        let (import, vip, root) = (
-            parse("shop/web"),
-            VipRanges::DEFAULT.nth(0).unwrap(),
-            parse("root"),
-        );
+
+        let import = parse("shop/web");
+        let vip = VipRanges::DEFAULT.nth(0).unwrap();
+        let root = parse("root");
         let filter = EndpointFilter::new(&mesh, [(&import, &vip)], &grants, &root);
+
         for (namespace, address, expected) in [
             ("team", "10.1.0.1", true),
             ("other", "10.1.0.1", false),

@@ -1,4 +1,5 @@
-//! Virtual machines are ambient pods for the mesh, and endpoints for Kubernetes. So policies, exports and kube-proxy need no special case.
+//! Virtual machines are ambient pods for the mesh, and endpoints for Kubernetes. So policies,
+//! exports and kube-proxy need no special case.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -22,7 +23,8 @@ use crate::addresses::{AddressOwners, AddressUse};
 /// The value of [`SLICE_MANAGED_BY`] on the EndpointSlices of machines.
 pub const SLICE_MANAGER: &str = "machines.isthmus.dev";
 
-/// An entry must not take the address of a pod or a Service. Of several with one address, only the oldest gets it.
+/// An entry must not take the address of a pod or a Service. Of several with one address, only the
+/// oldest gets it.
 pub(super) fn as_pods(
     objects: &MeshObjects,
     entries: &Table<WorkloadEntry>,
@@ -36,8 +38,10 @@ pub(super) fn as_pods(
                 .push((key, entry, machine));
         }
     }
+
     let imports = Imports::new();
     let owners = LazyCell::new(|| AddressOwners::new(objects, &imports));
+
     let pods = by_address
         .into_iter()
         .filter_map(|(address, mut machines)| {
@@ -49,9 +53,11 @@ pub(super) fn as_pods(
             {
                 return None;
             }
+
             owners
                 .claim(&key.namespace, &entry.address, AddressUse::Machine)
                 .ok()?;
+
             let network = PodNetwork {
                 uid: machine.uid.clone(),
                 waits_for_rules: true,
@@ -59,6 +65,7 @@ pub(super) fn as_pods(
                 machine: Some(machine.clone()),
                 ..PodNetwork::default()
             };
+
             let pod = MeshPod {
                 namespace: key.namespace.parse().ok()?,
                 service_account: entry.service_account.clone()?,
@@ -78,8 +85,10 @@ pub(super) fn as_pods(
                 gateway: None,
                 network: Some(network.into()),
             };
+
             Some((pod_key(key), pod.into()))
         });
+
     pods.collect()
 }
 
@@ -90,8 +99,9 @@ fn pod_key(entry: &ObjectKey) -> ObjectKey {
     }
 }
 
-/// The EndpointSlice of a machine that has joined, if a Service of its namespace selects it. The mesh must have accepted its address:
-/// the Service would otherwise expose a pod of another namespace.
+/// The EndpointSlice of a machine that has joined, if a Service of its namespace selects it. The
+/// mesh must have accepted its address: the Service would otherwise expose a pod of another
+/// namespace.
 pub fn endpoint_slice(
     mesh: &MeshObjects,
     service: &Service,
@@ -99,7 +109,8 @@ pub fn endpoint_slice(
     entry: &WorkloadEntry,
     is_ready: bool,
 ) -> Option<EndpointSlice> {
-    let (name, spec) = (service.metadata.name.as_deref()?, service.spec.as_ref()?);
+    let name = service.metadata.name.as_deref()?;
+    let spec = service.spec.as_ref()?;
     let machine = entry
         .machine
         .as_ref()
@@ -134,7 +145,11 @@ pub fn endpoint_slice(
         .flatten()
         .filter_map(|port| endpoint_port(port, entry))
         .collect();
-    (!ports.is_empty()).then(|| EndpointSlice {
+    if ports.is_empty() {
+        return None;
+    }
+
+    Some(EndpointSlice {
         metadata: ObjectMeta {
             name: Some(format!("{name}.{}.machine", key.name)),
             namespace: Some(key.namespace.to_string()),
@@ -157,7 +172,8 @@ pub fn endpoint_slice(
     })
 }
 
-/// As in Istio, the name of the port has priority. A port that the entry lacks would have no mTLS and no policies, so it is omitted.
+/// As in Istio, the name of the port has priority. A port that the entry lacks would have no mTLS
+/// and no policies, so it is omitted.
 fn endpoint_port(port: &ServicePort, entry: &WorkloadEntry) -> Option<EndpointPort> {
     let name = port.name.clone().unwrap_or_default();
     let target = || match port
@@ -171,6 +187,7 @@ fn endpoint_port(port: &ServicePort, entry: &WorkloadEntry) -> Option<EndpointPo
             .values()
             .find(|listed| i32::from(listed.get()) == number),
     };
+
     Some(EndpointPort {
         port: Some(entry.ports.get(&name).or_else(target)?.get().into()),
         name: Some(name),

@@ -28,6 +28,7 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
     let service = service(&json!({ "ports": [
         { "name": "http", "port": 80 }, { "name": "db", "port": 3306 }, { "name": "dns", "port": 53, "protocol": "UDP" },
     ] }));
+
     let slices = slices(
         &json!([{ "name": "http", "port": 8080 }, { "name": "db", "port": 3306 }]),
         &json!([
@@ -36,18 +37,22 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
             { "addresses": ["10.1.0.3"], "conditions": { "ready": false } },
         ]),
     );
+
     let service = MeshService::new(&service, vec!["10.96.0.1".parse().unwrap()], &slices)
         .unwrap()
         .unwrap();
     let mut pod = pod();
+
     let ports_with = |pod: &MeshPod, policies: &Table<PeerAuthentication>| {
         let objects = MeshObjects {
             services: [("demo/web".parse().unwrap(), Arc::new(service.clone()))].into(),
             pods: [(key("demo/web-1"), Arc::new(pod.clone()))].into(),
             ..MeshObjects::default()
         };
+
         let root = "isthmus-system".parse().unwrap();
         let policies = PeerPolicies::new(policies, &root);
+
         let all = workloads(
             &objects,
             &policies,
@@ -56,7 +61,9 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
         );
         local_ports(&objects, &all, &"east".parse().unwrap())
     };
+
     let ports = ports_with(&pod, &Table::new());
+
     let targets = |port: &str| -> Vec<String> {
         let groups = &ports[&port.parse().unwrap()].priorities;
         let describe = |target: &Endpoint| match &target.via {
@@ -67,16 +74,20 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
             } => format!("{} as {ids:?}", target.address),
             other @ Via::Mtls { .. } => format!("{other:?}"),
         };
+
         groups
             .iter()
             .flat_map(|group| &group.endpoints)
             .map(describe)
             .collect()
     };
+
     assert_eq!(ports.len(), 2, "only TCP");
+
     let expected = r#"10.1.0.2:8080 as {"spiffe://east.lab/ns/demo/sa/web"}"#;
     assert_eq!(targets("demo/web:80"), ["10.1.0.1:8080", expected]);
     assert_eq!(targets("demo/web:3306").len(), 2);
+
     let is_plain = |ports: &BTreeMap<ServicePortId, PortEndpoints>| {
         let groups = &ports[&"demo/web:80".parse().unwrap()].priorities;
         groups
@@ -84,8 +95,10 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
             .flat_map(|group| &group.endpoints)
             .all(|target| target.via == Via::Plain)
     };
+
     let disabled = [policy("demo/all", &[], Some(PeerMode::Disable), &[])].into();
     assert!(is_plain(&ports_with(&pod, &disabled)), "mTLS is disabled");
+
     let except_one = [policy(
         "demo/web",
         &[("app", "web")],
@@ -93,10 +106,12 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
         &[(8080, PeerMode::Strict)],
     )]
     .into();
+
     assert!(
         !is_plain(&ports_with(&pod, &except_one)),
         "this port requires mTLS"
     );
+
     pod.inbound_ports.exceptions.insert(8080);
     assert!(
         is_plain(&ports_with(&pod, &Table::new())),
@@ -110,12 +125,12 @@ fn clients_send_plaintext_to_the_own_ports_of_a_sidecar() {
         pods: [(key("demo/web-1"), Arc::new(pod()))].into(),
         ..MeshObjects::default()
     };
-    let (policies, root) = (Table::new(), "isthmus-system".parse().unwrap());
-    let (policies, domain) = (
-        PeerPolicies::new(&policies, &root),
-        "east.lab".parse().unwrap(),
-    );
+    let policies = Table::new();
+    let root = "isthmus-system".parse().unwrap();
+    let policies = PeerPolicies::new(&policies, &root);
+    let domain = "east.lab".parse().unwrap();
     let workloads = workloads(&objects, &policies, &domain, &Workloads::default());
+
     let uses_mtls = |port| {
         workloads
             .get("demo/web-1")
@@ -123,6 +138,7 @@ fn clients_send_plaintext_to_the_own_ports_of_a_sidecar() {
             .mtls_identity(port)
             .is_some()
     };
+
     assert_eq!(
         [8080, 15_020, 15_021, 15_090].map(uses_mtls),
         [true, false, false, false]
@@ -139,11 +155,13 @@ fn kube_proxy_selects_the_endpoints_of_the_node() {
     let service = MeshService::new(&service, vec!["10.96.0.1".parse().unwrap()], &slices)
         .unwrap()
         .unwrap();
+
     let services = [("demo/web".parse().unwrap(), Arc::new(service))].into();
     let objects = MeshObjects {
         services,
         ..MeshObjects::default()
     };
+
     let ports = ports_of(&objects);
     let targets = ports
         .values()
@@ -185,6 +203,7 @@ fn policy(
         .iter()
         .map(|(port, mode)| (*port, Some(*mode)))
         .collect();
+
     (
         key(name),
         Arc::new(PeerAuthentication {
@@ -199,28 +218,34 @@ fn policy(
 #[test]
 fn smallest_scope_decides_about_mtls() {
     use PeerMode::{Permissive, Strict};
+
     let root = "isthmus-system".parse().unwrap();
     let everywhere = policy("isthmus-system/default", &[], Some(Strict), &[]);
     let namespace = policy("demo/default", &[], Some(Permissive), &[]);
+
     let ports = policy(
         "demo/web",
         &[("app", "web")],
         None,
         &[(8080, Strict), (9090, Permissive)],
     );
+
     let other_pods = policy("demo/a", &[("app", "other")], Some(Strict), &[]);
     let other_namespace = policy("prod/default", &[], Some(Permissive), &[]);
+
     let cases: [(Vec<_>, bool, &[u16]); 4] = [
         (vec![], false, &[]),
         (vec![everywhere.clone(), other_namespace], true, &[]),
         (vec![everywhere.clone(), namespace, other_pods], false, &[]),
         (vec![everywhere, ports], true, &[9090]),
     ];
+
     for (policies, by_default, exceptions) in cases {
         let table = policies.into_iter().collect();
         let required = PeerPolicies::new(&table, &root)
             .required_by_labels(pod().namespace.as_str(), &pod().labels);
         let exceptions = exceptions.iter().copied().collect();
+
         assert_eq!(
             required,
             PortSet {
@@ -242,11 +267,13 @@ fn gateways_use_headless_services_and_udp() {
     let service = MeshService::new(&headless, Vec::new(), &slices)
         .unwrap()
         .unwrap();
+
     let services = [("demo/web".parse().unwrap(), Arc::new(service))].into();
     let objects = MeshObjects {
         services,
         ..MeshObjects::default()
     };
+
     let tcp = ports_of(&objects);
     let target = &tcp[&"demo/web:80".parse().unwrap()].priorities[0].endpoints[0];
     assert_eq!(target.address.to_string(), "10.1.0.1:8080");

@@ -16,6 +16,7 @@ pub(super) fn hints(slices: &Slices) -> TopologyHints {
             .map(|node| Topology::Node(node.name.clone()))
             .collect()
     });
+
     let zones = collect(slices, |hints| {
         hints
             .for_zones
@@ -32,6 +33,7 @@ fn collect(slices: &Slices, places: fn(&EndpointHints) -> Vec<Topology>) -> Opti
     let endpoints = slices
         .values()
         .flat_map(|slice| slice.endpoints.iter().flatten());
+
     for endpoint in
         endpoints.filter(|it| it.conditions.as_ref().and_then(|state| state.ready) != Some(false))
     {
@@ -45,5 +47,6 @@ fn collect(slices: &Slices, places: fn(&EndpointHints) -> Vec<Topology>) -> Opti
             hints.entry(place).or_default().insert(address);
         }
     }
+
     Some(hints)
 }

@@ -1,4 +1,5 @@
-//! Access to exported services whose pods have no sidecar: the gateways decide about clients of other clusters.
+//! Access to exported services whose pods have no sidecar: the gateways decide about clients of
+//! other clusters.
 //!
 //! An east-west gateway knows the identity of the client and the port.
 //! Other conditions allow nothing there, and are ignored where they deny,
@@ -21,10 +22,12 @@ use federation_model::{ServiceId, ServicePort};
 
 use crate::security::shared::{export_label, selector};
 
-/// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
-/// rules too: the gateway terminates mTLS for a client that opens a session with it.
+/// Adds authorization rules to exports, and warns about rules that the gateways must check but
+/// cannot. Exports with sidecars need the rules too: the gateway terminates mTLS for a client that
+/// opens a session with it.
 ///
-/// A pod of another namespace adds the policies of that namespace. A virtual machine does not: any namespace can register its address.
+/// A pod of another namespace adds the policies of that namespace. A virtual machine does not: any
+/// namespace can register its address.
 pub(super) fn add_gateway_access(
     view: &mut LocalView,
     objects: &LocalObjects,
@@ -34,6 +37,7 @@ pub(super) fn add_gateway_access(
     if policies.rules.is_empty() && policies.shared.is_empty() {
         return;
     }
+
     for (id, own) in &mut view.exports {
         // Gateways always decrypt datagrams.
         let is_deciding = !own.gateways_forward
@@ -42,34 +46,42 @@ pub(super) fn add_gateway_access(
                 .ports
                 .iter()
                 .any(|port| port.protocol == Protocol::Udp);
+
         let mut labels = selector(objects, &own.source).clone();
         labels.extend([export_label(&own.source)]);
+
         let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
         let shared = candidates(policies.shared_in(&id.namespace), &labels);
         let mut groups = vec![local, shared];
+
         let pods = own
             .backends
             .iter()
             .chain(&own.udp_backends)
             .filter_map(|backend| workloads.at(backend.address.ip()));
+
         let attached = attached(
             policies,
             &own.source,
             &pods.clone().map(Arc::as_ref).collect::<Vec<_>>(),
         );
+
         let foreign: BTreeSet<_> = pods
             .filter(|pod| pod.namespace != id.namespace && !pod.is_machine())
             .map(|pod| (&pod.namespace, &pod.labels))
             .collect();
+
         for (namespace, labels) in foreign {
             let mut of_pod = candidates(policies.in_scope(&policies.rules, namespace), labels);
             // All labels of the pod are known.
             of_pod.retain(|candidate| candidate.is_certain);
             groups.extend([of_pod, candidates(policies.shared_in(namespace), labels)]);
         }
+
         if attached.is_empty() && groups.iter().all(Vec::is_empty) {
             continue;
         }
+
         let mut unchecked = BTreeSet::new();
         let clients = own
             .export
@@ -83,29 +95,36 @@ pub(super) fn add_gateway_access(
                     ports,
                     unchecked: &mut unchecked,
                 };
+
                 // Each group must allow a client.
                 let mut all = ClientRules::default();
                 let mut rules: Vec<_> = groups
                     .iter()
                     .map(|candidates| gateway.rules(candidates))
                     .collect();
-                // The conditions of an attached policy name the port of its Service. That of another Service is not known here.
+
+                // The conditions of an attached policy name the port of its Service. That of
+                // another Service is not known here.
                 if attached.iter().all(|candidate| candidate.is_certain) {
                     gateway.ports.clear();
                 }
+
                 gateway.ports.insert(number.get());
                 rules.push(gateway.rules(&attached));
                 for ClientRules { deny, allow } in rules {
                     all.deny.extend(deny);
                     all.allow.extend(allow);
                 }
+
                 (number, all)
             });
+
         let clients: BTreeMap<NonZeroU16, ClientRules> = clients.collect();
         *own = Arc::new(LocalExport {
             clients,
             ..own.as_ref().clone()
         });
+
         if is_deciding && !unchecked.is_empty() {
             let names = unchecked.into_iter().collect::<Vec<_>>().join(", ");
             let warning = format!(
@@ -135,22 +154,32 @@ fn candidates<'a>(
         let Selection::Pods(selector) = &policy.selection else {
             return None;
         };
+
         let contradicts =
             |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
         let is_relevant = policy.can_deny();
         let is_certain = matches_labels(selector, known);
-        // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
+
+        // A policy for an ingress gateway in a root namespace would otherwise close the exports of
+        // all namespaces.
         let is_for_ingress = !is_certain && selects_gateways(selector);
-        (is_relevant && !is_for_ingress && !selector.iter().any(contradicts)).then(|| Candidate {
-            name: format!("{namespace}/{name}"),
-            policy,
-            is_certain,
-        })
+
+        if is_relevant && !is_for_ingress && !selector.iter().any(contradicts) {
+            Some(Candidate {
+                name: format!("{namespace}/{name}"),
+                policy,
+                is_certain,
+            })
+        } else {
+            None
+        }
     });
+
     candidates.collect()
 }
 
-/// The policies whose `targetRefs` name the Service, or another Service of its pods. Of those for their waypoints, only the ones that deny.
+/// The policies whose `targetRefs` name the Service, or another Service of its pods. Of those for
+/// their waypoints, only the ones that deny.
 fn attached<'a>(
     policies: &'a SecurityPolicies,
     id: &'a ServiceId,
@@ -161,6 +190,7 @@ fn attached<'a>(
         if policy.selection.labels().is_some() || !policy.can_deny() {
             continue;
         }
+
         let is_named = |service: &ServiceId| {
             service.namespace.as_str() == namespace
                 && policy
@@ -169,14 +199,16 @@ fn attached<'a>(
                     .iter()
                     .any(|name| name == service.name.as_str())
         };
+
         let reaches = |pod: &&Workload| {
-            pod.services.iter().any(|port| is_named(&port.service))
+            pod.services.keys().any(|port| is_named(&port.service))
                 || (policy.action != PolicyAction::Allow
                     && policy
                         .selection
                         .includes(PolicyTarget::Pod(Some(&pod.labels)))
                         == Some(true))
         };
+
         if is_named(id) || pods.iter().any(reaches) {
             found.push(Candidate {
                 name: format!("{namespace}/{name}"),
@@ -185,6 +217,7 @@ fn attached<'a>(
             });
         }
     }
+
     found
 }
 
@@ -198,8 +231,10 @@ struct Gateway<'a> {
 
 impl Gateway<'_> {
     fn rules(&mut self, candidates: &[Candidate<'_>]) -> ClientRules {
-        let (mut certain, mut others) = (None, Vec::new());
+        let mut certain = None;
+        let mut others = Vec::new();
         let mut deny = Vec::new();
+
         for Candidate {
             name,
             policy,
@@ -212,15 +247,18 @@ impl Gateway<'_> {
                 .iter()
                 .flat_map(|rule| self.rule(rule, name, grants));
             let rules: Vec<ClientRule> = rules.collect();
+
             match (grants, is_certain) {
                 (false, _) => deny.extend(rules),
                 (true, true) => certain.get_or_insert_with(Vec::new).extend(rules),
                 (true, false) => others.push(rules),
             }
+
             if matches!(policy.action, PolicyAction::Custom(_)) {
                 self.unchecked.insert(name.clone());
             }
         }
+
         // A client that these allow is allowed with and without the others.
         let allow = certain.map_or(others, |certain| vec![certain]);
         ClientRules { deny, allow }
@@ -233,7 +271,9 @@ impl Gateway<'_> {
         else {
             return Vec::new();
         };
+
         from.resize(from.len().max(1), Vec::new());
+
         let identity = |Condition {
                             attribute,
                             is_negated,
@@ -246,12 +286,14 @@ impl Gateway<'_> {
                 is_negated: *is_negated,
             })
         };
+
         from.iter()
             .map(|from| when.iter().chain(from).filter_map(identity).collect())
             .collect()
     }
 
-    /// The value of a condition; `None` for the identity, which the gateway evaluates for each connection.
+    /// The value of a condition; `None` for the identity, which the gateway evaluates for each
+    /// connection.
     fn value(
         &mut self,
         Condition {

@@ -1,5 +1,6 @@
-//! Finds the exports to which the waypoints of other clusters may route. Sidecars and east-west gateways see only the identity of the
-//! waypoint, so their policies must not treat it better than any of its clients.
+//! Finds the exports to which the waypoints of other clusters may route. Sidecars and east-west
+//! gateways see only the identity of the waypoint, so their policies must not treat it better than
+//! any of its clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +30,7 @@ fn can_favor_waypoints(
     workloads: &Workloads,
 ) -> bool {
     let home = &own.source.namespace;
+
     // Any namespace can register a virtual machine at an address.
     let pods = own.backends.iter().map(|backend| {
         let pod = workloads
@@ -36,6 +38,7 @@ fn can_favor_waypoints(
             .filter(|pod| !pod.is_machine() || pod.namespace == *home);
         pod.map(|pod| (&pod.namespace, &pod.labels))
     });
+
     pods.collect::<BTreeSet<_>>().into_iter().any(|pod| {
         let applies = |policy: &AuthorizationPolicy| {
             let labels: Option<BTreeMap<_, _>> = pod.map(|(_, labels)| {
@@ -44,15 +47,18 @@ fn can_favor_waypoints(
                     .chain([export_label(&own.source)])
                     .collect()
             });
+
             !policy.selection.services().is_empty()
                 || policy
                     .selection
                     .includes(PolicyTarget::Pod(labels.as_ref()))
                     != Some(false)
         };
+
         let namespaces = [home]
             .into_iter()
             .chain(pod.map(|(namespace, _)| namespace));
+
         namespaces
             .flat_map(|namespace| {
                 policies

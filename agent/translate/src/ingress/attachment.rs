@@ -48,6 +48,7 @@ pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<GatewayRoute<'_>>> {
         created: &route.routes.created,
         rules: Rules::Http(RouteKind::Http, &route.routes),
     });
+
     let grpc = objects.grpc_routes.iter().map(|(key, route)| GatewayRoute {
         key: (&GrpcRoute::RESOURCE, key.clone()),
         parents: &route.gateways,
@@ -55,10 +56,12 @@ pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<GatewayRoute<'_>>> {
         created: &route.routes.created,
         rules: Rules::Http(RouteKind::Grpc, &route.routes),
     });
+
     let tls = objects
         .tls_routes
         .iter()
         .map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
+
     let tcp = objects
         .tcp_routes
         .iter()
@@ -67,6 +70,7 @@ pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<GatewayRoute<'_>>> {
         .udp_routes
         .iter()
         .map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
+
     let streams = tls
         .chain(tcp)
         .chain(udp)
@@ -77,11 +81,13 @@ pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<GatewayRoute<'_>>> {
             created: &route.created,
             rules: Rules::Stream(route),
         });
+
     let mut routes: Vec<_> = http
         .chain(grpc)
         .chain(streams)
         .filter(|route| !route.parents.is_empty())
         .collect();
+
     routes.sort_by(|a, b| (a.created, &a.key.1).cmp(&(b.created, &b.key.1)));
     routes.into_iter().map(Arc::new).collect()
 }
@@ -97,6 +103,7 @@ impl<'a> IngressPlanner<'a> {
         let mut failure = Cause::new("NoMatchingParent", "the parent has no such listener");
         let mut is_attached = false;
         let (kind, key) = owner(parent, &route.key.1.namespace);
+
         for planned in listeners
             .iter_mut()
             .filter(|planned| planned.owner == (kind, &key))
@@ -110,7 +117,9 @@ impl<'a> IngressPlanner<'a> {
             {
                 continue;
             }
+
             let namespaces = listener.allowed_routes.namespaces.as_ref();
+
             let own = &planned.owner.1.namespace;
             if !planned.kinds.contains(&route.key.0.kind)
                 || !self.selects(
@@ -128,6 +137,7 @@ impl<'a> IngressPlanner<'a> {
                 }
                 continue;
             }
+
             let hostnames = common(&planned.hostname, route.hostnames);
             if hostnames.is_empty() {
                 failure = Cause::new(
@@ -136,12 +146,14 @@ impl<'a> IngressPlanner<'a> {
                 );
                 continue;
             }
+
             is_attached = true;
             planned.routes.push(Attached {
                 route: Arc::clone(route),
                 hostnames,
             });
         }
+
         if is_attached { Ok(()) } else { Err(failure) }
     }
 
@@ -173,7 +185,8 @@ impl<'a> IngressPlanner<'a> {
     }
 }
 
-/// The hosts that a listener and a route have in common. A route without hosts takes those of the listener.
+/// The hosts that a listener and a route have in common. A route without hosts takes those of the
+/// listener.
 fn common(listener: &Hostname, of_route: &[Hostname]) -> Vec<Hostname> {
     if of_route.is_empty() {
         return vec![listener.clone()];
@@ -191,6 +204,7 @@ pub(crate) fn owner<'p>(parent: &'p ParentRef, own: &Arc<str>) -> (&'p str, Obje
         .namespace
         .as_ref()
         .map_or_else(|| Arc::clone(own), |other| other.as_str().into());
+
     (
         parent.kind.as_deref().unwrap_or("Gateway"),
         ObjectKey {

@@ -21,7 +21,8 @@ pub type TargetPorts = BTreeMap<ServiceId, Vec<(Option<PortName>, NonZeroU16)>>;
 /// What all policies say.
 #[derive(Debug, Default)]
 pub(super) struct BackendPolicies {
-    /// The ports that expect TLS. Those with an invalid policy have an error: requests must not be sent without TLS.
+    /// The ports that expect TLS. Those with an invalid policy have an error: requests must not be
+    /// sent without TLS.
     ports: BTreeMap<ServicePortId, Result<BackendTls, ()>>,
     pub(super) results: BTreeMap<ObjectKey, PolicyResult>,
 }
@@ -44,6 +45,7 @@ pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
             .iter()
             .filter_map(|to| service(key, to))
     });
+
     let ports = |id: ServiceId| {
         let service = mesh.services.get(&id)?;
         let ports = service
@@ -53,6 +55,7 @@ pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
             .collect();
         Some((id, ports))
     };
+
     services.filter_map(ports).collect()
 }
 
@@ -70,8 +73,10 @@ impl BackendPolicies {
         let mut all: Vec<_> = objects.backend_tls_policies.iter().collect();
         all.sort_by_key(|(key, policy)| (&policy.state.created, *key));
         let mut policies = Self::default();
+
         // The oldest policy for a port or for all ports of a service applies.
         let mut used: BTreeMap<(ServiceId, Option<&str>), Result<BackendTls, ()>> = BTreeMap::new();
+
         for (key, policy) in all {
             let BackendTlsPolicy { spec, .. } = policy.as_ref();
             let (tls, refs) = tls(
@@ -80,6 +85,7 @@ impl BackendPolicies {
                 Grants(&objects.reference_grants),
                 contents,
             );
+
             let mut accepted = match &tls {
                 Some(_) => Ok(()),
                 None => Err(Cause::new(
@@ -87,24 +93,29 @@ impl BackendPolicies {
                     "no CA certificate is valid",
                 )),
             };
+
             let mut services = BTreeSet::new();
+
             for target in &spec.target_refs {
                 let Some(id) = service(key, target).filter(|id| ports.contains_key(id)) else {
                     let message = format!("there is no Service {} with a TCP port", target.name);
                     accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
                     continue;
                 };
+
                 let mut names = ports
                     .get(&id)
                     .into_iter()
                     .flatten()
                     .filter_map(|(name, _)| name.as_ref());
+
                 if let Some(section) = target.section_name.as_deref()
                     && !names.any(|name| name.as_str() == section)
                 {
                     let message = format!("Service {id} has no TCP port with the name {section}");
                     accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
                 }
+
                 match used.entry((id.clone(), target.section_name.as_deref())) {
                     Entry::Vacant(entry) => drop(entry.insert(tls.clone().ok_or(()))),
                     Entry::Occupied(_) => {
@@ -113,8 +124,10 @@ impl BackendPolicies {
                         accepted = accepted.and_then(|()| Err(Cause::new("Conflicted", message)));
                     }
                 }
+
                 services.insert(id);
             }
+
             policies.results.insert(
                 key.clone(),
                 PolicyResult {
@@ -124,11 +137,13 @@ impl BackendPolicies {
                 },
             );
         }
+
         for (service, ports) in ports {
             for (name, port) in ports {
                 let of_port = name
                     .as_ref()
                     .and_then(|name| used.get(&(service.clone(), Some(name.as_str()))));
+
                 if let Some(tls) = of_port.or_else(|| used.get(&(service.clone(), None))) {
                     policies.ports.insert(
                         ServicePortId {
@@ -140,6 +155,7 @@ impl BackendPolicies {
                 }
             }
         }
+
         policies
     }
 
@@ -168,6 +184,7 @@ impl BackendPolicies {
             certificate: certificate.cloned(),
             ..tls.clone()
         };
+
         valid
             .map(|(id, tls)| ((Domain::Cluster, id.clone()), with_certificate(tls)))
             .collect()
@@ -191,6 +208,7 @@ fn tls(
             .collect(),
         certificate: None,
     };
+
     match validation.well_known_ca_certificates.as_deref() {
         Some("System") => return (Some(tls(None)), Ok(())),
         Some(other) => {
@@ -199,10 +217,12 @@ fn tls(
         }
         None => {}
     }
+
     let from = Referrer {
         kind: "BackendTLSPolicy",
         namespace: &key.namespace,
     };
+
     let reasons = Reasons {
         invalid: "InvalidCACertificateRef",
         invalid_kind: "InvalidKind",

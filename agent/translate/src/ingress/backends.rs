@@ -49,7 +49,9 @@ impl Context<'_> {
                 labels: planned.target.labels(),
             };
             let mut listeners = Arc::clone(&planned.ingress);
-            // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all clients.
+
+            // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow
+            // all clients.
             for &port in planned.ingress.udp.keys() {
                 let call = Call {
                     client: None,
@@ -57,6 +59,7 @@ impl Context<'_> {
                     sent: Sent::Tcp,
                     connection: Connection::default(),
                 };
+
                 if policies
                     .get(&class)
                     .decide(&self.clusterset.trust.trust_domain, call)
@@ -66,11 +69,13 @@ impl Context<'_> {
                     Arc::make_mut(&mut listeners).udp.remove(&port);
                 }
             }
+
             let ambiguous = |to: &Destination| match self.catalog.resolve(to, Origin::Ingress) {
                 Err(Unresolved::Port(ports)) if to.port.is_none() => Some(ports),
                 _ => None,
             };
-            if self.settings.semantics.is_istio()
+
+            if self.settings.semantics.gateways().defaults_to_server_port
                 && destinations(&listeners)
                     .into_iter()
                     .any(|(to, _)| ambiguous(to).is_some())
@@ -79,16 +84,19 @@ impl Context<'_> {
                     ambiguous(to).is_some_and(|ports| ports.contains(&port))
                 });
             }
+
             let caller = match planned.members {
                 GatewayMembers::Account(_) => Caller::ManagedGateway,
                 GatewayMembers::Pods(_) => Caller::Gateway,
             };
+
             let resolve = |to, protocol| {
                 let origin = if protocol == RouteProtocol::Udp {
                     Origin::IngressUdp
                 } else {
                     Origin::Ingress
                 };
+
                 let id = self.catalog.resolve(to, origin).or_else(|reason| {
                     let own = Destination {
                         route_namespace: Some(namespace.clone()),
@@ -96,6 +104,7 @@ impl Context<'_> {
                     };
                     self.catalog.resolve(&own, origin).or(Err(reason))
                 })?;
+
                 let backend = match id.domain {
                     Domain::External => {
                         self.external_gateway_backend(external, to, &id, client, caller, &lists)
@@ -106,10 +115,12 @@ impl Context<'_> {
                 };
                 backend.map(Arc::new).ok_or(Unresolved::Service)
             };
+
             let backends: BTreeMap<_, _> = destinations(&listeners)
                 .into_iter()
                 .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
                 .collect();
+
             let mut gateway = IngressGateway {
                 class,
                 is_waiting: planned.is_waiting
@@ -122,17 +133,20 @@ impl Context<'_> {
                 backends,
                 udp: BTreeMap::new(),
             };
+
             gateway.udp = gateway
                 .listeners
                 .udp
                 .iter()
                 .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
                 .collect();
+
             Some((
                 format!("{}/{}", key.namespace, planned.deployment),
                 Arc::new(gateway),
             ))
         });
+
         gateways.collect()
     }
 
@@ -152,21 +166,25 @@ impl Context<'_> {
                 .udp
                 .iter()
                 .find(|port| port.port == id.port.port)?;
+
             return Some(Backend::new(
                 id,
                 self.udp_endpoints(&port.endpoints),
                 TrafficPolicy::default(),
             ));
         }
+
         let tls = if protocol == RouteProtocol::Tls {
             None
         } else {
             listeners.backend_tls.get(&(id.domain, id.port.clone()))
         };
+
         let mut backend = Backend {
             tls: tls.cloned(),
             ..self.backend(id, client, caller)?
         };
+
         // Browsers use HTTP/2, but most services understand only HTTP/1.1.
         backend.port.app = match (protocol, backend.port.app) {
             (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => {
@@ -175,6 +193,7 @@ impl Context<'_> {
             (RouteProtocol::Http, _) => AppProtocol::Http,
             _ => AppProtocol::Tcp,
         };
+
         if tls.is_some() {
             // The sidecar of an endpoint passes ordinary TLS through.
             backend.port.filter_map(|target| {
@@ -182,6 +201,7 @@ impl Context<'_> {
                     .workload
                     .as_ref()
                     .is_some_and(|pod| pod.mode.has_proxy());
+
                 Some(if has_sidecar {
                     Endpoint {
                         via: Via::Plain,
@@ -192,6 +212,7 @@ impl Context<'_> {
                 })
             });
         }
+
         Some(backend)
     }
 
@@ -208,6 +229,7 @@ impl Context<'_> {
                 .as_ref()
                 .and_then(|to| gateway.backend(to, RouteProtocol::Udp))
                 .map(|backend| &backend.port);
+
             (
                 port.filter(|port| !port.priorities.is_empty())
                     .unwrap_or(&dropped)
@@ -215,6 +237,7 @@ impl Context<'_> {
                 *weight,
             )
         });
+
         PortEndpoints {
             priorities: traffic_split(&destinations.collect::<Vec<_>>()),
             ..dropped
@@ -228,6 +251,7 @@ fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> 
         .values()
         .map(|targets| (targets, RouteProtocol::Udp))
         .collect();
+
     let mut http = Vec::new();
     for port in listeners.tcp.values() {
         match port {
@@ -250,15 +274,18 @@ fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> 
             }),
         }
     }
+
     let streams = streams.into_iter().flat_map(|(targets, protocol)| {
         targets
             .iter()
             .filter_map(move |(to, _)| Some((to.as_ref()?, protocol)))
     });
+
     let routes = http
         .into_iter()
         .flat_map(BTreeMap::values)
         .flat_map(|routes| &routes.0);
+
     routes
         .flat_map(|route| {
             route

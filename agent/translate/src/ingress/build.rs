@@ -30,6 +30,7 @@ impl<'a> IngressPlanner<'a> {
         let Some(reference) = &gateway.spec.tls.backend.client_certificate_ref else {
             return (None, Ok(()));
         };
+
         let from = Referrer {
             kind: "Gateway",
             namespace: &key.namespace,
@@ -39,6 +40,7 @@ impl<'a> IngressPlanner<'a> {
             invalid,
             invalid_kind: invalid,
         };
+
         match self
             .contents
             .certificate(self.grants, from, reference, reasons)
@@ -61,6 +63,7 @@ impl<'a> IngressPlanner<'a> {
             ..Ingress::default()
         };
         ingress.certificates.extend(certificate);
+
         for listener in listeners.iter().filter(|listener| listener.is_programmed()) {
             let is_udp = listener.protocol == Some(ListenerProtocol::Udp);
             ports
@@ -71,6 +74,7 @@ impl<'a> IngressPlanner<'a> {
                 .certificates
                 .extend(listener.certificates.iter().cloned());
         }
+
         for ((is_udp, port), listeners) in ports {
             if is_udp {
                 ingress.udp.insert(port, self.oldest(&listeners));
@@ -78,6 +82,7 @@ impl<'a> IngressPlanner<'a> {
                 ingress.tcp.insert(port, self.tcp_port(&listeners));
             }
         }
+
         ingress
     }
 
@@ -104,24 +109,29 @@ impl<'a> IngressPlanner<'a> {
         listener: &PlannedListener<'a>,
         listeners: &[&PlannedListener<'a>],
     ) -> BTreeMap<Hostname, TlsHost> {
-        let terminate = |then| match listener.is_mesh_mtls {
-            true => TlsHost::Mesh(then),
-            false => TlsHost::Terminate {
-                source: Source::new(listener.owner.0, listener.owner.1),
-                certificates: listener
-                    .certificates
-                    .iter()
-                    .map(|(name, _)| name.clone())
-                    .collect(),
-                clients: listener.clients.clone(),
-                options: TlsOptions::default(),
-                then,
-            },
+        let terminate = |then| {
+            if listener.is_mesh_mtls {
+                TlsHost::Mesh(then)
+            } else {
+                TlsHost::Terminate {
+                    source: Source::new(listener.owner.0, listener.owner.1),
+                    certificates: listener
+                        .certificates
+                        .iter()
+                        .map(|(name, _)| name.clone())
+                        .collect(),
+                    clients: listener.clients.clone(),
+                    options: TlsOptions::default(),
+                    then,
+                }
+            }
         };
+
         if listener.protocol == Some(ListenerProtocol::Https) {
             let hosts = Decrypted::Http(self.hosts(listener, listeners));
             return [(listener.hostname.clone(), terminate(hosts))].into();
         }
+
         let mut hosts = BTreeMap::new();
         for Attached { route, hostnames } in &listener.routes {
             for host in hostnames
@@ -139,6 +149,7 @@ impl<'a> IngressPlanner<'a> {
                     });
             }
         }
+
         hosts
     }
 
@@ -155,6 +166,7 @@ impl<'a> IngressPlanner<'a> {
         let Rules::Stream(rules) = &route.rules else {
             return Targets::new();
         };
+
         let from = referrer(route);
         let allow = |to: &Destination| self.can_use(from, to);
         rules

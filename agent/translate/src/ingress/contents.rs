@@ -31,12 +31,14 @@ pub enum Reference {
     Parameters(ObjectKey),
 }
 
-/// References, each with the namespace of a resource that names it. Namespaces have equal shares of the reads.
+/// References, each with the namespace of a resource that names it. Namespaces have equal shares of
+/// the reads.
 pub type References = BTreeSet<(Arc<str>, Reference)>;
 /// References, each with a resource that names it.
 pub(super) type ResourceReferences = BTreeSet<(RouteKey, Reference)>;
 
-/// What the Secrets and ConfigMaps contain, or why it cannot be used. An object that the agent has not read yet has no entry.
+/// What the Secrets and ConfigMaps contain, or why it cannot be used. An object that the agent has
+/// not read yet has no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contents {
     /// Certificates with their private keys.
@@ -67,16 +69,19 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
                 .map(|reference| ((resource, key.clone()), reference)),
         );
     };
+
     let certificate = |from: Referrer<'_>, one: &ObjectRef| {
         locate(grants, from, one, "Secret")
             .ok()
             .map(Reference::Certificate)
     };
+
     let authorities = |from: Referrer<'_>, one: &ObjectRef| {
         locate(grants, from, one, "ConfigMap")
             .ok()
             .map(Reference::Authorities)
     };
+
     let of_listeners = |from: Referrer<'_>, listeners: &[Listener]| -> Vec<Reference> {
         let tls = listeners
             .iter()
@@ -87,33 +92,37 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
         let of_clients = listeners
             .iter()
             .flat_map(|listener| client_ca_secrets(grants, from, listener));
+
         certificates
             .chain(of_clients.map(Reference::SecretAuthorities))
             .collect()
     };
+
     if owned_gateways(objects).next().is_none() {
         return ResourceReferences::new();
     }
+
     for (key, gateway) in owned_gateways(objects) {
-        let (from, tls) = (
-            Referrer {
-                kind: "Gateway",
-                namespace: &key.namespace,
-            },
-            &gateway.spec.tls,
-        );
+        let from = Referrer {
+            kind: "Gateway",
+            namespace: &key.namespace,
+        };
+        let tls = &gateway.spec.tls;
         let mut own = of_listeners(from, &gateway.spec.listeners);
+
         own.extend(
             parameters_ref(key, gateway)
                 .and_then(Result::ok)
                 .map(Reference::Parameters),
         );
+
         own.extend(
             tls.backend
                 .client_certificate_ref
                 .iter()
                 .filter_map(|one| certificate(from, one)),
         );
+
         let of_clients = tls
             .frontend
             .validations()
@@ -121,22 +130,26 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
         own.extend(of_clients.filter_map(|one| authorities(from, one)));
         add(&Gateway::RESOURCE, key, own);
     }
+
     for (key, set) in &objects.listener_sets {
         let from = Referrer {
             kind: "ListenerSet",
             namespace: &key.namespace,
         };
+
         add(
             &ListenerSet::RESOURCE,
             key,
             of_listeners(from, &set.spec.listeners),
         );
     }
+
     for (key, policy) in &objects.backend_tls_policies {
         let from = Referrer {
             kind: "BackendTLSPolicy",
             namespace: &key.namespace,
         };
+
         let own = policy
             .spec
             .validation
@@ -145,10 +158,12 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
             .filter_map(|one| authorities(from, one));
         add(&BackendTlsPolicy::RESOURCE, key, own.collect());
     }
+
     all
 }
 
-/// Where the CA certificates for the clients of a listener can be, with Istio's option `tls-terminate-mode`.
+/// Where the CA certificates for the clients of a listener can be, with Istio's option
+/// `tls-terminate-mode`.
 pub(super) fn client_ca_secrets(
     grants: Grants<'_>,
     from: Referrer<'_>,
@@ -159,6 +174,7 @@ pub(super) fn client_ca_secrets(
         .iter()
         .filter(|tls| tls.terminate_mode() != TerminateMode::Simple)
         .find_map(|tls| tls.certificate_refs.first());
+
     let secrets = reference
         .and_then(|one| locate(grants, from, one, "Secret").ok())
         .into_iter()
@@ -189,10 +205,12 @@ fn locate(
     if (reference.group.as_str(), reference.kind.as_str()) != ("", kind) {
         return Err(WrongRef::Kind);
     }
+
     let namespace = reference
         .namespace
         .as_ref()
         .map_or(from.namespace, |namespace| namespace.as_str());
+
     let key = ObjectKey {
         namespace: namespace.into(),
         name: reference.name.as_str().into(),
@@ -201,6 +219,7 @@ fn locate(
         "Secret" => may_use_secret(SecretUser::GatewayApi { from, grants }, &key),
         _ => grants.allow(from, ("", kind), namespace, &reference.name),
     };
+
     if is_permitted {
         Ok(key)
     } else {
@@ -272,7 +291,9 @@ impl Contents {
         references: &[ObjectRef],
         reasons: Reasons,
     ) -> (String, Result<(), Cause>) {
-        let (mut pem, mut result) = (String::new(), Ok(()));
+        let mut pem = String::new();
+
+        let mut result = Ok(());
         for reference in references {
             let found = locate(grants, from, reference, "ConfigMap")
                 .map_err(|wrong| wrong.cause(reference, "ConfigMap", reasons))
@@ -282,11 +303,13 @@ impl Contents {
                         Cause::new(reasons.invalid, format!("ConfigMap {key} {message}"))
                     })
                 });
+
             match found {
                 Ok(found) => pem = pem + found.trim_end() + "\n",
                 Err(cause) => result = result.and(Err(cause)),
             }
         }
+
         (pem, result)
     }
 }
@@ -302,7 +325,8 @@ pub(super) fn content<T: Clone>(
         .unwrap_or_else(|| Err("has not been read yet".to_owned()))
 }
 
-/// The first valid content, or what is wrong with all. No Secret replaces a preferred one that is only unread.
+/// The first valid content, or what is wrong with all. No Secret replaces a preferred one that is
+/// only unread.
 pub(crate) fn first_valid<T: Clone>(
     contents: &BTreeMap<ObjectKey, Result<T, String>>,
     secrets: impl IntoIterator<Item = ObjectKey>,
@@ -317,5 +341,6 @@ pub(crate) fn first_valid<T: Clone>(
             break;
         }
     }
+
     Err(errors.join("; "))
 }

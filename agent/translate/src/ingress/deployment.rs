@@ -23,7 +23,8 @@ use crate::status::conditions::Cause;
 pub struct PlannedGateway {
     /// The name of their Deployment.
     pub deployment: String,
-    /// The objects to create. `None` leaves them as they are: the user owns them, or their parameters are invalid.
+    /// The objects to create. `None` leaves them as they are: the user owns them, or their
+    /// parameters are invalid.
     pub pods: Option<GatewayPods>,
     /// What its Envoys accept.
     pub ingress: Arc<Ingress>,
@@ -68,6 +69,7 @@ impl PlannedGateway {
                 .chain(ingress.udp.keys().map(|port| (*port, true)))
                 .collect();
         }
+
         Self {
             ingress: ingress.into(),
             ..self
@@ -77,7 +79,8 @@ impl PlannedGateway {
 
 /// Pods whose objects all have the same name.
 pub(super) fn pods(key: &ObjectKey, deployment: String, exposure: &Exposure) -> GatewayPods {
-    let (namespace, name) = (key.namespace.to_string(), key.name.to_string());
+    let namespace = key.namespace.to_string();
+    let name = key.name.to_string();
     GatewayPods {
         namespace,
         name,
@@ -116,6 +119,7 @@ pub(super) fn of_gateway(
         mut annotations,
         ..
     } = gateway.spec.infrastructure.clone();
+
     let mut name = resource_name(&key.name);
     if exposure.istio_class && gateway.spec.gateway_class_name == "istio" {
         name = resource_name(&format!("app={}-istio", key.name));
@@ -128,6 +132,7 @@ pub(super) fn of_gateway(
             }
         }
     }
+
     let config = ProxyConfig::from_annotations(&annotations).map_err(|error| error.to_string());
     let read = read_parameters(key, gateway, contents);
     let error = config
@@ -135,10 +140,12 @@ pub(super) fn of_gateway(
         .err()
         .or_else(|| read.as_ref().err())
         .map(|message| Cause::new("InvalidParameters", message));
+
     let mut parameters = read.unwrap_or_default();
     parameters.service_type = parameters.service_type.or_else(|| {
         (gateway.is_internal || super::is_waypoint(gateway)).then_some(ServiceType::ClusterIP)
     });
+
     if let [address] = gateway.spec.addresses.as_slice() {
         parameters.address = address
             .value
@@ -146,6 +153,7 @@ pub(super) fn of_gateway(
             .and_then(|text| text.parse().ok())
             .or(parameters.address);
     }
+
     let pods = GatewayPods {
         uid: Some(gateway.state.uid.clone()),
         labels,
@@ -153,6 +161,7 @@ pub(super) fn of_gateway(
         parameters,
         ..pods(key, name, exposure)
     };
+
     (
         pods,
         topology(config.unwrap_or_default().topology, exposure),
@@ -160,13 +169,15 @@ pub(super) fn of_gateway(
     )
 }
 
-/// The ports of the Service that Istio creates for a Gateway: one for health checks, and those of the listeners with their names.
+/// The ports of the Service that Istio creates for a Gateway: one for health checks, and those of
+/// the listeners with their names.
 pub(super) fn ports_of_istio(gateway: &Gateway) -> Vec<DeclaredPort> {
     let named = |port, name: &str, protocol: &str| DeclaredPort {
         name: name.replace('.', "-").parse().ok(),
         app_protocol: Some(protocol.to_ascii_lowercase()),
         ..DeclaredPort::new(port)
     };
+
     let status = READY_PORT
         .try_into()
         .ok()
@@ -176,6 +187,7 @@ pub(super) fn ports_of_istio(gateway: &Gateway) -> Vec<DeclaredPort> {
         ["HTTP", "HTTPS", "TLS", "TCP"].contains(&listener.protocol.as_str())
             && used.insert(listener.port.get())
     });
+
     status
         .into_iter()
         .chain(listeners.map(|it| named(it.port, &it.name, &it.protocol)))
@@ -192,6 +204,7 @@ pub(super) fn parameters_ref(
         .name
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+
     Some(match (reference.group.as_str(), reference.kind.as_str()) {
         ("", "ConfigMap") if is_name => Ok(ObjectKey {
             name: reference.name.as_str().into(),

@@ -33,7 +33,8 @@ const MAX_PROBLEMS: usize = 8;
 pub struct GlobalHostSettings {
     /// The namespaces of these Gateways; `None`: all.
     pub namespaces: Option<BTreeSet<Namespace>>,
-    /// Whether Gateways are read from files. Their Envoys then run at `spec.addresses`, and have no Service.
+    /// Whether Gateways are read from files. Their Envoys then run at `spec.addresses`, and have no
+    /// Service.
     pub is_from_files: bool,
 }
 
@@ -79,11 +80,13 @@ impl GlobalGateway {
             Ok(true) => Err("this namespace may not publish global hosts; ask an operator to add it to the chart value globalDns.namespaces".to_owned()),
             Err(message) => Err(message),
         };
+
         let requested = gateway
             .spec
             .addresses
             .iter()
             .filter_map(|it| it.value.as_ref()?.parse().ok());
+
         let mut global = Self {
             key: key.clone(),
             created: gateway.state.created.clone(),
@@ -92,6 +95,7 @@ impl GlobalGateway {
             hosts: BTreeMap::new(),
             problems: Vec::new(),
         };
+
         match permitted {
             Ok(()) => {
                 global.read_addresses(gateway);
@@ -99,6 +103,7 @@ impl GlobalGateway {
             }
             Err(message) => global.problems.push((GLOBAL, message)),
         }
+
         Some(global)
     }
 
@@ -108,12 +113,14 @@ impl GlobalGateway {
             Some(addresses) => addresses.iter().copied().map(GatewayAddress::Ip).collect(),
             None => EnvoyState::from_status(&gateway.state.status).addresses,
         };
+
         if self.fixed_envoys.as_ref().is_some_and(Vec::is_empty) {
             self.problems.push((
                 GLOBAL,
                 "no Envoy is known; add its IP address to spec.addresses".to_owned(),
             ));
         }
+
         match annotations::public_addresses(&gateway.metadata.annotations, &own) {
             Ok(public) => self.public = public,
             Err(message) => self.problems.push((PUBLIC_ADDRESSES, message)),
@@ -122,26 +129,31 @@ impl GlobalGateway {
 
     fn read_hosts(&mut self, listeners: &[PlannedListener<'_>]) {
         use ListenerProtocol::{Http, Https, Tls};
+
         let is_public = |it: &&PlannedListener<'_>| {
             it.accepted.is_ok()
                 && !it.is_mesh_mtls
                 && matches!(it.protocol, Some(Http | Https | Tls(_)))
         };
+
         let listeners: Vec<_> = listeners.iter().filter(is_public).collect();
         let names = listeners
             .iter()
             .flat_map(|it| route_hosts(it).chain([&it.hostname]));
         let names: BTreeSet<_> = names.filter(|name| **name != Hostname::any()).collect();
+
         if names.is_empty() {
             self.problems.push((
                 GLOBAL,
                 "no listener or route has a host name; add one".to_owned(),
             ));
         }
+
         // Not those of ListenerSets, which other namespaces can add.
         let invalid = listeners
             .iter()
             .filter(|it| !it.is_programmed() && it.owner.0 == "Gateway");
+
         let on_port = |port| {
             Vec::from_iter(
                 listeners
@@ -150,12 +162,15 @@ impl GlobalGateway {
                     .filter(|it| it.listener.port == port),
             )
         };
+
         let invalid: Vec<_> = invalid.map(|it| (*it, on_port(it.listener.port))).collect();
+
         for name in names {
             let has_invalid_listener = invalid.iter().any(|(listener, on_port)| {
                 hosts::is_own(listener, on_port, name)
                     && route_hosts(listener).any(|it| it.covers(name))
             });
+
             match name.as_str().parse() {
                 Ok(host) => {
                     self.hosts.insert(
@@ -173,7 +188,8 @@ impl GlobalGateway {
         }
     }
 
-    /// Removes the hosts that an older Gateway has, or that a wildcard of an older Gateway in another namespace covers.
+    /// Removes the hosts that an older Gateway has, or that a wildcard of an older Gateway in
+    /// another namespace covers.
     fn yield_to(&mut self, owners: &BTreeMap<GlobalHost, ObjectKey>) {
         self.hosts.retain(|host, _| match host.find_in(owners) {
             Some((taken, owner)) if taken == host || owner.namespace != self.key.namespace => {
@@ -207,10 +223,12 @@ impl GlobalGateway {
                 ..Condition::new(CONDITION, &Ok(()))
             };
         }
+
         let messages = self
             .problems
             .iter()
             .map(|(annotation, message)| format!("{annotation}: {message}"));
+
         Condition::new(
             CONDITION,
             &Err(Cause::new(
@@ -233,6 +251,7 @@ pub(super) fn assign_hosts(planned: &mut Ingresses) {
     planned
         .global
         .sort_by(|a, b| (&a.created, &a.key).cmp(&(&b.created, &b.key)));
+
     let mut owners = BTreeMap::new();
     for gateway in &mut planned.global {
         gateway.yield_to(&owners);
@@ -243,6 +262,7 @@ pub(super) fn assign_hosts(planned: &mut Ingresses) {
                 .map(|host| (host.clone(), gateway.key.clone())),
         );
     }
+
     for gateway in &mut planned.global {
         if owners.len() > MAX_GLOBAL_HOSTS && !gateway.hosts.is_empty() {
             let message = format!(
@@ -250,8 +270,10 @@ pub(super) fn assign_hosts(planned: &mut Ingresses) {
             );
             gateway.problems.insert(0, (GLOBAL, message));
         }
+
         gateway.problems.truncate(MAX_PROBLEMS);
         planned.problems.extend(gateway.findings());
+
         if let Some(own) = planned
             .statuses
             .get_mut(&(&Gateway::RESOURCE, gateway.key.clone()))

@@ -18,7 +18,8 @@ pub(crate) struct Referrer<'a> {
 pub(crate) struct Grants<'a>(pub(crate) &'a Table<ReferenceGrant>);
 
 impl Grants<'_> {
-    /// Whether an object of the Gateway API can refer to `name` of the kind `to` (with its API group) in `namespace`.
+    /// Whether an object of the Gateway API can refer to `name` of the kind `to` (with its API
+    /// group) in `namespace`.
     pub(crate) fn allow(
         self,
         from: Referrer<'_>,
@@ -41,10 +42,12 @@ impl Grants<'_> {
         let Ok(own) = from.namespace.parse::<Namespace>() else {
             return false;
         };
+
         let of_namespace = self
             .0
             .iter()
             .filter(|(key, _)| *key.namespace == *namespace);
+
         own.as_str() == namespace
             || of_namespace
                 .into_iter()

@@ -16,23 +16,28 @@ use super::listeners::PlannedListener;
 use crate::routing::cost;
 use crate::routing::quota::NAMESPACE_QUOTA;
 
-/// Resources with rules, by the host that they are for. Each has its namespace, and the cost of a copy for a more specific host.
+/// Resources with rules, by the host that they are for. Each has its namespace, and the cost of a
+/// copy for a more specific host.
 type RoutesByHost<'a> = BTreeMap<Hostname, Vec<(&'a str, usize, ServiceRoutes)>>;
 
 impl<'a> IngressPlanner<'a> {
-    /// The hosts of a listener. Those for which another one of the `listeners` on the port is more specific are left out, so that a
-    /// request never follows the rules of another listener.
+    /// The hosts of a listener. Those for which another one of the `listeners` on the port is more
+    /// specific are left out, so that a request never follows the rules of another listener.
     pub(super) fn hosts(
         &self,
         listener: &PlannedListener<'a>,
         listeners: &[&PlannedListener<'a>],
     ) -> HttpHosts {
-        let (mut resources, mut oldest_first) = (RoutesByHost::new(), vec![&listener.hostname]);
+        let mut resources = RoutesByHost::new();
+
+        let mut oldest_first = vec![&listener.hostname];
         for Attached { route, hostnames } in &listener.routes {
             let Rules::Http(kind, rules) = &route.rules else {
                 continue;
             };
+
             let resource = self.permitted_routes(route, *kind, rules);
+
             for host in hostnames
                 .iter()
                 .filter(|host| is_own(listener, listeners, host))
@@ -46,6 +51,7 @@ impl<'a> IngressPlanner<'a> {
                 } else {
                     cost::routes::rules(rules)
                 };
+
                 resources.entry(host.clone()).or_default().push((
                     &route.key.1.namespace,
                     cost,
@@ -54,11 +60,14 @@ impl<'a> IngressPlanner<'a> {
                 oldest_first.push(host);
             }
         }
-        let (mut hosts, mut spent) = (HttpHosts::new(), BTreeMap::new());
+
+        let mut hosts = HttpHosts::new();
+        let mut spent = BTreeMap::new();
         for host in oldest_first {
             let rules = || rules_of(host, &resources, listener.listener.port, &mut spent).into();
             hosts.entry(host.clone()).or_insert_with(rules);
         }
+
         hosts
     }
 
@@ -71,6 +80,7 @@ impl<'a> IngressPlanner<'a> {
     ) -> ServiceRoutes {
         let mut rules = rules.clone();
         let from = referrer(route);
+
         for rule in &mut rules.rules {
             if let Action::Forward(forward) = &mut rule.action {
                 for to in &mut forward.to {
@@ -80,10 +90,12 @@ impl<'a> IngressPlanner<'a> {
                     .mirrors
                     .retain(|mirror| self.can_use(from, &mirror.to));
             }
+
             if kind == RouteKind::Grpc {
                 only_grpc(rule);
             }
         }
+
         ServiceRoutes::new(kind, &route.key.1, Arc::new(rules))
     }
 }
@@ -105,6 +117,7 @@ fn only_grpc(rule: &mut HttpRule) {
     if rule.matches.is_empty() {
         rule.matches.push(HttpMatch::default());
     }
+
     let condition = ValueMatch::Is(Text::Prefix("application/grpc".to_owned()));
     for matching in &mut rule.matches {
         matching
@@ -113,10 +126,12 @@ fn only_grpc(rule: &mut HttpRule) {
     }
 }
 
-/// The HTTP routes for `host`: first those of resources that name it, then those with wildcards, the longest first.
+/// The HTTP routes for `host`: first those of resources that name it, then those with wildcards,
+/// the longest first.
 ///
-/// The quota of a namespace covers the copies of its wildcard routes for its own hosts. For the hosts of other namespaces, it can spend
-/// the same amount at each listener. Further hosts follow only their own routes, so that they cannot displace the wildcard route.
+/// The quota of a namespace covers the copies of its wildcard routes for its own hosts. For the
+/// hosts of other namespaces, it can spend the same amount at each listener. Further hosts follow
+/// only their own routes, so that they cannot displace the wildcard route.
 fn rules_of<'a>(
     host: &Hostname,
     resources: &RoutesByHost<'a>,
@@ -129,6 +144,7 @@ fn rules_of<'a>(
         .flatten()
         .map(|(namespace, ..)| *namespace)
         .collect();
+
     let mut fits = |namespace: &'a str, cost: usize| {
         let spent = spent.entry(namespace).or_default();
         if owners.contains(namespace) {
@@ -137,7 +153,9 @@ fn rules_of<'a>(
         *spent = spent.saturating_add(cost);
         *spent <= NAMESPACE_QUOTA
     };
+
     let mut rules = Vec::new();
+
     for resources in host.covering().filter_map(|host| resources.get(&host)) {
         for kind in [RouteKind::Grpc, RouteKind::Http] {
             let of_kind = resources
@@ -147,5 +165,6 @@ fn rules_of<'a>(
             rules.extend(PortRoutes::merge(&of_kind, port).0);
         }
     }
+
     PortRoutes(rules)
 }

@@ -1,7 +1,7 @@
 //! Istio Gateways: what their Envoys accept.
 //!
-//! Reading order: `workloads` (the pods that a Gateway can select) → [`servers`] → `bindings` (VirtualServices at a Gateway)
-//! → `hosts` → `streams`; `certificates`; [`default_ports`].
+//! Reading order: `workloads` (the pods that a Gateway can select) → [`servers`] → `bindings`
+//! (VirtualServices at a Gateway) → `hosts` → `streams`; `certificates`; [`default_ports`].
 
 mod bindings;
 mod certificates;
@@ -59,43 +59,51 @@ pub fn plan(
 ) -> IstioGateways {
     let mut planned = IstioGateways::default();
     let mut unserved: BTreeSet<_> = objects.istio_gateways.keys().collect();
+
     // The checks of routing resources report these.
     let known: Vec<_> = servers::by_selector(&objects.istio_gateways, settings)
         .filter_map(|server| server.finding())
         .collect();
     let semantics = settings.semantics;
+
     for workload in workloads {
         let namespace: Option<Namespace> = workload.key.namespace.parse().ok();
-        // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the gateway itself.
+
+        // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the
+        // gateway itself.
         let own = Client {
             namespace: namespace.as_ref(),
             labels: workload.planned.target.labels(),
         };
-        let pods = if semantics.is_istio() {
+
+        let pods = if semantics.gateways().matches_sources_on_gateway {
             own
         } else {
             Client::UNKNOWN
         };
+
         let bindings = workload.gateways(objects).map(|(key, _)| {
             (
                 key,
                 bindings::of_gateway(key, objects, &workload.key.namespace, semantics),
             )
         });
+
         let bindings: BTreeMap<_, _> = bindings.collect();
         unserved.retain(|key| !bindings.contains_key(key));
+
         let servers = servers::plan(workload.gateways(objects).collect(), |port| {
             workload.target_port(port)
         });
+
         let mut listeners: BTreeMap<NonZeroU16, (NonZeroU16, Vec<Bound<'_>>)> = BTreeMap::new();
         for server in servers.iter().filter(|server| server.conflict.is_none()) {
-            let (port, bindings) = (
-                server.server.port,
-                bindings
-                    .get(server.gateway)
-                    .map(Vec::as_slice)
-                    .unwrap_or_default(),
-            );
+            let port = server.server.port;
+            let bindings = bindings
+                .get(server.gateway)
+                .map(Vec::as_slice)
+                .unwrap_or_default();
+
             listeners
                 .entry(workload.target_port(port))
                 .or_insert_with(|| (port, Vec::new()))
@@ -106,6 +114,7 @@ pub fn plan(
                     pods,
                 });
         }
+
         let mut certificates = Certificates::new(contents, objects, workload, settings);
         let mut ingress = Ingress {
             tcp: listeners
@@ -122,11 +131,13 @@ pub fn plan(
             topology: workload.topology,
             ..Ingress::default()
         };
-        if semantics.is_istio() {
+
+        if semantics.gateways().shares_routes_between_servers {
             for (port, servers) in listeners.values() {
                 ingress
                     .shared_routes
                     .insert(*port, servers.iter().filter_map(shared_hosts).collect());
+
                 // The servers of a port share their filters, so the oldest one decides.
                 if servers
                     .first()
@@ -136,6 +147,7 @@ pub fn plan(
                 }
             }
         }
+
         for finding in servers
             .iter()
             .filter_map(PlannedServer::finding)
@@ -145,10 +157,12 @@ pub fn plan(
                 planned.problems.push(finding);
             }
         }
+
         planned
             .envoys
             .insert(workload.key.clone(), workload.planned.clone().with(ingress));
     }
+
     planned.problems.extend(unserved.into_iter().map(|key| AnalysisFinding {
 kind: &IstioGateway::RESOURCE,
 key: key.clone(),
@@ -164,11 +178,15 @@ message: "selects no gateway pod of Isthmus: inject a Deployment with these labe
 fn shared_hosts(bound: &Bound<'_>) -> Option<Vec<Hostname>> {
     let server = bound.server.server;
     let hosts: BTreeSet<&Hostname> = server.hosts.iter().map(|host| &host.name).collect();
-    matches!(
+
+    if matches!(
         server.kind,
         ServerKind::Https(_) | ServerKind::Mesh { is_http: true }
-    )
-    .then(|| hosts.into_iter().cloned().collect())
+    ) {
+        Some(hosts.into_iter().cloned().collect())
+    } else {
+        None
+    }
 }
 
 fn tcp_port(
@@ -207,9 +225,11 @@ fn tls_hosts(
         ),
         _ => return streams::passthrough(bound, port, all),
     };
-    // Each name that a client can send (SNI) has the hosts below it, unless it is the fixed name that a sidecar sends.
-    // With Istio's semantics, `shared_hosts` combines them.
-    let has_all_hosts = tls.is_none() && !semantics.is_istio();
+
+    // Each name that a client can send (SNI) has the hosts below it, unless it is the fixed name
+    // that a sidecar sends. With Istio's semantics, `shared_hosts` combines them.
+    let has_all_hosts = tls.is_none() && !semantics.gateways().shares_routes_between_servers;
+
     let then = |sni: &Hostname| match &http {
         Some(hosts) => {
             let hosts = hosts
@@ -223,12 +243,14 @@ fn tls_hosts(
         }
         None => Decrypted::Tcp(streams::tcp(only, port, Some(sni))),
     };
+
     let hosts = bound.server.server.hosts.iter().map(|host| &host.name);
     let Some(tls) = tls else {
         return hosts
             .map(|host| (host.clone(), TlsHost::Mesh(then(host))))
             .collect();
     };
+
     let (names, clients) = certificates.of_server(bound.server, tls);
     let terminate = |host: &Hostname| TlsHost::Terminate {
         source: Source::new("Gateway", bound.server.gateway),

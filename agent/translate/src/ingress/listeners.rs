@@ -1,4 +1,5 @@
-//! The listeners of a Gateway, with those that ListenerSets add: which are valid, and which routes they accept.
+//! The listeners of a Gateway, with those that ListenerSets add: which are valid, and which routes
+//! they accept.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -59,6 +60,7 @@ impl ListenerProtocol {
             .as_ref()
             .map(|tls| tls.mode)
             .unwrap_or_default();
+
         match listener.protocol.as_str() {
             "HTTP" => Some(Self::Http),
             "HTTPS" if mode == ListenerTlsMode::Terminate => Some(Self::Https),
@@ -71,9 +73,13 @@ impl ListenerProtocol {
 
     /// Istio's manifests name HBONE.
     fn of_waypoint(Listener { port, protocol, .. }: &Listener) -> Option<Self> {
-        (port.get() == agent_ir::waypoint::PORT
-            && ["isthmus.dev/mesh", "HBONE"].contains(&protocol.as_str()))
-        .then_some(Self::Waypoint)
+        if port.get() == agent_ir::waypoint::PORT
+            && ["isthmus.dev/mesh", "HBONE"].contains(&protocol.as_str())
+        {
+            Some(Self::Waypoint)
+        } else {
+            None
+        }
     }
 
     fn kinds(self) -> &'static [&'static str] {
@@ -106,7 +112,8 @@ impl<'a> PlannedListener<'a> {
 }
 
 impl<'a> IngressPlanner<'a> {
-    /// The listeners of `gateway` and of the `sets` that it allows. If two conflict, the first one is used.
+    /// The listeners of `gateway` and of the `sets` that it allows. If two conflict, the first one
+    /// is used.
     pub(super) fn listeners(
         &self,
         gateway: (&'a ObjectKey, &'a Gateway),
@@ -118,21 +125,26 @@ impl<'a> IngressPlanner<'a> {
             .listeners
             .iter()
             .map(|listener| (("Gateway", key), listener));
+
         let of_sets = sets.iter().flat_map(|(key, listeners)| {
             listeners
                 .iter()
                 .map(move |listener| (("ListenerSet", *key), listener))
         });
+
         let mut used: BTreeMap<(bool, NonZeroU16), Vec<(ListenerProtocol, Hostname)>> =
             BTreeMap::new();
+
         let plan = |(owner, listener): (Owner<'a>, &'a Listener)| {
             let mut planned = self.listener(gateway, owner, listener);
             let Some(protocol) = planned.protocol else {
                 return planned;
             };
+
             let others = used
                 .entry((protocol == ListenerProtocol::Udp, listener.port))
                 .or_default();
+
             match conflict(protocol, &planned.hostname, others) {
                 Some(cause) => {
                     planned.accepted = Err(cause);
@@ -143,8 +155,10 @@ impl<'a> IngressPlanner<'a> {
                 }
                 None => {}
             }
+
             planned
         };
+
         own.chain(of_sets).map(plan).collect()
     }
 
@@ -160,6 +174,7 @@ impl<'a> IngressPlanner<'a> {
         } else {
             ListenerProtocol::parse(listener)
         };
+
         let mut accepted = match protocol {
             None if is_waypoint => Err(Cause::new(
                 "UnsupportedProtocol",
@@ -175,15 +190,18 @@ impl<'a> IngressPlanner<'a> {
             )),
             Some(_) => Ok(()),
         };
+
         let supported = protocol.map(ListenerProtocol::kinds).unwrap_or_default();
         let (kinds, mut refs) = kinds(listener, supported);
         let mut certificates = Vec::new();
         let mut clients = None;
+
         let istio_mode = listener
             .tls
             .as_ref()
             .map(ListenerTls::terminate_mode)
             .unwrap_or_default();
+
         if istio_mode == TerminateMode::Unknown {
             let message = format!(
                 "{} must be MUTUAL, OPTIONAL_MUTUAL or ISTIO_MUTUAL",
@@ -191,6 +209,7 @@ impl<'a> IngressPlanner<'a> {
             );
             accepted = accepted.and_then(|()| Err(Cause::new("UnsupportedValue", message)));
         }
+
         let is_mesh_mtls = istio_mode == TerminateMode::IstioMutual;
         if !is_mesh_mtls
             && matches!(
@@ -207,6 +226,7 @@ impl<'a> IngressPlanner<'a> {
                 invalid_kind: "InvalidCertificateRef",
             };
             let of_listener = listener.tls.iter().flat_map(|tls| &tls.certificate_refs);
+
             for result in
                 of_listener.map(|one| self.contents.certificate(self.grants, from, one, reasons))
             {
@@ -215,38 +235,46 @@ impl<'a> IngressPlanner<'a> {
                     Err(cause) => refs = refs.and(Err(cause)),
                 }
             }
+
             if certificates.is_empty() {
                 let message = "a certificate is required: set tls.certificateRefs";
                 refs = refs.and_then(|()| Err(Cause::new("InvalidCertificateRef", message)));
             }
+
             let frontend = &gateway.spec.tls.frontend;
             let of_port = frontend
                 .per_port
                 .iter()
                 .find(|port| port.port == listener.port);
+
             if let Some(validation) = &of_port
                 .map_or(&frontend.default, |port| &port.tls)
                 .validation
             {
                 let (valid, result) = self.clients(key, validation);
                 refs = refs.and(result);
+
                 if valid.authorities.is_empty() {
                     // Otherwise, clients without a certificate would be accepted.
                     let message = "no CA certificate for clients is valid";
                     accepted =
                         accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
                 }
+
                 clients = Some(valid);
             }
+
             let verifies_clients = clients
                 .as_ref()
                 .is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
+
             if istio_mode != TerminateMode::Simple && !verifies_clients {
                 let mode = if istio_mode == TerminateMode::OptionalMutual {
                     ClientCertificateMode::Optional
                 } else {
                     ClientCertificateMode::Required
                 };
+
                 match first_valid(
                     &self.contents.secret_authorities,
                     client_ca_secrets(self.grants, from, listener),
@@ -262,6 +290,7 @@ impl<'a> IngressPlanner<'a> {
                 }
             }
         }
+
         PlannedListener {
             owner,
             listener,
@@ -291,6 +320,7 @@ impl<'a> IngressPlanner<'a> {
             invalid: "InvalidCACertificateRef",
             invalid_kind: "InvalidCACertificateKind",
         };
+
         let (authorities, result) =
             self.contents
                 .authorities(self.grants, from, &validation.ca_certificate_refs, reasons);
@@ -311,12 +341,14 @@ fn kinds(
     if allowed.is_empty() {
         return (supported.to_vec(), Ok(()));
     }
+
     let find = |group: &str, kind: &str| {
         supported
             .iter()
             .copied()
             .find(|one| group == "gateway.networking.k8s.io" && *one == kind)
     };
+
     let found = allowed
         .iter()
         .filter_map(|kind| find(&kind.group, &kind.kind))
@@ -324,6 +356,7 @@ fn kinds(
     let unknown = allowed
         .iter()
         .find(|kind| find(&kind.group, &kind.kind).is_none());
+
     let result = unknown.map_or(Ok(()), |kind| {
         let message = format!(
             "{} cannot use a listener with the protocol {}",
@@ -349,10 +382,12 @@ fn conflict(
         ));
     }
     let is_same = others.iter().any(|(_, other)| other == hostname);
-    is_same.then(|| {
-        Cause::new(
-            "HostnameConflict",
-            "another listener uses the port with the same host",
-        )
-    })
+    if !is_same {
+        return None;
+    }
+
+    Some(Cause::new(
+        "HostnameConflict",
+        "another listener uses the port with the same host",
+    ))
 }

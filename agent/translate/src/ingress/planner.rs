@@ -45,6 +45,7 @@ impl GatewayPlanner {
         let Some(system) = &settings.ingress_namespace else {
             return Default::default();
         };
+
         let Input {
             objects,
             mesh,
@@ -52,12 +53,14 @@ impl GatewayPlanner {
             envoys,
             ..
         } = input;
+
         let is_enabled = settings.ingress.enabled;
         let mut objects = if is_enabled {
             super::relevant(objects)
         } else {
             super::only_waypoints(objects)
         };
+
         let resolve = |objects: &LocalObjects| {
             let workloads = if is_enabled {
                 istio::workloads(objects, mesh, settings, system)
@@ -68,14 +71,17 @@ impl GatewayPlanner {
             references.append(&mut istio::references(objects, &workloads, settings));
             (waiting(&references, contents), references, workloads)
         };
+
         let (pending, mut references, mut workloads) = resolve(&objects);
         self.complete.restore(&mut objects, &pending);
+
         let mut incomplete = BTreeSet::new();
         if !pending.is_empty() {
             let mut in_use;
             (incomplete, in_use, workloads) = resolve(&objects);
             references.append(&mut in_use);
         }
+
         let input = PlanInput {
             namespaces: mesh.namespaces.clone(),
             ports: target_ports(&objects, mesh),
@@ -86,6 +92,7 @@ impl GatewayPlanner {
             pending,
             incomplete,
         };
+
         let references = references
             .into_iter()
             .map(|((_, key), reference)| (key.namespace, reference));
@@ -107,7 +114,8 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
         pending,
         incomplete,
     } = input;
-    let (exposure, global_hosts) = (&settings.ingress, &settings.global_hosts);
+    let exposure = &settings.ingress;
+    let global_hosts = &settings.global_hosts;
     let mut planned = super::plan(super::Input {
         objects,
         namespaces,
@@ -117,7 +125,7 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
         exposure,
         global_hosts,
     });
-    if settings.semantics.is_istio() {
+    if settings.semantics.gateways().emulates_istio_classes {
         for (key, gateway) in objects
             .gateways
             .iter()
@@ -138,8 +146,11 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
     planned.problems.extend(istio.problems);
 
     for gateway in planned.gateways.values_mut() {
-        Arc::make_mut(&mut gateway.ingress).semantics = settings.semantics;
+        let ingress = Arc::make_mut(&mut gateway.ingress);
+        ingress.route_behavior = settings.semantics.routes();
+        ingress.security_behavior = settings.semantics.security();
         gateway.is_waiting = !gateway.sources.is_disjoint(incomplete);
+
         // With the PriorityClass, the pods of a team would preempt those of other namespaces.
         if let Some(pods) = &mut gateway.pods
             && !(pods.is_declared() || settings.is_root(&pods.namespace))

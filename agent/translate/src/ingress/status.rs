@@ -88,6 +88,7 @@ impl EnvoyState {
                 .into_iter()
                 .flatten()
         };
+
         let addresses = list("addresses").filter_map(|address| address.get("value")?.as_str());
         let parse = |text: &str| {
             text.parse().map_or_else(
@@ -95,6 +96,7 @@ impl EnvoyState {
                 GatewayAddress::Ip,
             )
         };
+
         Self {
             addresses: addresses.map(parse).collect(),
             is_ready: list("conditions")
@@ -112,6 +114,7 @@ pub(super) fn of_class(class: &GatewayClass) -> PlannedStatus {
     } else {
         Ok(())
     };
+
     let status = json!({
         "conditions": [Condition::new("Accepted", &accepted).render(class.state.generation)],
         "supportedFeatures": FEATURES.iter().map(|name| json!({ "name": name })).collect::<Vec<_>>(),
@@ -130,12 +133,14 @@ pub(super) fn of_gateway(
     let is_programmed = programmed(gateway, state);
     let mut attached_sets = 0;
     let mut statuses = Vec::new();
+
     for (set_key, set, is_allowed) in sets {
         let generation = set.state.generation;
         let own: Vec<_> = listeners
             .iter()
             .filter(|listener| listener.owner == ("ListenerSet", set_key))
             .collect();
+
         let accepted = if !is_allowed {
             Err(Cause::new(
                 "NotAllowed",
@@ -147,6 +152,7 @@ pub(super) fn of_gateway(
             attached_sets += 1;
             Ok(())
         };
+
         let conditions = [
             Condition::new("Accepted", &accepted),
             Condition::new(
@@ -154,6 +160,7 @@ pub(super) fn of_gateway(
                 &accepted.clone().and_then(|()| is_programmed.clone()),
             ),
         ];
+
         let listeners = own
             .iter()
             .map(|listener| of_listener(listener, &is_programmed, generation));
@@ -164,6 +171,7 @@ pub(super) fn of_gateway(
         let status = PlannedStatus::new(&set.state, status);
         statuses.push(((&ListenerSet::RESOURCE, (*set_key).clone()), status));
     }
+
     let generation = gateway.state.generation;
     let accepted = accept(gateway, parameters, listeners);
     let programmed = match &accepted {
@@ -172,21 +180,25 @@ pub(super) fn of_gateway(
         }
         _ => is_programmed.clone(),
     };
+
     let mut conditions = vec![
         accepted,
         Condition::new("Programmed", &programmed),
         Condition::new("ResolvedRefs", refs),
     ];
     conditions.extend(unverified_clients(gateway));
+
     let own = listeners
         .iter()
         .filter(|listener| listener.owner == ("Gateway", key));
+
     let status = json!({
         "addresses": state.addresses.iter().map(address).collect::<Vec<_>>(),
         "attachedListenerSets": attached_sets,
         "conditions": render(&conditions, generation),
         "listeners": own.map(|listener| of_listener(listener, &is_programmed, generation)).collect::<Vec<_>>(),
     });
+
     statuses.push((
         (&Gateway::RESOURCE, key.clone()),
         PlannedStatus::new(&gateway.state, status),
@@ -205,6 +217,7 @@ pub(super) fn of_policy(
         Condition::new("ResolvedRefs", &result.refs),
     ];
     let uses = |gateway: &PlannedGateway| !gateway.services.is_disjoint(&result.services);
+
     let entry = |key: &ObjectKey| {
         let ancestor = json!({
             "group": "gateway.networking.k8s.io", "kind": "Gateway", "namespace": key.namespace, "name": key.name,
@@ -215,6 +228,7 @@ pub(super) fn of_policy(
             "conditions": render(&conditions, policy.state.generation),
         })
     };
+
     let entries = gateways
         .iter()
         .filter(|(_, gateway)| uses(gateway))
@@ -243,10 +257,12 @@ fn programmed(gateway: &Gateway, state: &EnvoyState) -> Result<(), Cause> {
         .addresses
         .iter()
         .filter_map(|address| address.value.as_ref());
+
     let is_assigned = |text: &str| {
         text.parse()
             .is_ok_and(|address| state.addresses.contains(&GatewayAddress::Ip(address)))
     };
+
     if let Some(address) = requested.find(|address| !is_assigned(address)) {
         Err(Cause::new(
             "AddressNotUsable",
@@ -271,7 +287,11 @@ fn unverified_clients(gateway: &Gateway) -> Option<Condition> {
     let mut validations = gateway.spec.tls.frontend.validations();
     let is_true = validations
         .any(|validation| validation.mode == FrontendValidationMode::AllowInsecureFallback);
-    is_true.then(|| Condition {
+    if !is_true {
+        return None;
+    }
+
+    Some(Condition {
         kind: "InsecureFrontendValidationMode",
         is_true,
         reason: "ConfigurationChanged",
@@ -289,6 +309,7 @@ fn accept(
     if parameters.is_err() {
         return Condition::new("Accepted", parameters);
     }
+
     if gateway
         .spec
         .addresses
@@ -297,6 +318,7 @@ fn accept(
     {
         return rejected("UnsupportedAddress", "only the type IPAddress is supported");
     }
+
     let mut invalid = listeners
         .iter()
         .filter(|listener| listener.accepted.is_err())
@@ -305,6 +327,7 @@ fn accept(
     let Some(first) = invalid.peek() else {
         return accepted;
     };
+
     let message = format!("listener {} is not valid", first.listener.name);
     let is_true = invalid.count() < listeners.len();
     Condition {
@@ -327,6 +350,7 @@ fn of_listener(
         }
         Ok(()) => is_programmed.clone(),
     };
+
     let conflicted = match &listener.accepted {
         Err(Cause { reason, message }) if listener.has_conflict => Condition {
             kind: "Conflicted",
@@ -336,16 +360,19 @@ fn of_listener(
         },
         _ => Condition::new("Conflicted", &Err(Cause::new("NoConflicts", ""))),
     };
+
     let conditions = [
         Condition::new("Accepted", &listener.accepted),
         Condition::new("Programmed", &programmed),
         Condition::new("ResolvedRefs", &listener.refs),
         conflicted,
     ];
+
     let kinds = listener
         .kinds
         .iter()
         .map(|kind| json!({ "group": "gateway.networking.k8s.io", "kind": kind }));
+
     json!({
         "name": listener.listener.name,
         "supportedKinds": kinds.collect::<Vec<_>>(),

@@ -15,30 +15,36 @@ fn planned(documents: &[Value]) -> Ingresses {
     let class = json!({
         "kind": "GatewayClass", "metadata": { "name": "isthmus" }, "spec": { "controllerName": "isthmus.dev/gateway" },
     });
+
     let mut objects = LocalObjects::default();
     for document in documents.iter().chain([&class]) {
         let kind = KINDS
             .iter()
             .find(|kind| document["kind"] == kind.resource.kind)
             .unwrap();
+
         let mut document = document.clone();
         if kind.resource.namespaced && document["metadata"]["namespace"].is_null() {
             document["metadata"]["namespace"] = "shop".into();
         }
+
         let document = Document::from_value(&document).unwrap();
         let object = (kind.decode)(&document).unwrap_or_else(|finding| panic!("{finding}"));
         object.store(document.key(), &mut objects);
     }
+
     let certificate = Arc::new(Certificate {
         chain: "chain".to_owned(),
         key: "key".to_owned(),
     });
+
     let certificates = [(ObjectKey::from("shop/tls".to_owned()), Ok(certificate))].into();
     let labels = Arc::new([("team".to_owned(), "a".to_owned())].into());
     let state = EnvoyState {
         addresses: vec![GatewayAddress::Ip("192.0.2.1".parse().unwrap())],
         is_ready: true,
     };
+
     plan(Input {
         objects: &objects,
         namespaces: &[("labeled".parse().unwrap(), labels)].into(),
@@ -101,6 +107,7 @@ fn listeners_report_what_is_wrong() {
     let of_other =
         json!({ "tls": { "certificateRefs": [{ "name": "tls", "namespace": "other" }] } });
     let kinds = json!({ "allowedRoutes": { "kinds": [{ "kind": "TCPRoute" }] } });
+
     let listeners = [
         (listener("http", 80, "HTTP", &Value::Null), ""),
         (
@@ -142,13 +149,16 @@ fn listeners_report_what_is_wrong() {
             "Accepted=PortUnavailable Programmed=PortUnavailable",
         ),
     ];
+
     let planned = planned(&[gateway(
         &listeners
             .iter()
             .map(|(listener, _)| listener.clone())
             .collect(),
     )]);
+
     let status = status(&planned);
+
     for ((listener, expected), status) in listeners
         .iter()
         .zip(status["listeners"].as_array().unwrap())
@@ -160,6 +170,7 @@ fn listeners_report_what_is_wrong() {
             listener["name"]
         );
     }
+
     assert_eq!(
         problems(&status["conditions"]),
         ["Accepted=ListenersNotValid"]
@@ -168,6 +179,7 @@ fn listeners_report_what_is_wrong() {
         status["addresses"],
         json!([{ "type": "IPAddress", "value": "192.0.2.1" }])
     );
+
     let gateway = planned.gateways.values().next().unwrap();
     let ports: Vec<String> = gateway
         .pods
@@ -177,6 +189,7 @@ fn listeners_report_what_is_wrong() {
         .iter()
         .map(|&(port, udp)| format!("{port}{}", if udp { "/udp" } else { "" }))
         .collect();
+
     assert_eq!(ports, ["80", "443", "80/udp"]);
 }
 
@@ -190,6 +203,7 @@ fn gateway_warns_that_clients_need_no_valid_certificate() {
         gateway["spec"]["tls"] = json!({ "frontend": { "default": {}, "perPort": [of_port] } });
         problems(&status(&planned(&[gateway]))["conditions"])
     };
+
     assert_eq!(
         warnings("AllowInsecureFallback"),
         ["InsecureFrontendValidationMode=ConfigurationChanged"]
@@ -211,6 +225,7 @@ fn routes_learn_why_a_gateway_refuses_them() {
         } } })
         ),
     ]);
+
     let parent = |more: &Value| {
         let mut parent = json!({ "name": "web", "namespace": "shop" });
         parent
@@ -219,10 +234,12 @@ fn routes_learn_why_a_gateway_refuses_them() {
             .extend(more.as_object().cloned().unwrap_or_default());
         json!({ "parentRefs": [parent] })
     };
+
     let in_namespace = |mut route: Value, namespace: &str| {
         route["metadata"]["namespace"] = namespace.into();
         route
     };
+
     for (route, expected) in [
         (route("HTTPRoute", "a", &Value::Null), "accepted"),
         (
@@ -276,6 +293,7 @@ fn routes_learn_why_a_gateway_refuses_them() {
             .accepted
             .first()
             .unwrap();
+
         assert_eq!(
             result
                 .1
@@ -284,6 +302,7 @@ fn routes_learn_why_a_gateway_refuses_them() {
             expected,
             "{route}"
         );
+
         let attached: u64 = status(&planned)["listeners"]
             .as_array()
             .unwrap()
@@ -292,6 +311,7 @@ fn routes_learn_why_a_gateway_refuses_them() {
             .sum();
         assert_eq!(attached > 0, expected == "accepted", "{route}");
     }
+
     let other = json!({ "parentRefs": [{ "name": "of-another-controller" }] });
     let planned = planned(&[gateway(&listeners), route("HTTPRoute", "a", &other)]);
     assert!(
@@ -310,6 +330,7 @@ fn destination(hosts: &HttpHosts, host: &str) -> Option<String> {
         path: "/".to_owned(),
         ..Request::default()
     };
+
     let rule = rules.select(
         Client {
             namespace: None,
@@ -320,6 +341,7 @@ fn destination(hosts: &HttpHosts, host: &str) -> Option<String> {
     let Action::Forward(forward) = rule.action.as_ref() else {
         return None;
     };
+
     forward
         .to
         .first()?
@@ -332,6 +354,7 @@ fn destination(hosts: &HttpHosts, host: &str) -> Option<String> {
 fn request_follows_only_rules_of_the_most_specific_listener() {
     let attached =
         |section: &str| json!({ "parentRefs": [{ "name": "web", "sectionName": section }] });
+
     let planned = planned(&[
         gateway(&json!([
             listener("all", 80, "HTTP", &Value::Null),
@@ -353,10 +376,12 @@ fn request_follows_only_rules_of_the_most_specific_listener() {
             }),
         ),
     ]);
+
     let gateway = planned.gateways.values().next().unwrap();
     let TcpPort::Http(hosts) = &gateway.ingress.tcp[&80.try_into().unwrap()] else {
         panic!("{gateway:?}")
     };
+
     for (host, expected) in [
         ("other.com", Some("to-all")),
         ("x.example.com", Some("to-wildcard")),
@@ -380,8 +405,10 @@ fn oldest_hosts_of_other_namespaces_get_the_wildcard_routes_that_fit() {
         )])),
         route("HTTPRoute", "all", &json!({"rules": [rule]})),
     ];
+
     documents[1]["metadata"]["namespace"] = "team".into();
     let only_host = |host: String| json!({"hostnames": [host], "rules": [{"matches": [{"path": {"value": "/own"}}]}]});
+
     for number in 0..500 {
         let mut foreign = route(
             "HTTPRoute",
@@ -391,17 +418,20 @@ fn oldest_hosts_of_other_namespaces_get_the_wildcard_routes_that_fit() {
         foreign["metadata"]["namespace"] = "other".into();
         documents.push(foreign);
     }
+
     documents.push(route(
         "HTTPRoute",
         "own",
         &only_host("own.example.com".to_owned()),
     ));
+
     documents.last_mut().unwrap()["metadata"]["namespace"] = "team".into();
     let planned = planned(&documents);
     let gateway = planned.gateways.values().next().unwrap();
     let TcpPort::Http(hosts) = &gateway.ingress.tcp[&80.try_into().unwrap()] else {
         panic!("no HTTP port")
     };
+
     let reaches_wildcard = |host| destination(hosts, host).is_some();
     assert_eq!(
         [
@@ -429,12 +459,14 @@ fn references_to_other_namespaces_need_a_grant() {
                 },
             })
         });
+
         let listeners = json!([listener("tcp", 81, "TCP", &Value::Null)]);
         [gateway(&listeners), route("TCPRoute", "a", &to_other)]
             .into_iter()
             .chain(grant)
             .collect::<Vec<_>>()
     };
+
     for (grant, allowed) in [
         (None, false),
         (Some("HTTPRoute"), false),
@@ -476,10 +508,12 @@ fn tls_listener_serves_the_hosts_of_its_routes() {
         ),
         route("TLSRoute", "later", &json!({ "hostnames": ["db.com"] })),
     ]);
+
     let gateway = planned.gateways.values().next().unwrap();
     let TcpPort::Tls(hosts) = &gateway.ingress.tcp[&443.try_into().unwrap()] else {
         panic!("{gateway:?}")
     };
+
     let shown: Vec<String> = hosts
         .iter()
         .map(|(host, action)| match action {
@@ -497,6 +531,7 @@ fn gateway_decides_about_listener_sets() {
         let spec = json!({ "parentRef": { "name": "web" }, "listeners": [listener] });
         json!({ "kind": "ListenerSet", "metadata": { "name": name }, "spec": spec })
     };
+
     let mut gateway = gateway(&json!([listener("http", 80, "HTTP", &Value::Null)]));
     let documents = |gateway: &Value| {
         let of_set = json!({ "parentRefs": [{ "kind": "ListenerSet", "name": "a" }] });
@@ -507,6 +542,7 @@ fn gateway_decides_about_listener_sets() {
             route("HTTPRoute", "route", &of_set),
         ]
     };
+
     let results = |planned: &Ingresses| {
         let status = |name: &str| {
             let key = (
@@ -515,22 +551,26 @@ fn gateway_decides_about_listener_sets() {
             );
             problems(&planned.statuses[&key].status["conditions"]).join(" ")
         };
+
         (
             status("a"),
             status("b"),
             planned.gateways.values().next().unwrap().ingress.tcp.len(),
         )
     };
+
     let refused = "Accepted=NotAllowed Programmed=NotAllowed".to_owned();
     assert_eq!(
         results(&planned(&documents(&gateway))),
         (refused.clone(), refused, 1)
     );
+
     gateway["spec"]["allowedListeners"] = json!({ "namespaces": { "from": "Same" } });
     let planned = planned(&documents(&gateway));
     let conflict = "Accepted=ListenersNotValid Programmed=ListenersNotValid".to_owned();
     assert_eq!(results(&planned), (String::new(), conflict, 2));
     assert_eq!(status(&planned)["attachedListenerSets"], 1);
+
     let result = planned.routes.values().next().unwrap();
     assert!(result.accepted.iter().all(|(_, result)| result.is_ok()) && result.accepted.len() == 1);
 }

@@ -1,7 +1,8 @@
 //! Resources with a Secret or ConfigMap that the agent has not read yet.
 //!
-//! Only that resource waits: its previous version stays in use, so a listener keeps its certificate until the new one is known. The
-//! reader reports a reference as invalid after a deadline, which ends the wait.
+//! Only that resource waits: its previous version stays in use, so a listener keeps its certificate
+//! until the new one is known. The reader reports a reference as invalid after a deadline, which
+//! ends the wait.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,8 +25,8 @@ pub(super) fn waiting(references: &ResourceReferences, contents: &Contents) -> B
 }
 
 impl CompleteVersions {
-    /// Replaces each `waiting` resource by its last complete version, and records the others. A resource without such a version stays,
-    /// and its unread references count as invalid.
+    /// Replaces each `waiting` resource by its last complete version, and records the others. A
+    /// resource without such a version stays, and its unread references count as invalid.
     pub(super) fn restore(&mut self, objects: &mut LocalObjects, waiting: &BTreeSet<RouteKey>) {
         restore(&mut objects.gateways, &mut self.0.gateways, waiting);
         restore(
@@ -33,11 +34,13 @@ impl CompleteVersions {
             &mut self.0.listener_sets,
             waiting,
         );
+
         restore(
             &mut objects.backend_tls_policies,
             &mut self.0.backend_tls_policies,
             waiting,
         );
+
         restore(
             &mut objects.istio_gateways,
             &mut self.0.istio_gateways,

@@ -1,4 +1,5 @@
-//! Reduces each ServiceEntry to what its namespace may do: it takes no address of another owner, and stays within the quota.
+//! Reduces each ServiceEntry to what its namespace may do: it takes no address of another owner,
+//! and stays within the quota.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,15 +39,20 @@ pub(super) fn admit_entries(
     if objects.service_entries.is_empty() {
         return admitted;
     }
+
     let owners = AddressOwners::new(mesh, imports);
     let mut oldest_first: Vec<_> = objects.service_entries.iter().collect();
     oldest_first.sort_by_key(|(key, entry)| (&entry.created, *key));
     let mut of_root = objects.destination_rules.clone();
     of_root.retain(|key, rule| settings.root.contains(&key.namespace) && multiplies(rule));
-    let (root_rules, mut quota) = (destination_rules(&of_root, settings), Quota::default());
+
+    let root_rules = destination_rules(&of_root, settings);
+
+    let mut quota = Quota::default();
     for (key, entry) in oldest_first {
         let mut entry = Arc::clone(entry);
         admitted.remove_foreign_destinations(key, &mut entry, &owners);
+
         let workloads = selected(&objects.workload_entries, key, &entry, |workload| {
             &workload.labels
         });
@@ -56,6 +62,7 @@ pub(super) fn admit_entries(
         } else {
             (workloads.len() + pods.len()).next_power_of_two()
         };
+
         if !settings.root.contains(&key.namespace) {
             let cost = EntrySize {
                 key,
@@ -63,16 +70,20 @@ pub(super) fn admit_entries(
                 endpoints,
             }
             .cost(&root_rules);
+
             let factors = "hosts × ports × addresses × endpoints";
             if let Some(finding) = quota.charge((&ServiceEntry::RESOURCE, key), cost, factors) {
                 admitted.findings.push(finding);
                 continue;
             }
+
             admitted.confine(key, &mut entry, &workloads, &owners);
         }
+
         admitted.endpoints.insert(key.clone(), endpoints);
         admitted.entries.insert(key.clone(), entry);
     }
+
     admitted
 }
 
@@ -86,6 +97,7 @@ pub(super) fn selected<'a, T>(
     if entry.selector.is_empty() {
         return Vec::new();
     }
+
     let first = ObjectKey {
         name: "".into(),
         ..key.clone()
@@ -93,6 +105,7 @@ pub(super) fn selected<'a, T>(
     let of_namespace = table
         .range(first..)
         .take_while(|(other, _)| other.namespace == key.namespace);
+
     of_namespace
         .map(|(_, object)| object)
         .filter(|object| matches_labels(&entry.selector, labels(object)))
@@ -100,7 +113,8 @@ pub(super) fn selected<'a, T>(
 }
 
 impl Admitted {
-    /// Services and workloads keep their addresses, also against a root namespace. A range needs no check: their addresses take precedence.
+    /// Services and workloads keep their addresses, also against a root namespace. A range needs no
+    /// check: their addresses take precedence.
     fn remove_foreign_destinations(
         &mut self,
         key: &ObjectKey,
@@ -116,12 +130,14 @@ impl Admitted {
             self.report(key, FieldPath::of(&["spec", field]), message);
             true
         };
+
         let hosts: Vec<_> = entry
             .hosts
             .iter()
             .filter(|host| is_foreign("hosts", host.as_str()))
             .cloned()
             .collect();
+
         let addresses: Vec<_> = entry
             .single_addresses()
             .filter(|address| is_foreign("addresses", &address.to_string()))
@@ -129,11 +145,13 @@ impl Admitted {
         if hosts.is_empty() && addresses.is_empty() {
             return;
         }
+
         let entry = Arc::make_mut(entry);
         entry.hosts.retain(|host| !hosts.contains(host));
         entry
             .addresses
             .retain(|(address, _)| !addresses.contains(address));
+
         // Without addresses, a TCP port would match all destinations.
         if !addresses.is_empty() && entry.addresses.is_empty() {
             entry
@@ -142,7 +160,8 @@ impl Admitted {
         }
     }
 
-    /// The proxies of a namespace can connect to anything for it. Those of other namespaces have other identities and other local ports.
+    /// The proxies of a namespace can connect to anything for it. Those of other namespaces have
+    /// other identities and other local ports.
     fn confine(
         &mut self,
         key: &ObjectKey,
@@ -154,11 +173,13 @@ impl Admitted {
         else {
             return;
         };
+
         let own = key
             .namespace
             .parse()
             .into_iter()
             .filter(|own: &Namespace| entry.clients.includes(Some(own.as_str())));
+
         let clients = Clients::In(own.collect());
         if clients != entry.clients {
             let message = format!(
@@ -167,8 +188,10 @@ impl Admitted {
             );
             self.report(key, FieldPath::of(&["spec"]), message);
         }
+
         let entry = Arc::make_mut(entry);
-        (entry.clients, entry.is_confined) = (clients, true);
+        entry.clients = clients;
+        entry.is_confined = true;
     }
 
     fn report(&mut self, key: &ObjectKey, field: FieldPath, message: String) {
@@ -196,9 +219,11 @@ fn foreign_endpoint(
         .chain(selected.iter().copied().map(AsRef::as_ref))
         .map(|it| (it.address.as_str(), Some(&it.ports)))
         .collect();
+
     if endpoints.is_empty() && matches!(entry.resolution, Resolution::Dns | Resolution::DnsFirst) {
         endpoints.extend(entry.hosts.iter().map(|host| (host.as_str(), None)));
     }
+
     endpoints.into_iter().find_map(|(address, ports)| {
         entry.ports.iter().find_map(|port| {
             let number = ports

@@ -1,8 +1,10 @@
 //! ExternalName Services, which are other names for their targets.
 //!
-//! The target replaces such a destination before any other step reads the VirtualService. So an alias leads only to what the author could
-//! have named, and passes the same checks. Routes of the Gateway API keep it, because it would avoid their ReferenceGrants.
-//! The owner of an alias chooses its target, so without Istio's semantics it can lead the routes of others only to its own Services.
+//! The target replaces such a destination before any other step reads the VirtualService. So an
+//! alias leads only to what the author could have named, and passes the same checks. Routes of the
+//! Gateway API keep it, because it would avoid their ReferenceGrants. The owner of an alias chooses
+//! its target, so without Istio's semantics it can lead the routes of others only to its own
+//! Services.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +62,7 @@ impl Alias {
 
     fn serves(&self, route_namespace: &str, settings: &MeshSettings) -> bool {
         let mut owners = self.redirected_by.iter().map(Namespace::as_str);
-        settings.semantics.is_istio()
+        settings.semantics.routes().redirects_other_namespaces
             || owners.all(|owner| owner == route_namespace || settings.root.contains(owner))
     }
 
@@ -83,16 +85,19 @@ impl Aliases {
                 service: id.clone(),
                 port: NonZeroU16::MIN,
             };
+
             let is_imported = imports
                 .range(first..)
                 .next()
                 .is_some_and(|(port, _)| port.service == *id);
+
             let is_ambiguous = is_imported
                 && target
                     != Some(ServiceRef {
                         id: id.clone(),
                         domain: Some(Domain::Clusterset),
                     });
+
             Some((
                 id.clone(),
                 Alias {
@@ -103,6 +108,7 @@ impl Aliases {
                 },
             ))
         });
+
         Self(aliases.collect())
     }
 
@@ -121,10 +127,14 @@ impl Aliases {
         if self.0.is_empty() {
             return;
         }
+
         let declared = declared_names(objects, &settings.root);
+
         let external = self.external_hosts(objects, settings);
         let find = |namespace: &str, Destination { service, .. }: &Destination| {
-            let (id, alias) = (&service.id, self.get(service)?);
+            let id = &service.id;
+            let alias = self.get(service)?;
+
             let means_entry = if service.domain.is_some() {
                 declared.contains(id)
             } else {
@@ -132,16 +142,24 @@ impl Aliases {
                 id.namespace.as_str() != namespace
                     && scopes.any(|scope| external.contains(&(id.clone(), scope)))
             };
-            (!means_entry && alias.serves(namespace, settings)).then_some(alias)
+
+            if !means_entry && alias.serves(namespace, settings) {
+                Some(alias)
+            } else {
+                None
+            }
         };
+
         let with_alias = objects.virtual_services.iter().filter(|(key, service)| {
             service
                 .destinations()
                 .any(|to| find(&key.namespace, to).is_some())
         });
+
         let with_alias: Vec<_> = with_alias
             .map(|(key, service)| (key.clone(), Arc::clone(service)))
             .collect();
+
         for (key, mut service) in with_alias {
             for to in Arc::make_mut(&mut service).destinations_mut() {
                 if let Some(alias) = find(&key.namespace, to) {
@@ -152,8 +170,9 @@ impl Aliases {
         }
     }
 
-    /// The hosts of ServiceEntries that also have the form of an alias, each with the only namespace that can use it, if there is one.
-    /// The alias `example` of the namespace `com` must not get the requests that other namespaces route to `example.com`.
+    /// The hosts of ServiceEntries that also have the form of an alias, each with the only
+    /// namespace that can use it, if there is one. The alias `example` of the namespace `com` must
+    /// not get the requests that other namespaces route to `example.com`.
     fn external_hosts(
         &self,
         objects: &LocalObjects,
@@ -167,18 +186,21 @@ impl Aliases {
                 .filter_map(Hostname::id)
                 .filter(|id| self.0.contains_key(id))
             {
-                let scope = settings
-                    .is_local_entry(&key.namespace)
-                    .then(|| key.namespace.to_string());
+                let scope = if settings.is_local_entry(&key.namespace) {
+                    Some(key.namespace.to_string())
+                } else {
+                    None
+                };
                 hosts.insert((id, scope));
             }
         }
+
         hosts
     }
 }
 
-/// The names of Services that a ServiceEntry of their namespace or of a root namespace declares. Destinations with such a complete name
-/// keep leading to the ServiceEntry.
+/// The names of Services that a ServiceEntry of their namespace or of a root namespace declares.
+/// Destinations with such a complete name keep leading to the ServiceEntry.
 fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<ServiceId> {
     let mut names = BTreeSet::new();
     for (key, entry) in &objects.service_entries {
@@ -194,6 +216,7 @@ fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<Ser
             }
         }
     }
+
     names
 }
 
@@ -215,9 +238,11 @@ fn target<'a>(
                 domain: Some(Domain::External),
             });
         };
+
         if id.namespace != owner {
             redirected_by.insert(std::mem::replace(&mut owner, id.namespace.clone()));
         }
+
         match mesh
             .services
             .get(&id)
@@ -232,5 +257,6 @@ fn target<'a>(
             }
         }
     }
+
     None
 }

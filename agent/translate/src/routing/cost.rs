@@ -1,4 +1,5 @@
-//! Estimates what a resource costs the agent where its lists multiply each other. One unit is about 100 bytes of memory.
+//! Estimates what a resource costs the agent where its lists multiply each other. One unit is about
+//! 100 bytes of memory.
 
 pub(crate) mod routes;
 
@@ -22,10 +23,12 @@ use crate::cluster::MeshObjects;
 const BACKEND: usize = 30;
 /// An endpoint with its own SNI and identities.
 const MTLS_ENDPOINT: usize = 8;
-/// This many shared endpoints cost one unit for each cluster, because only a response has a copy of them.
+/// This many shared endpoints cost one unit for each cluster, because only a response has a copy of
+/// them.
 const SHARED_ENDPOINTS: usize = 4;
 
-/// The listeners of a Sidecar with a wildcard for all namespaces. The real size depends on other namespaces, so the cost is fixed.
+/// The listeners of a Sidecar with a wildcard for all namespaces. The real size depends on other
+/// namespaces, so the cost is fixed.
 const WIDE_LISTENERS: usize = 4_000;
 /// The listeners of another Sidecar with hosts.
 const NARROW_LISTENERS: usize = 200;
@@ -43,6 +46,7 @@ pub(super) fn service_sizes(mesh: &MeshObjects, imports: &Imports) -> ServiceSiz
             .iter()
             .map(move |port| (Domain::Cluster, id, port.endpoints.len()))
     });
+
     let imported = imports.iter().map(|(id, import)| {
         (
             Domain::Clusterset,
@@ -50,11 +54,14 @@ pub(super) fn service_sizes(mesh: &MeshObjects, imports: &Imports) -> ServiceSiz
             import.port.endpoints().count(),
         )
     });
+
     let mut sizes = ServiceSizes::new();
     for (domain, id, endpoints) in local.chain(imported) {
         let (ports, most) = sizes.entry((domain, id.clone())).or_default();
-        (*ports, *most) = (*ports + 1, endpoints.next_power_of_two().max(*most));
+        *ports += 1;
+        *most = endpoints.next_power_of_two().max(*most);
     }
+
     // The routes for an ExternalName Service apply only to the ports that it lists.
     let aliases = mesh
         .services
@@ -91,7 +98,8 @@ pub(super) fn multiplies(rule: &DestinationRule) -> bool {
     !rule.subsets.is_empty() || requires_mtls(rule)
 }
 
-/// Each sidecar gets a filter chain for the timeouts of a rule. Pods with timeouts of their own also need their own listeners.
+/// Each sidecar gets a filter chain for the timeouts of a rule. Pods with timeouts of their own
+/// also need their own listeners.
 fn tcp_timeouts(rule: &DestinationRule, settings: &MeshSettings) -> usize {
     if rule.tcp_timeouts(settings.semantics) == TcpTimeouts::default() {
         return 0;
@@ -108,9 +116,11 @@ pub(super) fn sidecar(sidecar: &Sidecar) -> usize {
     let Some(hosts) = &sidecar.hosts else {
         return 0;
     };
+
     let is_wide = |host: &EgressHost| {
         host.namespace == EgressNamespace::Any && host.host.as_str().starts_with('*')
     };
+
     let listeners = if hosts.iter().any(is_wide) {
         WIDE_LISTENERS
     } else {
@@ -139,20 +149,23 @@ impl EntrySize<'_> {
                 .hosts
                 .iter()
                 .flat_map(|host| root_rules.usable(host.as_str(), &owner));
+
             costs
                 .extend(rules.map(|it| {
                     self.backends(1, 1 + it.rule.subsets.len(), requires_mtls(&it.rule))
                 }));
         }
+
         sum(costs)
     }
 
-    /// Each port of each host is a backend, and a cluster under its name and under each single address. The hosts share the endpoints,
-    /// unless mTLS puts the host into their SNI.
+    /// Each port of each host is a backend, and a cluster under its name and under each single
+    /// address. The hosts share the endpoints, unless mTLS puts the host into their SNI.
     fn backends(self, hosts: usize, subsets: usize, requires_mtls: bool) -> usize {
         let Self {
             entry, endpoints, ..
         } = self;
+
         let has_mtls =
             requires_mtls || (entry.is_internal && entry.resolution == Resolution::Static);
         let of_endpoints = if has_mtls {
@@ -160,6 +173,7 @@ impl EntrySize<'_> {
         } else {
             endpoints / SHARED_ENDPOINTS
         };
+
         let cluster =
             BACKEND + of_endpoints + entry.names.len() + entry.addresses.len() / SHARED_ENDPOINTS;
         let clusters = product([hosts, subsets + entry.single_addresses().count(), cluster]);
@@ -178,7 +192,8 @@ pub(super) struct Targets<'a> {
     objects: &'a LocalObjects,
     settings: &'a MeshSettings,
     services: &'a ServiceSizes,
-    /// The ServiceEntries, by each name and wildcard that applies to some of their hosts, with the number of these hosts.
+    /// The ServiceEntries, by each name and wildcard that applies to some of their hosts, with the
+    /// number of these hosts.
     external: BTreeMap<String, Vec<(EntrySize<'a>, usize)>>,
     gateway_hosts: GatewayHosts<'a>,
     covered: CoveredServices,
@@ -199,14 +214,17 @@ impl<'a> Targets<'a> {
                 entry,
                 endpoints: endpoints.get(key).copied().unwrap_or_default(),
             };
+
             let mut names: BTreeMap<String, usize> = BTreeMap::new();
             for name in entry.hosts.iter().flat_map(|host| host.covering()) {
                 *names.entry(name.to_string()).or_default() += 1;
             }
+
             for (name, hosts) in names {
                 external.entry(name).or_default().push((size, hosts));
             }
         }
+
         Self {
             counts_foreign: false,
             objects,
@@ -247,19 +265,22 @@ impl<'a> Targets<'a> {
             })
     }
 
-    /// Each subset of each port is a backend, for each namespace in `exportTo`. A Service has one backend for each port anyway.
+    /// Each subset of each port is a backend, for each namespace in `exportTo`. A Service has one
+    /// backend for each port anyway.
     pub(super) fn destination_rule(&self, key: &ObjectKey, rule: &DestinationRule) -> usize {
-        let exports = if self.settings.semantics.is_istio() {
+        let exports = if self.settings.semantics.destinations().depends_on_client {
             rule.clients.listed().count()
         } else {
             0
         };
+
         let copies = product([1 + rule.subsets.len(), exports.max(1)]);
         let policy = rule
             .policies()
             .map(|policy| size(serde_json::to_vec(policy)))
             .max()
             .unwrap_or_default();
+
         let (name, services): (_, Vec<_>) = match &rule.host {
             RuleHost::Service(service) => (
                 service.external_id().map(|id| Domain::External.host(&id)),
@@ -272,12 +293,14 @@ impl<'a> Targets<'a> {
                     self.counts(id.namespace.as_str(), &key.namespace)
                         && domain.host(id).ends_with(suffix)
                 });
+
                 (
                     Some(host.to_string()),
                     below.map(|(_, size)| *size).collect(),
                 )
             }
         };
+
         // An endpoint of another cluster can get a copy of the names.
         let has_names = rule
             .policies()
@@ -287,22 +310,27 @@ impl<'a> Targets<'a> {
             product([ports, copies - 1, BACKEND + policy + endpoint * endpoints])
         });
         let name = name.unwrap_or_default();
+
         let of_entries = self.entries(&name, &key.namespace).map(|(size, hosts)| {
             let backends = size.backends(hosts, 1 + rule.subsets.len(), requires_mtls(rule));
             let policies = product([hosts, size.entry.ports.len(), copies, policy]);
+
             // The ServiceEntry has paid for the backends that a rule for all clients changes.
             let is_for_all =
                 rule.selector.is_empty() && exports == 0 && size.key.namespace == key.namespace;
+
             let paid = if is_for_all {
                 size.backends(hosts, 1, false)
             } else {
                 0
             };
+
             sum([
                 product([backends, exports.max(1)]).saturating_sub(paid),
                 policies,
             ])
         });
+
         sum(of_services
             .chain(of_entries)
             .chain([tcp_timeouts(rule, self.settings)]))

@@ -11,7 +11,8 @@ use agent_policy::{
 
 use crate::analysis::{includes_path, includes_text};
 
-/// Maximum number of conditions that a resource gets from its delegates in one namespace. Those of both are multiplied.
+/// Maximum number of conditions that a resource gets from its delegates in one namespace. Those of
+/// both are multiplied.
 const MAX_MATCHES: usize = 5_000;
 
 /// The rules of a resource, with those of its delegates.
@@ -23,10 +24,12 @@ pub(crate) fn with_delegates<'a>(
     if service.delegations.is_empty() {
         return Cow::Borrowed(&service.routes);
     }
+
     let own = service.positions.iter().zip(&service.routes.rules);
     let mut rules: Vec<(usize, HttpRule)> = own
         .map(|(position, rule)| (*position, rule.clone()))
         .collect();
+
     for (delegation, delegate) in service.delegations.iter().zip(delegates(key, service, all)) {
         let of_delegate = delegate
             .into_iter()
@@ -34,6 +37,7 @@ pub(crate) fn with_delegates<'a>(
         let combined = of_delegate.filter_map(|rule| combine_rules(&delegation.rule, rule));
         rules.extend(combined.map(|rule| (delegation.position, rule)));
     }
+
     rules.sort_by_key(|(position, _)| *position);
     Cow::Owned(HttpRoutes {
         rules: rules.into_iter().map(|(_, rule)| rule).collect(),
@@ -57,16 +61,19 @@ pub(crate) fn delegates<'a>(
                 "there is no valid VirtualService {to}; create it or correct the name"
             ));
         };
+
         if !delegate.is_delegate() {
             return Err(format!(
                 "VirtualService {to} has hosts, so that others cannot delegate to it: remove them"
             ));
         }
+
         if !delegate.delegations.is_empty() {
             return Err(format!(
                 "VirtualService {to} delegates too, which needs hosts: name its delegates here"
             ));
         }
+
         if let Clients::In(namespaces) = &delegate.routes.clients
             && !namespaces
                 .iter()
@@ -77,6 +84,7 @@ pub(crate) fn delegates<'a>(
                 key.namespace
             ));
         }
+
         let count = |rule: &HttpRule| rule.matches.len().max(1);
         let added = count(rule) * delegate.routes.rules.iter().map(count).sum::<usize>();
         let matches = by_namespace.entry(Arc::clone(&to.namespace)).or_default();
@@ -86,13 +94,16 @@ pub(crate) fn delegates<'a>(
                 to.namespace
             ));
         }
+
         *matches += added;
         Ok(&**delegate)
     };
+
     service.delegations.iter().map(find).collect()
 }
 
-/// A rule of a delegate, for the requests of the rule that delegates. `None` if its conditions contradict that rule.
+/// A rule of a delegate, for the requests of the rule that delegates. `None` if its conditions
+/// contradict that rule.
 fn combine_rules(root: &HttpRule, rule: &HttpRule) -> Option<HttpRule> {
     let matches = match (root.matches.as_slice(), rule.matches.as_slice()) {
         ([], matches) | (matches, []) => matches.to_vec(),
@@ -102,8 +113,13 @@ fn combine_rules(root: &HttpRule, rule: &HttpRule) -> Option<HttpRule> {
                     .iter()
                     .filter_map(|root| combine_matches(root, one))
                     .collect();
-                (!combined.is_empty()).then_some(combined)
+                if combined.is_empty() {
+                    return None;
+                }
+
+                Some(combined)
             };
+
             matches
                 .iter()
                 .map(combine)
@@ -111,17 +127,20 @@ fn combine_rules(root: &HttpRule, rule: &HttpRule) -> Option<HttpRule> {
                 .concat()
         }
     };
+
     let action = match (&root.action, &rule.action) {
         (Action::Forward(defaults), Action::Forward(forward)) => {
             Action::Forward(Box::new(with_defaults(forward, defaults)))
         }
         (_, action) => action.clone(),
     };
+
     let names: Vec<&str> = [&root.name, &rule.name]
         .into_iter()
         .flatten()
         .map(String::as_str)
         .collect();
+
     Some(HttpRule {
         name: (!names.is_empty()).then(|| names.join("-")),
         matches,
@@ -151,7 +170,11 @@ fn combine_matches(root: &HttpMatch, one: &HttpMatch) -> Option<HttpMatch> {
             .iter()
             .all(|(name, value)| is_same(Some(value), one.client_labels.get(name)));
     let path = if one.path.is_some() { one } else { root };
-    is_allowed.then(|| HttpMatch {
+    if !is_allowed {
+        return None;
+    }
+
+    Some(HttpMatch {
         path: path.path.clone(),
         ignore_path_case: path.ignore_path_case,
         scheme: one.scheme.clone().or_else(|| root.scheme.clone()),
@@ -175,20 +198,27 @@ fn combine_matches(root: &HttpMatch, one: &HttpMatch) -> Option<HttpMatch> {
 
 /// The settings of the delegate. Those that it does not have come from the rule that delegates.
 fn with_defaults(forward: &Forward, defaults: &Forward) -> Forward {
-    let (mut merged, defaults) = (forward.clone(), defaults.clone());
+    let mut merged = forward.clone();
+    let defaults = defaults.clone();
     if merged.path.is_none() && merged.host.is_none() {
-        (merged.path, merged.host) = (defaults.path, defaults.host);
+        merged.path = defaults.path;
+        merged.host = defaults.host;
     }
+
     let no_changes = HeaderChanges::default();
     if merged.request == no_changes && merged.response == no_changes {
-        (merged.request, merged.response) = (defaults.request, defaults.response);
+        merged.request = defaults.request;
+        merged.response = defaults.response;
     }
+
     if merged.fault == agent_policy::Fault::default() {
         merged.fault = defaults.fault;
     }
+
     if merged.mirrors.is_empty() {
         merged.mirrors = defaults.mirrors;
     }
+
     Forward {
         timeout: merged.timeout.or(defaults.timeout),
         retries: merged.retries.or(defaults.retries),

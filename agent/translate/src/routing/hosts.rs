@@ -31,7 +31,8 @@ pub(crate) struct RouteHosts {
     pub(super) implied: BTreeMap<ObjectKey, ImpliedHosts>,
 }
 
-/// The hosts of a VirtualService that are no Services. In Istio, its HTTP routes apply to them even without a ServiceEntry.
+/// The hosts of a VirtualService that are no Services. In Istio, its HTTP routes apply to them even
+/// without a ServiceEntry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ImpliedHosts {
     pub(super) hosts: Vec<ServiceRef>,
@@ -52,11 +53,13 @@ impl RouteHosts {
             .filter(|(_, service)| !service.ports.is_empty());
         let local = with_tcp.map(|(id, _)| (Domain::Cluster, id));
         let imported = imports.keys().map(|id| (Domain::Clusterset, &id.service));
-        let implied = if semantics.is_istio() {
+
+        let implied = if semantics.routes().implies_external_hosts {
             implied_hosts(objects, mesh, imports)
         } else {
             BTreeMap::new()
         };
+
         Self {
             covered: covered_services(objects, local.chain(imported)),
             aliases: Aliases::new(mesh, imports),
@@ -74,12 +77,14 @@ pub(super) fn covered_services<'a>(
         .virtual_services
         .values()
         .flat_map(|service| &service.routes.parents);
+
     let mut covered: CoveredServices = parents
         .filter_map(|parent| Some((parent.service.service_wildcard()?, BTreeSet::new())))
         .collect();
     if covered.is_empty() {
         return covered;
     }
+
     for (domain, id) in services {
         let Ok(host) = Hostname::try_from(domain.host(id)) else {
             continue;
@@ -90,6 +95,7 @@ pub(super) fn covered_services<'a>(
             }
         }
     }
+
     covered
 }
 
@@ -108,6 +114,7 @@ fn implied_hosts(
             .chain(mesh.namespaces.keys())
             .collect::<BTreeSet<&Namespace>>()
     });
+
     let is_external =
         |key: &ObjectKey, service: &VirtualService, host: &ServiceRef| match host.domain {
             Some(domain) => domain == Domain::External && host.service_wildcard().is_none(),
@@ -118,6 +125,7 @@ fn implied_hosts(
                     && service.destinations().all(|to| to.service.id != host.id)
             }
         };
+
     let implied = objects
         .virtual_services
         .iter()
@@ -130,12 +138,14 @@ fn implied_hosts(
             if hosts.is_empty() {
                 return None;
             }
+
             let local = all().filter(|host| matches!(host.domain, None | Some(Domain::Cluster)));
             let ports = local
                 .filter_map(|host| mesh.services.get(&host.id))
                 .flat_map(|service| &service.ports);
             let http =
                 ports.filter(|port| matches!(port.app, AppProtocol::Http | AppProtocol::Http2));
+
             let ports = http
                 .map(|port| port.port)
                 .take(MAX_IMPLIED_PORTS)
@@ -143,5 +153,6 @@ fn implied_hosts(
                 .collect();
             Some((key.clone(), ImpliedHosts { hosts, ports }))
         });
+
     implied.collect()
 }

@@ -1,4 +1,5 @@
-//! Limits the [cost](super::cost) of the resources of each namespace. Older resources come first, so a new one displaces none.
+//! Limits the [cost](super::cost) of the resources of each namespace. Older resources come first,
+//! so a new one displaces none.
 
 mod charges;
 #[cfg(test)]
@@ -32,7 +33,8 @@ pub(crate) const NAMESPACE_QUOTA: usize = 1_000_000;
 pub(super) struct Quota(BTreeMap<Arc<str>, usize>);
 
 impl Quota {
-    /// Takes the cost of a resource from its namespace. `factors` names the lists that multiply each other.
+    /// Takes the cost of a resource from its namespace. `factors` names the lists that multiply
+    /// each other.
     pub(super) fn charge(
         &mut self,
         (kind, key): (&'static Resource, &ObjectKey),
@@ -47,6 +49,7 @@ impl Quota {
             *remaining = rest;
             return None;
         }
+
         Some(AnalysisFinding {
             kind,
             key: key.clone(),
@@ -69,7 +72,8 @@ type CostInput = (LocalObjects, ServiceSizes, BTreeMap<ObjectKey, usize>);
 pub(crate) struct Admission(Memo<CostInput, Vec<(AnalysisFinding, Remedy)>>);
 
 impl Admission {
-    /// The objects without what their namespaces may not do and with the targets of aliases, and what was removed.
+    /// The objects without what their namespaces may not do and with the targets of aliases, and
+    /// what was removed.
     pub(crate) fn admit<'a>(
         &mut self,
         objects: &'a LocalObjects,
@@ -82,10 +86,12 @@ impl Admission {
             endpoints,
             mut findings,
         } = admit_entries(objects, mesh, imports, settings);
+
         let mut objects = Cow::Borrowed(objects);
         if entries != objects.service_entries {
             objects.to_mut().service_entries = entries;
         }
+
         Aliases::new(mesh, imports).resolve(&mut objects, settings);
         let resources = LocalObjects {
             gateways: objects.gateways.clone(),
@@ -94,6 +100,7 @@ impl Admission {
             udp_routes: objects.udp_routes.clone(),
             ..routing_resources(&objects)
         };
+
         let input = (resources, service_sizes(mesh, imports), endpoints);
         let rejected = self.0.get(input, |(objects, services, endpoints)| {
             let sidecars = sidecars_over_quota(objects, settings).into_iter();
@@ -102,10 +109,12 @@ impl Admission {
                 .chain(over_quota(objects, &targets, &settings.root))
                 .collect()
         });
+
         for (finding, remedy) in rejected.iter() {
             remedy.apply(objects.to_mut(), finding.kind, &finding.key);
             findings.push(finding.clone());
         }
+
         (objects, findings)
     }
 }
@@ -121,7 +130,11 @@ fn sidecars_over_quota(
         .filter(|(key, _)| !settings.root.contains(&key.namespace))
         .collect();
     sidecars.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
-    let (mut quota, mut paid, mut findings) = (Quota::default(), BTreeSet::new(), Vec::new());
+
+    let mut quota = Quota::default();
+    let mut paid = BTreeSet::new();
+    let mut findings = Vec::new();
+
     for (key, sidecar) in sidecars {
         let list = (&key.namespace, &sidecar.hosts, &sidecar.excluded);
         if !paid.contains(&list) {
@@ -134,5 +147,6 @@ fn sidecars_over_quota(
             }
         }
     }
+
     findings
 }

@@ -20,7 +20,8 @@ pub(crate) struct Attached<'a> {
     /// `None`: all.
     pub(crate) ports: Option<BTreeSet<NonZeroU16>>,
     pub(crate) streams: Vec<StreamRule>,
-    /// The length of the wildcard by which it names the service. The smallest value is the most specific.
+    /// The length of the wildcard by which it names the service. The smallest value is the most
+    /// specific.
     pub(crate) wildcard: Option<Reverse<usize>>,
 }
 
@@ -50,8 +51,10 @@ impl<'a> Attached<'a> {
                 })
             },
         );
+
         let streams = tls.chain(service.tcp.iter().map(|rule| (None, rule.clone())));
         let source = Source::new(RouteKind::VirtualService.as_str(), key);
+
         let streams = streams.map(|(sni, rule)| {
             let clients = Clients::All.within(rule.client.namespace.as_ref());
             StreamRule {
@@ -61,7 +64,10 @@ impl<'a> Attached<'a> {
                 rule,
             }
         });
-        let (kind, routes) = (RouteKind::VirtualService, routes.into());
+
+        let kind = RouteKind::VirtualService;
+        let routes = routes.into();
+
         Self {
             key,
             kind,
@@ -81,11 +87,12 @@ impl<'a> Attached<'a> {
         self.key.namespace.parse().into_iter().collect()
     }
 
-    /// Other resources cannot redirect the requests of other namespaces, except with Istio's semantics.
+    /// Other resources cannot redirect the requests of other namespaces, except with Istio's
+    /// semantics.
     fn clients(&self, owner: &str, settings: &MeshSettings) -> Clients {
         match (self.kind, self.is_trusted(owner, settings)) {
             (RouteKind::VirtualService, is_trusted)
-                if is_trusted || settings.semantics.is_istio() =>
+                if is_trusted || settings.semantics.routes().redirects_other_namespaces =>
             {
                 self.routes.clients.clone()
             }
@@ -101,7 +108,9 @@ pub(crate) fn http(
     owner: &str,
     settings: &MeshSettings,
 ) -> Vec<ServiceRoutes> {
-    let (mut claimed, mut has_default) = (BTreeSet::new(), false);
+    let mut claimed = BTreeSet::new();
+    let mut has_default = false;
+
     // A resource for all clients hides those with a less specific host.
     let for_all = resources
         .iter()
@@ -111,27 +120,33 @@ pub(crate) fn http(
         !resource.routes.rules.is_empty()
             && most_specific.is_none_or(|limit| resource.wildcard <= limit)
     };
+
     let scoped = by_precedence(resources)
         .filter(applies)
         .filter_map(|resource| {
             let mut clients = resource.clients(owner, settings);
-            let is_exclusive =
-                resource.kind == RouteKind::VirtualService && settings.semantics.is_istio();
-            // In Istio, a sidecar follows one VirtualService for each host, and prefers that of its namespace.
+            let is_exclusive = resource.kind == RouteKind::VirtualService
+                && settings.semantics.routes().follows_one_virtual_service;
+
+            // In Istio, a sidecar follows one VirtualService for each host, and prefers that of its
+            // namespace.
             if is_exclusive {
                 let mut namespaces = if let Clients::In(listed) = &clients {
                     listed.clone()
                 } else {
                     resource.namespace()
                 };
+
                 namespaces.retain(|namespace| claimed.insert(namespace.clone()));
                 if clients != Clients::All || std::mem::replace(&mut has_default, true) {
                     clients =
                         Clients::In(Some(namespaces).filter(|namespaces| !namespaces.is_empty())?);
                 }
             }
+
             Some(ServiceRoutes {
-                // In the Gateway API, the routes in the namespace of a client replace those of the service.
+                // In the Gateway API, the routes in the namespace of a client replace those of the
+                // service.
                 replaces_others: (is_exclusive || resource.kind != RouteKind::VirtualService)
                     && clients != Clients::All,
                 clients,
@@ -139,6 +154,7 @@ pub(crate) fn http(
                 ..ServiceRoutes::new(resource.kind, resource.key, Arc::clone(&resource.routes))
             })
         });
+
     scoped.collect()
 }
 
@@ -159,23 +175,27 @@ pub(crate) fn streams(
             }
         })
     });
+
     scoped.collect()
 }
 
-/// The same for a Service. With the semantics of Isthmus, only its own namespace and root namespaces can have them.
+/// The same for a Service. With the semantics of Isthmus, only its own namespace and root
+/// namespaces can have them.
 pub(crate) fn service_streams(
     resources: &[Attached<'_>],
     owner: &str,
     settings: &MeshSettings,
 ) -> Vec<StreamRule> {
-    if settings.semantics.is_istio() {
+    if settings.semantics.routes().redirects_other_namespaces {
         return streams(resources, owner, settings);
     }
+
     let mut trusted: Vec<_> = resources
         .iter()
         .filter(|resource| resource.is_trusted(owner, settings))
         .collect();
     trusted.sort_by_key(|resource| (resource.wildcard, &resource.routes.created, resource.key));
+
     trusted
         .into_iter()
         .flat_map(|resource| resource.streams.clone())
@@ -193,5 +213,6 @@ fn by_precedence<'r, 'a>(resources: &'r [Attached<'a>]) -> impl Iterator<Item = 
             resource.key,
         )
     });
+
     sorted.into_iter()
 }

@@ -24,6 +24,7 @@ pub(crate) fn entries(objects: &LocalObjects) -> Entries<'_> {
     let mut entries = Entries::new();
     let mut resources: Vec<_> = objects.service_entries.iter().collect();
     resources.sort_by_key(|(key, entry)| (&entry.created, *key));
+
     for (key, entry) in resources {
         for host in &entry.hosts {
             if let Some(id) = host.id() {
@@ -31,6 +32,7 @@ pub(crate) fn entries(objects: &LocalObjects) -> Entries<'_> {
             }
         }
     }
+
     entries
 }
 
@@ -52,7 +54,9 @@ pub(crate) fn hosts(
             by_host.entry(id).or_default().push(resource.clone());
         }
     }
+
     let by_entry = routes_of_entries(objects);
+
     let workloads: BTreeMap<_, Arc<[_]>> = objects
         .service_entries
         .iter()
@@ -63,20 +67,23 @@ pub(crate) fn hosts(
             (key, workloads.into_iter().cloned().collect())
         })
         .collect();
+
     let host = |kind, &(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
         let is_local = settings.is_local_entry(&key.namespace);
-        let mut names = host
-            .covering()
-            .filter(|name| name == host || settings.semantics.is_istio());
+        let mut names = host.covering().filter(|name| {
+            name == host || settings.semantics.routes().wildcards_cover_service_entries
+        });
         let resources = names
             .find_map(|name| by_host.get(&name.id()?))
             .into_iter()
             .chain(by_entry.get(key));
+
         // The routes of other namespaces apply only to clients that do not get a local entry.
         let resources = resources
             .flatten()
             .filter(|resource| !is_local || resource.is_trusted(&key.namespace, settings));
         let resources: Vec<_> = resources.cloned().collect();
+
         Some(Arc::new(ExternalHost {
             source: Source::new(kind, key),
             host: host.clone(),
@@ -92,6 +99,7 @@ pub(crate) fn hosts(
             streams: scope::streams(&resources, &key.namespace, settings),
         }))
     };
+
     let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
         .into_iter()
         .map(|(id, entries)| {
@@ -104,6 +112,7 @@ pub(crate) fn hosts(
             )
         })
         .collect();
+
     for resource in virtual_services
         .iter()
         .filter(|resource| !resource.routes.rules.is_empty())
@@ -111,6 +120,7 @@ pub(crate) fn hosts(
         let Some(implied) = route_hosts.implied.get(resource.key) else {
             continue;
         };
+
         for (id, name, entry) in implied_entries(implied, &resource.routes.clients) {
             hosts.entry(id).or_insert_with(|| {
                 host(resource.kind.as_str(), &(resource.key, &name, &entry))
@@ -119,6 +129,7 @@ pub(crate) fn hosts(
             });
         }
     }
+
     hosts
 }
 
@@ -136,6 +147,7 @@ fn implied_entries(
             app: AppProtocol::Http,
             tls: false,
         });
+
         let entry = ServiceEntry {
             hosts: vec![host.clone()],
             ports: ports.collect(),
@@ -158,9 +170,11 @@ fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached
         .grpc_routes
         .iter()
         .map(|(key, it)| (RouteKind::Grpc, key, &it.routes, &it.service_entries));
+
     for (kind, key, routes, parents) in http.chain(grpc) {
         for parent in parents {
-            let (routes, ports) = (routes.clone().into(), parent.port.map(|port| [port].into()));
+            let routes = routes.clone().into();
+            let ports = parent.port.map(|port| [port].into());
             all.entry(entry_key(key, parent))
                 .or_default()
                 .push(Attached {
@@ -173,10 +187,12 @@ fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached
                 });
         }
     }
+
     let tls = objects
         .tls_routes
         .iter()
         .map(|(key, route)| ("TLSRoute", key, &route.0));
+
     for (kind, key, route) in tls.chain(
         objects
             .tcp_routes
@@ -189,6 +205,7 @@ fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached
                 .push(stream_route(kind, key, route, parent));
         }
     }
+
     all
 }
 
@@ -215,17 +232,20 @@ fn stream_route<'a>(
         .iter()
         .filter_map(|(to, weight)| Some((to.clone()?, *weight)))
         .collect();
+
     let rule = TcpRule {
         ports: parent.port.into_iter().collect(),
         to,
         client: ClientMatch::default(),
     };
+
     let names = route
         .hostnames
         .iter()
         .cloned()
         .map(Some)
         .chain(route.hostnames.is_empty().then_some(None));
+
     let streams = names
         .map(|sni| StreamRule {
             source: Source::new(kind, key),
@@ -234,7 +254,11 @@ fn stream_route<'a>(
             rule: rule.clone(),
         })
         .collect();
-    let (parents, rules, created) = (Vec::new(), Vec::new(), route.created.clone());
+
+    let parents = Vec::new();
+    let rules = Vec::new();
+    let created = route.created.clone();
+
     let routes = HttpRoutes {
         parents,
         clients: Clients::All,
@@ -243,6 +267,7 @@ fn stream_route<'a>(
         created,
     }
     .into();
+
     Attached {
         key,
         kind: RouteKind::Http,
@@ -260,8 +285,10 @@ pub(crate) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidec
         semantics: settings.semantics,
         ..Sidecars::default()
     };
+
     let mut resources: Vec<_> = objects.sidecars.iter().collect();
     resources.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
+
     for (key, sidecar) in resources {
         if let Ok(namespace) = key.namespace.parse() {
             sidecars
@@ -271,10 +298,12 @@ pub(crate) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidec
                 .push((Source::new("Sidecar", key), sidecar.as_ref().clone()));
         }
     }
+
     sidecars
 }
 
-/// The id of an external service, in requests to the agent. `None` if it is not a complete DNS name. A name with one label ends with a dot.
+/// The id of an external service, in requests to the agent. `None` if it is not a complete DNS
+/// name. A name with one label ends with a dot.
 pub fn host_id(host: &str) -> Option<ServiceId> {
     if !host.contains('.') {
         return None;

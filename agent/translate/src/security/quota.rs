@@ -1,4 +1,5 @@
-//! Limits the copies of the security policies of a namespace. The workloads that cost most deny all clients if not all fit.
+//! Limits the copies of the security policies of a namespace. The workloads that cost most deny all
+//! clients if not all fit.
 
 #[cfg(test)]
 mod tests;
@@ -19,10 +20,12 @@ use crate::analysis::AnalysisFinding;
 use crate::routing::cost::{product, size, sum};
 use crate::routing::quota::NAMESPACE_QUOTA;
 
-/// Each distinct set has this many copies: the rules for HTTP and for TCP, before and after encoding.
+/// Each distinct set has this many copies: the rules for HTTP and for TCP, before and after
+/// encoding.
 const COPIES_PER_SET: usize = 4;
 
-/// The classes of one namespace, each with its number of ambient pods. Each of these pods has one more copy.
+/// The classes of one namespace, each with its number of ambient pods. Each of these pods has one
+/// more copy.
 pub(super) type Classes = BTreeMap<WorkloadClass, usize>;
 
 /// The policies of the classes of one namespace.
@@ -33,7 +36,8 @@ pub(super) struct Admitted {
     pub(super) findings: Vec<AnalysisFinding>,
 }
 
-/// Selects the policies of each class, as long as they fit. `known` has the sets of earlier classes with the same policies.
+/// Selects the policies of each class, as long as they fit. `known` has the sets of earlier classes
+/// with the same policies.
 pub(super) fn admit(
     all: &SecurityPolicies,
     namespace: &Namespace,
@@ -45,6 +49,7 @@ pub(super) fn admit(
         Some(set) if *set != PolicySet::OverQuota => set,
         _ => Arc::new(all.policy_set(namespace, class.target().1)),
     };
+
     // Envoys get these before their pod or Gateway is known.
     let unknown = [
         WorkloadClass::Pods(namespace.clone(), None),
@@ -54,6 +59,7 @@ pub(super) fn admit(
         .iter()
         .chain(unknown.iter().map(|class| (class, &0)))
         .collect();
+
     let admitted = admit_in_order(&order, &sizes, select);
     if admitted
         .sets
@@ -62,21 +68,25 @@ pub(super) fn admit(
     {
         return admitted;
     }
+
     order.sort_by_cached_key(|(class, pods)| {
         product([COPIES_PER_SET + **pods, sum(sizes.totals(&select(class)))])
     });
     admit_in_order(&order, &sizes, select)
 }
 
-/// The policies of other clusters have their own quota, so that they affect only the endpoints of exports.
+/// The policies of other clusters have their own quota, so that they affect only the endpoints of
+/// exports.
 fn admit_in_order(
     classes: &[(&WorkloadClass, &usize)],
     sizes: &Sizes,
     select: impl Fn(&WorkloadClass) -> Arc<PolicySet>,
 ) -> Admitted {
     let mut distinct: BTreeMap<Arc<PolicySet>, Arc<PolicySet>> = BTreeMap::new();
-    let (mut admitted, mut local_rest, mut shared_rest) =
-        (Admitted::default(), NAMESPACE_QUOTA, NAMESPACE_QUOTA);
+    let mut admitted = Admitted::default();
+    let mut local_rest = NAMESPACE_QUOTA;
+    let mut shared_rest = NAMESPACE_QUOTA;
+
     for &(class, ambient_pods) in classes {
         let mut set = select(class);
         let copies = ambient_pods
@@ -85,9 +95,12 @@ fn admit_in_order(
             } else {
                 COPIES_PER_SET
             };
+
         let [local, shared] = sizes.totals(&set).map(|size| product([copies, size]));
+
         if local <= local_rest && shared <= shared_rest {
-            (local_rest, shared_rest) = (local_rest - local, shared_rest - shared);
+            local_rest -= local;
+            shared_rest -= shared;
         } else {
             if local > local_rest {
                 let largest = sizes.largest(&set).map(finding);
@@ -97,11 +110,13 @@ fn admit_in_order(
             }
             set = Arc::new(PolicySet::OverQuota);
         }
+
         admitted.sets.insert(
             class.clone(),
             Arc::clone(distinct.entry(Arc::clone(&set)).or_insert(set)),
         );
     }
+
     admitted
 }
 
@@ -124,7 +139,8 @@ fn finding((kind, (namespace, name)): LocalPolicy<'_>) -> AnalysisFinding {
     }
 }
 
-/// The size of each policy of one namespace, in the order of the fields of [`SelectedPolicies`]. Those of root namespaces are free.
+/// The size of each policy of one namespace, in the order of the fields of [`SelectedPolicies`].
+/// Those of root namespaces are free.
 struct Sizes([BTreeMap<PolicyKey, usize>; 4]);
 
 impl Sizes {
@@ -168,6 +184,7 @@ impl Sizes {
         let PolicySet::Selected(selected) = set else {
             return [0; 2];
         };
+
         let total = |is_local| {
             sum(self
                 .of(selected)
@@ -181,6 +198,7 @@ impl Sizes {
         let PolicySet::Selected(selected) = set else {
             return None;
         };
+
         let local = self
             .of(selected)
             .filter_map(|(size, policy)| Some((size, policy?)));
@@ -200,6 +218,7 @@ impl Sizes {
             (&selected.tokens, Some(&RequestAuthentication::RESOURCE)),
             (&selected.limits, Some(&RateLimitPolicy::RESOURCE)),
         ];
+
         tables
             .into_iter()
             .zip(&self.0)

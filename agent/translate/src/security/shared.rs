@@ -1,7 +1,8 @@
 //! AuthorizationPolicies that hold in all clusters (label `isthmus.dev/share: clusterset`).
 //!
-//! A cluster publishes them with its exports, so that they can only affect services that it exports itself. The other clusters apply
-//! them to their own pods of these services. They can deny clients there, but never let one in that a local policy denies.
+//! A cluster publishes them with its exports, so that they can only affect services that it exports
+//! itself. The other clusters apply them to their own pods of these services. They can deny clients
+//! there, but never let one in that a local policy denies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -19,7 +20,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::MeshObjects;
 
-/// Adds the shared policies of the cluster to its exports. Dry runs stay local, because only the `spec` is published.
+/// Adds the shared policies of the cluster to its exports. Dry runs stay local, because only the
+/// `spec` is published.
 pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
     let shared = objects
         .authorization_policies
@@ -28,10 +30,12 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
         .filter_map(|(key, policy)| {
             Some((key, policy.selection.labels()?, policy.shared.as_ref()?))
         });
+
     let shared: Vec<_> = shared.collect();
     if shared.is_empty() {
         return;
     }
+
     for (id, own) in view
         .exports
         .iter_mut()
@@ -46,6 +50,7 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
             spec: spec.to_string(),
         };
         let mut policies: Vec<_> = of_service.take(MAX_POLICIES + 1).map(policy).collect();
+
         if policies.len() > MAX_POLICIES
             || policies
                 .iter()
@@ -57,12 +62,14 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
                 name: "shared-policies-exceed-limit".to_owned(),
                 spec,
             }];
+
             let warning = format!(
                 "other clusters that export this service deny all its clients: share at most {MAX_POLICIES} \
                  AuthorizationPolicies of at most {MAX_POLICY_SPEC} bytes each"
             );
             view.warnings.insert(id.clone(), warning);
         }
+
         if !policies.is_empty() {
             let export = Arc::new(Export {
                 policies,
@@ -76,8 +83,8 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
     }
 }
 
-/// The policies of other clusters for the pods of the cluster `own`. Invalid ones deny everything, because it is unknown what
-/// they would deny.
+/// The policies of other clusters for the pods of the cluster `own`. Invalid ones deny everything,
+/// because it is unknown what they would deny.
 pub fn shared_policies(
     view: &FederationView,
     own: &ClusterId,
@@ -91,16 +98,20 @@ pub fn shared_policies(
         .filter(|(id, _)| objects.exports.contains_key(id));
     let exports =
         exported.flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
+
     for (id, export) in
         exports.filter(|(_, export)| !export.policies.is_empty() && export.cluster != *own)
     {
         let Some(Cluster { trust_domain, .. }) = view.clusters.get(&export.cluster) else {
             continue;
         };
+
         let endpoints = endpoint_labels(objects, mesh, id);
+
         for SharedPolicy { name, spec } in &export.policies {
             let policy = decode(id, name, spec, trust_domain).unwrap_or_else(deny_all);
             let selector = policy.selection.labels().cloned().unwrap_or_default();
+
             for (index, selector) in endpoints
                 .iter()
                 .filter_map(|labels| merge(&selector, labels))
@@ -110,11 +121,13 @@ pub fn shared_policies(
                     selection: Selection::Pods(selector),
                     ..policy.clone()
                 };
+
                 let suffix = if index == 0 {
                     String::new()
                 } else {
                     format!(" ({index})")
                 };
+
                 let name = format!("{name} of {} for {}{suffix}", export.cluster, id.name);
                 let of_namespace: &mut BTreeMap<_, _> =
                     policies.entry(id.namespace.as_str().into()).or_default();
@@ -122,11 +135,12 @@ pub fn shared_policies(
             }
         }
     }
+
     policies
 }
 
-/// Selectors for the endpoints of a Service. Without a selector of its own, these are the labels of each pod among its endpoints, and the
-/// label by which east-west gateways know the export.
+/// Selectors for the endpoints of a Service. Without a selector of its own, these are the labels of
+/// each pod among its endpoints, and the label by which east-west gateways know the export.
 fn endpoint_labels(
     objects: &LocalObjects,
     mesh: Option<&MeshObjects>,
@@ -136,6 +150,7 @@ fn endpoint_labels(
     if !selector.is_empty() {
         return [selector.clone()].into();
     }
+
     let mut all = BTreeSet::from([[export_label(id)].into()]);
     if let Some((mesh, service)) = mesh.and_then(|mesh| Some((mesh, mesh.services.get(id)?))) {
         let endpoints = service
@@ -148,6 +163,7 @@ fn endpoint_labels(
         });
         all.extend(pods.map(|pod| pod.labels.as_ref().clone()));
     }
+
     all
 }
 
@@ -176,12 +192,16 @@ fn merge(
     let is_possible = a
         .iter()
         .all(|(key, value)| b.get(key).is_none_or(|other| other == value));
-    is_possible.then(|| {
+    if !is_possible {
+        return None;
+    }
+
+    Some(
         a.iter()
             .chain(b)
             .map(|(key, value)| (key.clone(), value.clone()))
-            .collect()
-    })
+            .collect(),
+    )
 }
 
 fn decode(
@@ -194,13 +214,17 @@ fn decode(
     let object = json!({ "metadata": { "namespace": id.namespace, "name": name }, "spec": spec });
     let document = Document::from_value(&object).ok()?;
     let mut policy: AuthorizationPolicy = agent_objects::decode(&document).ok()?;
+
     // No agent shares such a policy. It would send requests to an authorizer of this cluster.
     if matches!(policy.action, PolicyAction::Custom(_)) {
         return None;
     }
+
     let allows = policy.action == PolicyAction::Allow;
+
     for rule in &mut policy.rules {
         let AuthorizationRule { from, to, when } = rule;
+
         for Condition {
             attribute,
             is_negated,
@@ -216,6 +240,7 @@ fn decode(
             }
         }
     }
+
     Some(policy)
 }
 

@@ -31,11 +31,13 @@ pub(super) fn targets(
             .waypoints
             .insert(name.clone(), path);
     }
+
     if !all.is_empty() {
         let gateways = Arc::new(ingress_gateways(workloads, waypoints));
         all.values_mut()
             .for_each(|targets| targets.gateways = Arc::clone(&gateways));
     }
+
     let with_waypoint: BTreeMap<&ServiceId, &String> = mesh
         .service_waypoints
         .iter()
@@ -44,8 +46,10 @@ pub(super) fn targets(
                 .is_some_and(|it| it.waypoints.contains_key(*name))
         })
         .collect();
+
     let mut ids: BTreeSet<ServiceId> = named_services(&policies.rules).collect();
     ids.extend(named_services(&policies.tokens).chain(with_waypoint.keys().copied().cloned()));
+
     for id in ids {
         let Some(service) = mesh
             .services
@@ -54,20 +58,24 @@ pub(super) fn targets(
         else {
             continue;
         };
+
         let ingress = service
             .waypoint_labels
             .get(INGRESS_LABEL)
             .or_else(|| mesh.namespaces.get(&id.namespace)?.get(INGRESS_LABEL));
+
         let target = TargetService {
             waypoint: with_waypoint.get(&id).copied().cloned(),
             includes_ingress: ingress.is_some_and(|value| value.eq_ignore_ascii_case("true")),
             ..pods_of(&id, service, workloads)
         };
+
         all.entry(id.namespace)
             .or_default()
             .services
             .insert(id.name.to_string(), target);
     }
+
     all
 }
 
@@ -76,6 +84,7 @@ fn named_services<T: Selective>(policies: &ByNamespace<T>) -> impl Iterator<Item
         let names = named
             .values()
             .flat_map(|policy| policy.selection().services());
+
         names.filter_map(move |name| {
             Some(ServiceId {
                 namespace: namespace.parse().ok()?,
@@ -85,7 +94,8 @@ fn named_services<T: Selective>(policies: &ByNamespace<T>) -> impl Iterator<Item
     })
 }
 
-/// The selector also covers a pod that is not an endpoint yet. Without one, the labels of each endpoint stand for it.
+/// The selector also covers a pod that is not an endpoint yet. Without one, the labels of each
+/// endpoint stand for it.
 fn pods_of(id: &ServiceId, service: &MeshService, workloads: &Workloads) -> TargetService {
     let mut target = TargetService::default();
     for port in &service.ports {
@@ -93,6 +103,7 @@ fn pods_of(id: &ServiceId, service: &MeshService, workloads: &Workloads) -> Targ
             target
                 .ports
                 .extend(NonZeroU16::new(endpoint.port()).map(|number| (port.port, number)));
+
             if service.selector.is_empty() {
                 let pod = workloads
                     .at(endpoint.ip())
@@ -103,9 +114,11 @@ fn pods_of(id: &ServiceId, service: &MeshService, workloads: &Workloads) -> Targ
             }
         }
     }
+
     if !service.selector.is_empty() {
         target.selectors.insert(service.selector.clone());
     }
+
     target
 }
 
@@ -118,6 +131,7 @@ fn ingress_gateways(workloads: &Workloads, waypoints: &Waypoints) -> BTreeSet<St
         .iter()
         .filter(|pod| pod.mode == DataPlaneMode::Gateway)
         .map(|pod| pod.id.path());
+
     paths
         .filter(|path| !of_waypoints.contains(path))
         .map(str::to_owned)

@@ -3,7 +3,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-/// Maximum length of a message in characters. It may contain values of the object; the API server allows 32,768.
+/// Maximum length of a message in characters. It may contain values of the object; the API server
+/// allows 32,768.
 const MAX_MESSAGE: usize = 1_000;
 /// The fields that identify an entry of a list.
 const IDENTITY: [&str; 5] = ["type", "name", "parentRef", "ancestorRef", "controllerName"];
@@ -64,13 +65,14 @@ impl Condition {
     }
 }
 
-/// Adds `lastTransitionTime` to all conditions in `status`: that of the same condition in `existing` if its status is the same,
-/// `now` otherwise.
+/// Adds `lastTransitionTime` to all conditions in `status`: that of the same condition in
+/// `existing` if its status is the same, `now` otherwise.
 pub fn with_times(status: Value, existing: &Value, now: &Time) -> Value {
     match status {
         Value::Array(entries) => {
             let is_same =
                 |a: &Value, b: &Value| IDENTITY.iter().all(|field| a.get(field) == b.get(field));
+
             let all = existing.as_array().map(Vec::as_slice).unwrap_or_default();
             let add = |entry: Value| {
                 let existing = all
@@ -79,6 +81,7 @@ pub fn with_times(status: Value, existing: &Value, now: &Time) -> Value {
                     .unwrap_or(&Value::Null);
                 with_times(entry, existing, now)
             };
+
             entries.into_iter().map(add).collect()
         }
         Value::Object(mut fields) => {
@@ -89,12 +92,14 @@ pub fn with_times(status: Value, existing: &Value, now: &Time) -> Value {
                 } else {
                     None
                 };
+
                 fields.insert(
                     "lastTransitionTime".to_owned(),
                     time.cloned().unwrap_or_else(|| json!(now)),
                 );
                 return fields.into();
             }
+
             let null = &Value::Null;
             let add = |(name, value): (String, Value)| {
                 let existing = existing.get(&name).unwrap_or(null);

@@ -26,7 +26,8 @@ impl Rejections {
         Self(rejections.collect())
     }
 
-    /// Adds the condition to the `conditions` of a status or of an entry in one, if the resource is rejected.
+    /// Adds the condition to the `conditions` of a status or of an entry in one, if the resource is
+    /// rejected.
     pub fn add_to(&self, mut status: Value, key: &RouteKey, generation: i64) -> Value {
         if let Some(message) = self.0.get(key)
             && let Some(Value::Array(conditions)) = status.get_mut("conditions")

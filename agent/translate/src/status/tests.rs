@@ -26,6 +26,7 @@ fn route<K: Kind>(spec: &Value, status: &Value) -> Option<RouteObject> {
         json!({ "metadata": { "generation": 3 }, "spec": spec, "status": { "parents": status } });
     let json = object.to_string();
     let document = Document::from_json(key("shop/a"), &json);
+
     RouteObject::read(
         &K::RESOURCE,
         &document,
@@ -33,7 +34,8 @@ fn route<K: Kind>(spec: &Value, status: &Value) -> Option<RouteObject> {
     )
 }
 
-/// The Services `web` with the ports 80 and 81, and `rpc` with port 80 and the GRPCRoute `shop/rpc`.
+/// The Services `web` with the ports 80 and 81, and `rpc` with port 80 and the GRPCRoute
+/// `shop/rpc`.
 fn mesh() -> MeshObjects {
     let port = |port: u16| MeshPort {
         unready: [].into(),
@@ -43,6 +45,7 @@ fn mesh() -> MeshObjects {
         endpoints: BTreeSet::new(),
         zones: Default::default(),
     };
+
     let service = |ports: &[u16]| {
         let ports = ports.iter().copied().map(port).collect();
         Arc::new(MeshService {
@@ -51,11 +54,13 @@ fn mesh() -> MeshObjects {
             ..MeshService::default()
         })
     };
+
     let grpc = route::<GrpcRoute>(
         &json!({ "parentRefs": [parent("rpc", json!(80))] }),
         &json!([]),
     )
     .unwrap();
+
     MeshObjects {
         services: [
             ("shop/web".parse().unwrap(), service(&[80, 81])),
@@ -74,6 +79,7 @@ fn federation() -> Clusterset {
         ImportedPort::new(PortEndpoints::new(AppProtocol::Http, Vec::new())).into(),
     )]
     .into();
+
     Clusterset {
         imports,
         ..clusterset()
@@ -106,10 +112,13 @@ fn conditions_say_what_is_wrong() {
     let unsupported =
         json!([{ "sessionPersistence": {}, "backendRefs": [{ "name": "web", "port": 81 }] }]);
     let bucket = to(json!({ "kind": "Bucket", "name": "web" }));
+
     let mirror = json!([{ "backendRefs": [{ "name": "web", "port": 80 }], "filters": [
         { "type": "RequestMirror", "requestMirror": { "backendRef": { "name": "copy", "port": 80 } } },
     ] }]);
-    let (accepted, resolved) = ("Accepted: ", "ResolvedRefs: ");
+    let accepted = "Accepted: ";
+    let resolved = "ResolvedRefs: ";
+
     for (parent, rules, expected) in [
         (web(), good.clone(), [accepted, resolved]),
         (import(80), to(import(80)), [accepted, resolved]),
@@ -191,6 +200,7 @@ fn conditions_say_what_is_wrong() {
             &json!([]),
         )
         .unwrap();
+
         let entries = entries(&route, &[], NOON);
         assert_eq!(
             (entries.len(), &entries[0]["parentRef"]),
@@ -198,12 +208,14 @@ fn conditions_say_what_is_wrong() {
             "as written"
         );
         assert_eq!(entries[0]["controllerName"], "isthmus.dev/mesh");
+
         let conditions = entries[0]["conditions"].as_array().unwrap();
         let text = |condition: &Value, field: &str| condition[field].as_str().unwrap().to_owned();
         let found = conditions
             .iter()
             .map(|one| text(one, "reason") + ": " + &text(one, "message"));
         assert_eq!(found.collect::<Vec<_>>(), expected, "{parent} {rules}");
+
         for (condition, (kind, expected)) in conditions
             .iter()
             .zip([("Accepted", accepted), ("ResolvedRefs", resolved)])
@@ -213,10 +225,12 @@ fn conditions_say_what_is_wrong() {
             } else {
                 "False"
             };
+
             assert_eq!(
                 (text(condition, "type"), text(condition, "status")),
                 (kind.into(), status.into())
             );
+
             assert_eq!(
                 (
                     &condition["observedGeneration"],
@@ -237,6 +251,7 @@ fn time_changes_only_with_the_status() {
         &[],
         NOON,
     );
+
     let gateway =
         json!({ "parentRef": { "name": "gateway" }, "controllerName": "example.com/gateways" });
     let read = route::<HttpRoute>(&spec(80), &json!([gateway, written[0]])).unwrap();
@@ -246,11 +261,13 @@ fn time_changes_only_with_the_status() {
         written,
         "nothing to write"
     );
+
     let changed = entries(
         &route::<HttpRoute>(&spec(82), &json!(written)).unwrap(),
         &written,
         LATER,
     );
+
     let times = changed[0]["conditions"]
         .as_array()
         .unwrap()
@@ -293,6 +310,7 @@ fn route_that_an_envoy_rejects_gets_a_condition_and_stays_accepted() {
             &[],
             &time("2026-01-01T00:00:00Z"),
         );
+
         let all = entries
             .iter()
             .filter_map(|entry| entry.get("conditions")?.as_array())
@@ -316,9 +334,11 @@ fn route_that_was_never_valid_is_not_accepted_by_the_gateways_of_this_controller
         generation: 1,
         known: json!({}),
     };
+
     Arc::make_mut(&mut translation.ingresses)
         .statuses
         .insert((&Gateway::RESOURCE, key("shop/edge")), planned);
+
     let rule =
         json!({ "matches": [{ "path": { "type": "RegularExpression", "value": "/a{1001}" } }] });
     let spec = json!({ "parentRefs": [{ "name": "edge" }, { "name": "of-another-controller" }], "rules": [rule] });
@@ -327,6 +347,7 @@ fn route_that_was_never_valid_is_not_accepted_by_the_gateways_of_this_controller
     let entries =
         json!(RouteStatuses::new(&translation).entries(&(HTTP, key("shop/a")), &route, &[], &now));
     assert_eq!(entries.pointer("/0/parentRef/name"), Some(&json!("edge")));
+
     assert_eq!(
         entries.pointer("/0/conditions/0/reason"),
         Some(&json!("UnsupportedValue"))

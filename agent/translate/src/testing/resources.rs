@@ -18,6 +18,7 @@ pub(crate) fn objects(resources: &[Value]) -> LocalObjects {
     let (istio, others): (Vec<_>, Vec<_>) = resources
         .iter()
         .partition(|it| it["apiVersion"] == "networking.istio.io/v1");
+
     LocalObjects {
         service_entries: table(&istio),
         destination_rules: table(&istio),
@@ -41,6 +42,7 @@ fn table<K: Kind>(resources: &[&Value]) -> Table<K> {
             Arc::new(K::decode(&document).unwrap()),
         )
     };
+
     resources
         .iter()
         .filter(|resource| resource["kind"] == K::RESOURCE.kind)

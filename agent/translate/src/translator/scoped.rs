@@ -29,8 +29,11 @@ impl Translator {
             contents,
             ..
         } = *context;
-        let (rules, headless) = (routing.destination_rules.clone(), context.headless_pods());
+
+        let rules = routing.destination_rules.clone();
+        let headless = context.headless_pods();
         let services = (mesh.clone(), clusterset.clone());
+
         let local_key = (
             services,
             workloads.clone(),
@@ -39,15 +42,24 @@ impl Translator {
             routing.tcp.clone(),
             headless.clone(),
         );
+
         let last = self.backends.last().cloned().unwrap_or_default();
         let backends = self
             .backends
             .get(local_key.clone(), |_| context.backends(&headless, &last));
-        let external_key = (catalog.clone(), routing.clone(), workloads.clone());
+
+        let external_key = (
+            catalog.clone(),
+            routing.clone(),
+            workloads.clone(),
+            context.revoked.clone(),
+        );
+
         let external = self
             .external
             .get(external_key.clone(), |_| context.external_ports());
         let key = (local_key, external_key, contents.clone());
+
         ScopedTables {
             client_backends: self
                 .client_backends
@@ -86,20 +98,23 @@ impl Translator {
         self.routes.get(key, |(catalog, routing, headless)| {
             let ports = catalog.ports().filter_map(|(id, _, entry)| {
                 let service = (id.domain, id.port.service.clone());
-                let (resources, aliases) =
-                    (routing.http.get(&service), routing.aliases.get(&service));
+                let resources = routing.http.get(&service);
+                let aliases = routing.aliases.get(&service);
+
                 // In Envoy, the key for consistent hashing is part of a route.
                 let needs_routes =
                     resources.is_some() || aliases.is_some() || catalog.hash_key(&id).is_some();
+
                 let hash = if needs_routes {
                     let rule = context.rule_for(&id, &id.port.service.namespace, Client::UNKNOWN);
                     rule.and_then(|rule| rule.policy.hash_key(entry.sticky))
                 } else {
                     None
                 };
-                (needs_routes || entry.client_hashing.is_some()).then(|| {
+
+                if needs_routes || entry.client_hashing.is_some() {
                     let resources = resources.cloned().unwrap_or_default();
-                    (
+                    Some((
                         id,
                         (
                             resources,
@@ -107,14 +122,18 @@ impl Translator {
                             hash,
                             catalog.clone(),
                         ),
-                    )
-                })
+                    ))
+                } else {
+                    None
+                }
             });
+
             let routes =
                 self.port_routes
                     .update(ports, |id, (resources, aliases, hash, catalog)| {
                         Routes::with_aliases(id, resources, aliases, hash.clone(), catalog)
                     });
+
             headless::with_pod_routes(
                 routes
                     .into_iter()

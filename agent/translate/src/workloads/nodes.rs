@@ -18,17 +18,21 @@ pub(crate) fn ambient_nodes(
             && !pod.mode.has_proxy()
             && !pod.topology.is_empty()
     };
+
     let proxies = workloads.iter().filter(is_proxy);
     let mut pods: BTreeMap<_, _> = proxies
         .clone()
         .map(|proxy| (&proxy.topology, BTreeMap::new()))
         .collect();
     let mut nodes = AmbientNodes::new();
+
     for workload in workloads.iter() {
         let Some(network) = &workload.network else {
             continue;
         };
+
         let entry = [(network.uid.clone(), Arc::clone(workload))];
+
         if network.machine.is_some() {
             nodes.insert(
                 workload.key(),
@@ -42,6 +46,7 @@ pub(crate) fn ambient_nodes(
             of_node.extend(entry);
         }
     }
+
     for proxy in proxies {
         let pods = pods.get(&proxy.topology).cloned().unwrap_or_default();
         nodes.insert(
@@ -53,5 +58,6 @@ pub(crate) fn ambient_nodes(
             .into(),
         );
     }
+
     nodes
 }

@@ -9,7 +9,8 @@ use agent_policy::{RootNamespaces, Source, matches_labels};
 
 type Named<'a> = (&'a ObjectKey, &'a PeerAuthentication);
 
-/// The PeerAuthentications of a cluster. The smallest scope applies: workload, namespace, all namespaces.
+/// The PeerAuthentications of a cluster. The smallest scope applies: workload, namespace, all
+/// namespaces.
 #[derive(Debug)]
 pub struct PeerPolicies<'a> {
     /// The oldest of each scope first.
@@ -37,6 +38,7 @@ impl<'a> PeerPolicies<'a> {
             workload.mtls_accepted =
                 ports(&selected, |mode| mode != PeerMode::Disable).and(redirected);
         }
+
         workload.mtls_sources = selected
             .iter()
             .map(|(key, _)| Source::new("PeerAuthentication", key))
@@ -66,6 +68,7 @@ impl<'a> PeerPolicies<'a> {
                         && matches_labels(selector, labels)
                 })
         };
+
         let of_roots = self.root.iter().map(|root| find(root.as_str(), false));
         [find(namespace, true), find(namespace, false)]
             .into_iter()
@@ -85,6 +88,7 @@ fn ports(selected: &[Named<'_>], has: impl Fn(PeerMode) -> bool) -> PortSet {
         .iter()
         .filter(|(_, policy)| !policy.selector.is_empty())
         .flat_map(|(_, policy)| &policy.ports);
+
     let exceptions = named.filter(|(_, mode)| mode.is_some_and(|mode| has(mode) != by_default));
     PortSet {
         by_default,

@@ -17,11 +17,13 @@ use crate::translator::Context;
 impl Context<'_> {
     pub(crate) fn waypoints(&self, objects: &LocalObjects) -> Waypoints {
         let gateways = owned_gateways(objects).filter(|(_, gateway)| is_waypoint(gateway));
+
         let mut waypoints: BTreeMap<(Namespace, String), Waypoint> = BTreeMap::new();
         for (ObjectKey { namespace, name }, gateway) in gateways {
             let Ok(namespace) = namespace.parse::<Namespace>() else {
                 continue;
             };
+
             let waypoint = self.waypoint(
                 &namespace,
                 name,
@@ -29,6 +31,7 @@ impl Context<'_> {
             );
             waypoints.extend(waypoint.map(|waypoint| ((namespace, name.to_string()), waypoint)));
         }
+
         if waypoints.values().any(|waypoint| waypoint.follows_istio) {
             for (id, ..) in self
                 .catalog
@@ -38,6 +41,7 @@ impl Context<'_> {
                 self.add_routed_port(id, &mut waypoints);
             }
         }
+
         waypoints
             .into_iter()
             .map(|(key, waypoint)| (key, Arc::new(waypoint)))
@@ -54,6 +58,7 @@ impl Context<'_> {
         let Some(name) = self.mesh.service_waypoints.get(service) else {
             return;
         };
+
         let waypoint = waypoints.get_mut(&(service.namespace.clone(), name.clone()));
         if let Some(waypoint) =
             waypoint.filter(|waypoint| waypoint.follows_istio && id.address.is_some())
@@ -71,7 +76,9 @@ impl Context<'_> {
         let deployment = deployment_name(name, follows_istio);
         let id =
             SpiffeId::workload(&self.clusterset.trust.trust_domain, namespace, &deployment).ok()?;
-        // The name of the Gateway can be that of an application's service account, whose pods could then name any client.
+
+        // The name of the Gateway can be that of an application's service account, whose pods could
+        // then name any client.
         let is_envoy = |pod: &Workload| {
             pod.mode == DataPlaneMode::Gateway
                 && pod.labels.get(GATEWAY_LABEL) == Some(&label_value(name))
@@ -84,10 +91,12 @@ impl Context<'_> {
         {
             return None;
         }
+
         let service = self.mesh.services.get(&ServiceId {
             namespace: namespace.clone(),
             name: deployment.parse().ok()?,
         });
+
         let pods = self.workloads.iter().filter(|pod| {
             pod.mode.is_ambient()
                 && pod.namespace == *namespace
@@ -96,15 +105,18 @@ impl Context<'_> {
                     .get(USE_WAYPOINT)
                     .is_some_and(|used| used == name)
         });
+
         let aliases = self
             .settings
             .aliases
             .0
             .iter()
             .filter(|alias| follows_istio && *alias != id.trust_domain());
+
         let equals = aliases
             .filter_map(|alias| SpiffeId::workload(alias, namespace, &deployment).ok())
             .collect();
+
         Some(Waypoint {
             id,
             deployment,

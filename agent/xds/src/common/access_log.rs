@@ -49,6 +49,7 @@ pub(crate) fn json<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> 
             },
         )
     };
+
     Format::JsonFormat(Struct {
         fields: fields.into_iter().map(field).collect(),
     })
@@ -88,6 +89,7 @@ pub(crate) fn expression(expression: &str) -> AccessLogFilter {
     let expression = ExpressionFilter {
         expression: expression.to_owned(),
     };
+
     only(FilterSpecifier::ExtensionFilter(
         accesslog::ExtensionFilter {
             name: "envoy.access_loggers.extension_filters.cel".to_owned(),

@@ -14,8 +14,8 @@ use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::
 use super::listener::filter;
 use super::messages::inline;
 
-/// The client of a connection, for session affinity: the workload with this Envoy, and the source address if several
-/// clients use the same Envoy. The address alone is the same for all sidecars.
+/// The client of a connection, for session affinity: the workload with this Envoy, and the source
+/// address if several clients use the same Envoy. The address alone is the same for all sidecars.
 pub(crate) const CLIENT: &str = "isthmus.client";
 /// The address for an `ORIGINAL_DST` cluster.
 const ADDRESS: &str = "envoy.network.transport_socket.original_dst_address";
@@ -58,8 +58,8 @@ pub(crate) fn cluster_value(format: &str) -> FilterStateValue {
     }
 }
 
-/// Sets the address for the `ORIGINAL_DST` cluster `name` after the TLS handshake. If a gate has selected another cluster, it sets one
-/// that refuses connections.
+/// Sets the address for the `ORIGINAL_DST` cluster `name` after the TLS handshake. If a gate has
+/// selected another cluster, it sets one that refuses connections.
 pub(crate) fn address_if_selected(name: &str, address: SocketAddr) -> Filter {
     let format =
         format!("%CEL(filter_state['{CLUSTER}'] == b'{name}' ? '{address}' : '127.0.0.1:0')%");
@@ -79,6 +79,7 @@ pub(crate) fn address_by_port(addresses: &BTreeMap<u16, SocketAddr>) -> Filter {
             &format!("%CEL(destination.port == {port} ? '{address}' : '')%"),
         )
     });
+
     set(&Config {
         on_new_connection: values.collect(),
         ..Config::default()
@@ -93,14 +94,6 @@ pub(crate) fn alpn(protocols: &[&str]) -> Filter {
     })
 }
 
-/// Sets `key` after the TLS handshake.
-pub(crate) fn on_handshake(key: &str, format: &str) -> Filter {
-    set(&Config {
-        on_downstream_tls_handshake: vec![string(key, format)],
-        ..Config::default()
-    })
-}
-
 /// Sets `key` when the connection is accepted.
 pub(crate) fn on_accept(key: &str, format: &str) -> Filter {
     set(&Config {
@@ -109,13 +102,17 @@ pub(crate) fn on_accept(key: &str, format: &str) -> Filter {
     })
 }
 
-/// Selects the cluster of the TCP proxy by weight. With its own weights, the proxy would ignore the cluster that a gate sets.
+/// Selects the cluster of the TCP proxy by weight. With its own weights, the proxy would ignore the
+/// cluster that a gate sets.
 pub(crate) fn weighted_cluster(clusters: &[(&str, u32)]) -> Config {
     const RANDOM: &str = "isthmus.random";
+
     let total: u128 = clusters.iter().map(|(_, weight)| u128::from(*weight)).sum();
+
     // A UUID begins with 32 random bits.
     let mut values = Vec::from_iter((clusters.len() > 1).then(|| string(RANDOM, "%UNIQUE_ID%")));
     let mut before = 0;
+
     for (name, weight) in clusters.iter().filter(|(_, weight)| *weight > 0) {
         values.push(match (before << 32) / total {
             0 => cluster_value(name),
@@ -125,6 +122,7 @@ pub(crate) fn weighted_cluster(clusters: &[(&str, u32)]) -> Config {
         });
         before += u128::from(*weight);
     }
+
     Config {
         on_new_connection: values,
         ..Config::default()

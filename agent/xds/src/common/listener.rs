@@ -4,7 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3::address::Address as Kind;
-use agent_envoy_api::envoy::config::core::v3::{Address, ExtensionConfigSource, TrafficDirection};
+use agent_envoy_api::envoy::config::core::v3::{
+    Address, ExtensionConfigSource, TrafficDirection, TransportSocket,
+};
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
     TcpProxy, UpstreamConnectMode, tcp_proxy,
@@ -17,8 +19,12 @@ use super::filter_state;
 use super::messages::{KEEPALIVE, address, ads, any, duration};
 use crate::security::gate::Stage;
 
-/// Connection attempts for one client. After two failures, Envoy ejects the target and selects another one.
+/// Connection attempts for one client. After two failures, Envoy ejects the target and selects
+/// another one.
 const MAX_CONNECT_ATTEMPTS: u32 = 5;
+/// How long the TLS handshake of a client may take. East-west gateways forward unauthenticated
+/// clients, and Envoy has no default limit.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A listener with one filter chain.
 pub(crate) fn single_chain(
@@ -45,6 +51,19 @@ pub(crate) fn chain(name: &str, filters: Vec<lds::Filter>) -> lds::FilterChain {
     }
 }
 
+/// A filter chain that terminates TLS.
+pub(crate) fn tls_chain(
+    name: &str,
+    socket: TransportSocket,
+    filters: Vec<lds::Filter>,
+) -> lds::FilterChain {
+    lds::FilterChain {
+        transport_socket: Some(socket),
+        transport_socket_connect_timeout: Some(duration(HANDSHAKE_TIMEOUT)),
+        ..chain(name, filters)
+    }
+}
+
 /// Forwards connections to a cluster; if `sticky`, those of one client to the same target.
 pub(crate) fn tcp_proxy(cluster: &str, sticky: bool) -> lds::Filter {
     filter(
@@ -60,6 +79,7 @@ pub(crate) fn forward_to(cluster: &str, sticky: bool) -> TcpProxy {
     let by_client = HashPolicy {
         policy_specifier: Some(by_client),
     };
+
     TcpProxy {
         stat_prefix: cluster.to_owned(),
         cluster_specifier: Some(tcp_proxy::ClusterSpecifier::Cluster(cluster.to_owned())),
@@ -135,9 +155,11 @@ pub(crate) fn any_address(port: u16, ipv6: bool) -> Address {
     } else {
         Ipv4Addr::UNSPECIFIED.into()
     };
+
     let mut address = address(SocketAddr::new(ip, port));
     if let Some(Kind::SocketAddress(socket)) = &mut address.address {
         socket.ipv4_compat = ipv6;
     }
+
     address
 }

@@ -17,7 +17,8 @@ use super::messages::any;
 pub(crate) use matcher::OnMatch;
 pub(crate) use matcher::matcher_tree::TreeType;
 
-/// The values of the application protocol if Envoy has detected HTTP. Envoy writes each protocol in quotes.
+/// The values of the application protocol if Envoy has detected HTTP. Envoy writes each protocol in
+/// quotes.
 pub(crate) const HTTP_DETECTED: [&str; 3] = ["'http/1.0'", "'http/1.1'", "'h2c'"];
 
 /// Decides by the detected or offered application protocols.
@@ -43,16 +44,19 @@ pub(crate) fn action<M: Message + Name>(name: &str, config: &M) -> OnMatch {
     }
 }
 
-/// Selects `then` for requests in which none of these headers matches its regular expression. Envoy needs at least two.
+/// Selects `then` for requests in which none of these headers matches its regular expression. Envoy
+/// needs at least two.
 pub(crate) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> Matcher {
     let predicate = |match_type| Predicate {
         match_type: Some(match_type),
     };
+
     let differs = |&(name, regex): &(&str, &str)| {
         let regex = RegexMatcher {
             google_re2: Some(regex_matcher::GoogleRe2 {}),
             regex: regex.to_owned(),
         };
+
         let matches = MatchType::SinglePredicate(SinglePredicate {
             input: Some(extension(
                 "input",
@@ -64,8 +68,10 @@ pub(crate) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> Matcher
                 safe_regex: Some(regex),
             }),
         });
+
         predicate(MatchType::NotMatcher(Box::new(predicate(matches))))
     };
+
     let all = MatchType::AndMatcher(PredicateList {
         predicate: headers.iter().map(differs).collect(),
     });
@@ -73,6 +79,7 @@ pub(crate) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> Matcher
         predicate: Some(predicate(all)),
         on_match: Some(then),
     }];
+
     Matcher {
         matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })),
         on_no_match: None,

@@ -36,6 +36,7 @@ pub(crate) fn agent() -> core::GrpcService {
         cluster_name,
         ..Default::default()
     };
+
     let target_specifier = Some(core::grpc_service::TargetSpecifier::EnvoyGrpc(agent));
     core::GrpcService {
         target_specifier,
@@ -70,8 +71,9 @@ pub(crate) fn ads() -> core::ConfigSource {
     }
 }
 
-/// Detects a dead peer within 5 minutes. The probes also keep idle and half-closed connections in connection tracking, which forgets
-/// the latter after 60 s, and in load balancers: the keepalive of an application ends at its sidecar.
+/// Detects a dead peer within 5 minutes. The probes also keep idle and half-closed connections in
+/// connection tracking, which forgets the latter after 60 s, and in load balancers: the keepalive
+/// of an application ends at its sidecar.
 pub(crate) const KEEPALIVE: core::TcpKeepalive = core::TcpKeepalive {
     keepalive_time: Some(30),
     keepalive_interval: Some(30),

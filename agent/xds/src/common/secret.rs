@@ -1,5 +1,5 @@
-//! SDS: the certificate of an Envoy, and the trust bundles for its peers. The secrets have the same names as SPIRE's,
-//! so that an Envoy configured for SPIRE works with the agent, and the reverse.
+//! SDS: the certificate of an Envoy, and the trust bundles for its peers. The secrets have the same
+//! names as SPIRE's, so that an Envoy configured for SPIRE works with the agent, and the reverse.
 
 use agent_data_plane::Trust;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
@@ -18,6 +18,16 @@ pub const ROOT_CA: &str = "ROOTCA";
 /// The CA certificates of all trust domains. Each validates only certificates of its own domain.
 pub const ALL: &str = "ALL";
 
+/// The name of the secret with the CA certificates of one trust domain.
+pub(crate) fn bundle_name(domain: &TrustDomain) -> String {
+    format!("spiffe://{domain}")
+}
+
+/// The reverse of [`bundle_name`]. `None` for other secrets.
+pub(crate) fn trust_domain(secret: &str) -> Option<TrustDomain> {
+    secret.strip_prefix("spiffe://")?.parse().ok()
+}
+
 /// The certificate and key of the Envoy, under the names `default` and its SPIFFE id.
 pub fn certificates(identity: &Identity) -> Vec<tls::Secret> {
     let (chain, key) = identity.to_pem();
@@ -26,6 +36,7 @@ pub fn certificates(identity: &Identity) -> Vec<tls::Secret> {
         private_key: Some(inline(key.to_string())),
         ..tls::TlsCertificate::default()
     };
+
     let named = |name| {
         let certificate = tls::secret::Type::TlsCertificate(certificate.clone());
         tls::Secret {
@@ -33,6 +44,7 @@ pub fn certificates(identity: &Identity) -> Vec<tls::Secret> {
             r#type: Some(certificate),
         }
     };
+
     [DEFAULT.to_owned(), identity.id().to_string()]
         .map(named)
         .into()
@@ -45,6 +57,7 @@ pub fn validation_contexts(trust: &Trust) -> Vec<tls::Secret> {
         .iter()
         .filter_map(|(domain, bundle)| domain_bundle(domain, bundle))
         .collect();
+
     let mut secrets = Vec::new();
     for domain in &domains {
         secrets.push(validation_context(
@@ -55,15 +68,33 @@ pub fn validation_contexts(trust: &Trust) -> Vec<tls::Secret> {
             secrets.push(validation_context(ROOT_CA.to_owned(), vec![domain.clone()]));
         }
     }
+
     if !domains.is_empty() {
         // Envoy rejects a validator without trust domains.
         secrets.push(validation_context(ALL.to_owned(), domains));
     }
+
     secrets
 }
 
-/// Uses the SPIFFE validator, which checks a certificate only against the bundle of its own trust domain. With one list
-/// of trusted CAs, every cluster could issue certificates for all others.
+/// An unnamed validation context that accepts no certificate. `None` if the local trust domain has
+/// no valid CA.
+///
+/// Envoy rejects a validator without a CA. So it gets the local bundle, for a name that cannot be
+/// the trust domain of a URI.
+pub(crate) fn without_authorities(trust: &Trust) -> Option<tls::Secret> {
+    let local = domain_bundle(&trust.trust_domain, trust.bundles.get(&trust.trust_domain)?)?;
+    Some(validation_context(
+        String::new(),
+        vec![DomainBundle {
+            name: "/none".to_owned(),
+            ..local
+        }],
+    ))
+}
+
+/// Uses the SPIFFE validator, which checks a certificate only against the bundle for its first URI
+/// name. With one list of trusted CAs, every cluster could issue certificates for all others.
 fn validation_context(name: String, trust_domains: Vec<DomainBundle>) -> tls::Secret {
     let config = tls::SpiffeCertValidatorConfig {
         trust_domains,
@@ -73,14 +104,16 @@ fn validation_context(name: String, trust_domains: Vec<DomainBundle>) -> tls::Se
         custom_validator_config: Some(extension("envoy.tls.cert_validator.spiffe", &config)),
         ..tls::CertificateValidationContext::default()
     };
+
     tls::Secret {
         name,
         r#type: Some(tls::secret::Type::ValidationContext(context)),
     }
 }
 
-/// The valid CA certificates of a trust domain; `None` if there are none, so that its certificates are rejected. Envoy
-/// would reject the whole secret for one invalid CA certificate. The agent reports those when it receives the bundle.
+/// The valid CA certificates of a trust domain; `None` if there are none, so that its certificates
+/// are rejected. Envoy would reject the whole secret for one invalid CA certificate. The agent
+/// reports those when it receives the bundle.
 fn domain_bundle(domain: &TrustDomain, bundle: &Bundle) -> Option<DomainBundle> {
     let with = |authorities| Bundle {
         authorities,
@@ -102,7 +135,11 @@ fn domain_bundle(domain: &TrustDomain, bundle: &Bundle) -> Option<DomainBundle> 
         .filter(is_valid)
         .cloned()
         .collect();
-    (!valid.is_empty()).then(|| DomainBundle {
+    if valid.is_empty() {
+        return None;
+    }
+
+    Some(DomainBundle {
         name: domain.to_string(),
         trust_bundle: Some(inline(bundle_to_pem(&with(valid)))),
         ..DomainBundle::default()

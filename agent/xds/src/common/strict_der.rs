@@ -1,6 +1,7 @@
 //! Checks the parts of a CA certificate that webpki skips, but that Envoy's BoringSSL parses.
 //!
-//! One secret has the CAs of all clusters, and Envoy rejects the whole secret for one invalid certificate.
+//! One secret has the CAs of all clusters, and Envoy rejects the whole secret for one invalid
+//! certificate.
 
 const BOOLEAN: u8 = 0x01;
 const INTEGER: u8 = 0x02;
@@ -12,7 +13,8 @@ const UTF8_STRING: u8 = 0x0c;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 const BMP_STRING: u8 = 0x1e;
-/// NumericString, PrintableString, TeletexString and IA5String. BoringSSL accepts any bytes in them.
+/// NumericString, PrintableString, TeletexString and IA5String. BoringSSL accepts any bytes in
+/// them.
 const BYTE_STRINGS: [u8; 4] = [0x12, 0x13, 0x14, 0x16];
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
@@ -23,7 +25,8 @@ const EXTENSIONS: u8 = 0xa3;
 /// A tag and its content.
 type Element<'a> = (u8, &'a [u8]);
 
-/// Whether `der` has exactly the structure of an X.509 v3 certificate (RFC 5280), with valid values. The values of extensions are opaque.
+/// Whether `der` has exactly the structure of an X.509 v3 certificate (RFC 5280), with valid
+/// values. The values of extensions are opaque.
 pub(super) fn is_certificate(der: &[u8]) -> bool {
     has(
         der,
@@ -49,6 +52,7 @@ fn is_body(fields: &[Element<'_>]) -> bool {
     else {
         return false;
     };
+
     let is_time = |(tag, _): &Element<'_>| [UTC_TIME, GENERALIZED_TIME].contains(tag);
     *version == [INTEGER, 1, 2]
         && is_algorithm(*algorithm)
@@ -83,6 +87,7 @@ fn is_name(name: Element<'_>) -> bool {
                 |fields| matches!(fields, [(OID, _), (tag, _)] if is_text(*tag)),
             )
     };
+
     is_list(name, SEQUENCE, |part| {
         !part.1.is_empty() && is_list(part, SET, is_attribute)
     })
@@ -129,6 +134,7 @@ fn split_element(bytes: &[u8]) -> Option<(Element<'_>, &[u8])> {
         }
         _ => return None,
     };
+
     let (content, rest) = rest.split_at_checked(length.into())?;
     Some(((tag, content), rest))
 }

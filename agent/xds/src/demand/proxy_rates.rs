@@ -1,4 +1,5 @@
-//! The present rate of calls: the sum of the last report of each proxy, each divided by the time that it covers.
+//! The present rate of calls: the sum of the last report of each proxy, each divided by the time
+//! that it covers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,32 +66,40 @@ impl ProxyRates {
         if calls.is_empty() && !self.0.contains_key(reporter.namespace) {
             return;
         }
+
         let namespace = self.0.entry(reporter.namespace.to_owned()).or_default();
         let last = namespace.by_proxy.remove(reporter.name);
         namespace.count -= last.as_ref().map_or(0, |last| last.rates.len());
-        // A late report covers more time. An early one follows a report that was delayed on its way.
+
+        // A late report covers more time. An early one follows a report that was delayed on its
+        // way.
         let elapsed = last
             .filter(|last| now < last.expires_at)
             .map(|last| now.duration_since(last.at));
         let interval = elapsed.unwrap_or_default().max(reporter.interval);
         let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
+
         let is_busy = calls
             .iter()
             .map(|(_, calls)| u64::from(*calls))
             .sum::<u64>()
             >= BUSY_CALLS;
+
         let expires_at = now
             + if is_busy {
                 reporter.interval + GRACE
             } else {
                 interval
             };
+
         let rates = calls
             .into_iter()
             .map(|(id, calls)| (id.clone(), Rate::of(calls.into(), interval_ms)));
         let rates: Vec<_> = rates.take(MAX_RATES - namespace.count).collect();
+
         if !rates.is_empty() {
             namespace.count += rates.len();
+
             namespace.by_proxy.insert(
                 reporter.name.to_owned(),
                 LastReport {
@@ -110,6 +119,7 @@ impl ProxyRates {
             *count = by_proxy.values().map(|report| report.rates.len()).sum();
             *count > 0
         });
+
         let mut sums: BTreeMap<&ServiceId, RateSample> = BTreeMap::new();
         for report in self.0.values().flat_map(|it| it.by_proxy.values()) {
             for (id, rate) in &report.rates {
@@ -118,6 +128,7 @@ impl ProxyRates {
                 sum.variance += rate.as_f64() / report.interval.as_secs_f64();
             }
         }
+
         sums
     }
 }

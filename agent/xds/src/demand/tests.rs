@@ -1,4 +1,5 @@
-//! Simulated proxies with seeded Poisson arrivals. The service has a capacity of 100 calls per second.
+//! Simulated proxies with seeded Poisson arrivals. The service has a capacity of 100 calls per
+//! second.
 
 use federation_model::testing::parse;
 use proptest::prelude::Rng as _;
@@ -9,7 +10,8 @@ use super::*;
 
 /// Above this demand, traffic spills over.
 const SPILL: f64 = 85.0;
-/// The number of proxies, and the samples between two reports of each: a gateway, node proxies, a standalone Envoy, sidecars.
+/// The number of proxies, and the samples between two reports of each: a gateway, node proxies, a
+/// standalone Envoy, sidecars.
 const FLEETS: [(u32, u32); 5] = [(1, 4), (60, 4), (1, 8), (1, 20), (40, 20)];
 
 struct Simulation {
@@ -24,11 +26,10 @@ struct Simulation {
 
 impl Simulation {
     fn new((proxies, period): (u32, u32), seed: u8) -> Self {
-        let (estimator, random) = (
-            estimator(),
-            TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]),
-        );
+        let estimator = estimator();
+        let random = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
         let calls = vec![0; proxies as usize];
+
         Self {
             estimator,
             random,
@@ -54,15 +55,17 @@ impl Simulation {
             let proxy = self.random.next_u32() as usize % self.calls.len();
             self.calls[proxy] += 1;
         }
-        (self.now, self.sample) = (self.now + SAMPLE_INTERVAL, self.sample + 1);
+
+        self.now += SAMPLE_INTERVAL;
+        self.sample += 1;
+
         for (index, calls) in (self.sample..).zip(&mut self.calls) {
             // An idle proxy sends no report.
             if index % self.period == 0 && *calls > 0 {
-                let (name, interval) = (
-                    (index - self.sample).to_string(),
-                    SAMPLE_INTERVAL * self.period,
-                );
+                let name = (index - self.sample).to_string();
+                let interval = SAMPLE_INTERVAL * self.period;
                 let report = [(parse("demo/web"), std::mem::take(calls))].into();
+
                 self.estimator.record(
                     Reporter {
                         namespace: "demo",
@@ -74,6 +77,7 @@ impl Simulation {
                 );
             }
         }
+
         self.estimator.sample(self.now)[&parse("demo/web")].as_f64()
     }
 }
@@ -93,12 +97,14 @@ fn overload_is_seen_after_two_reports() {
         for seed in 0..20 {
             let mut simulation = Simulation::new(fleet, seed);
             simulation.run(before, 35);
+
             let demand = simulation.run(150.0, 20);
             let after_two_reports = &demand[2 * fleet.1 as usize - 1..];
             assert!(
                 after_two_reports.iter().all(|demand| *demand > 100.0),
                 "{fleet:?} {seed}: {demand:?}"
             );
+
             assert!(
                 (135.0..165.0).contains(demand.last().unwrap()),
                 "{fleet:?} {seed}: {demand:?}"
@@ -115,13 +121,16 @@ fn second_report_of_a_sidecar_corrects_a_partial_first_report() {
         interval: Duration::from_secs(5),
     };
     let web: ServiceId = parse("demo/web");
+
     // A load of 150/s starts between 1 s and 4 s before the first report.
     for first in [150, 300, 450, 500, 550, 590] {
-        let (mut estimator, start) = (estimator(), Instant::now());
+        let mut estimator = estimator();
+        let start = Instant::now();
         estimator.record(sidecar, &[(web.clone(), first)].into(), start);
         for sample in 0..20 {
             estimator.sample(start + SAMPLE_INTERVAL * sample);
         }
+
         let now = start + sidecar.interval;
         estimator.record(sidecar, &[(web.clone(), 750)].into(), now);
         assert_eq!(
@@ -137,12 +146,14 @@ fn steady_load_below_the_target_does_not_spill_over() {
     for (seed, fleet) in (0..).zip(FLEETS) {
         let mut simulation = Simulation::new(fleet, seed);
         simulation.run(79.0, 60);
+
         let demand = simulation.run(79.0, 3_600);
         let spilling = demand.iter().filter(|demand| **demand > SPILL).count();
         assert!(
             spilling * 1_000 <= demand.len(),
             "{fleet:?}: {spilling} samples"
         );
+
         let changes = demand.windows(2).filter(|pair| pair[0] != pair[1]).count();
         assert!(changes <= 120, "{fleet:?}: {changes} changes in an hour");
     }
@@ -153,12 +164,14 @@ fn demand_decays_to_zero_when_reports_stop() {
     for fleet in FLEETS {
         let mut simulation = Simulation::new(fleet, 1);
         simulation.run(150.0, 40);
+
         let demand = simulation.run(0.0, 45);
         assert!(
             demand[2 * fleet.1 as usize + 20] < 15.0,
             "{fleet:?}: {demand:?}"
         );
         assert_eq!(demand.last(), Some(&0.0));
+
         assert!(
             simulation
                 .estimator
@@ -179,20 +192,25 @@ fn rare_calls_of_many_proxies_are_not_overestimated() {
 
 #[test]
 fn delayed_reports_cause_no_peak() {
-    let (mut estimator, start) = (estimator(), Instant::now());
+    let mut estimator = estimator();
+    let start = Instant::now();
+
     let gateway = Reporter {
         namespace: "",
         name: "gateway",
         interval: PROXY_INTERVAL,
     };
+
     for sample in 0..400 {
         let now = start + SAMPLE_INTERVAL * sample;
+
         // Every tenth report arrives together with the next one.
         let reports = match sample % 40 {
             36 => 0,
             0 if sample > 0 => 2,
             other => u32::from(other % 4 == 0),
         };
+
         (0..reports)
             .for_each(|_| estimator.record(gateway, &[(parse("demo/web"), 800)].into(), now));
         assert_eq!(
@@ -208,20 +226,25 @@ fn one_namespace_displaces_neither_the_services_nor_the_proxies_of_others() {
     let services: Vec<ServiceId> = (0..2 * MAX_DEMANDS)
         .map(|number| parse(&format!("a/s{number}")))
         .collect();
-    let (mut estimator, now, web) = (estimator(), Instant::now(), parse("demo/web"));
+    let mut estimator = estimator();
+    let now = Instant::now();
+    let web = parse("demo/web");
     estimator.set_services(services.iter().chain([&web]));
+
     let calls = services.iter().map(|id| (id.clone(), 1)).collect();
     let reporter = |namespace, name| Reporter {
         namespace,
         name,
         interval: PROXY_INTERVAL,
     };
+
     let names: Vec<String> = (0..2 * MAX_RATES / MAX_DEMANDS)
         .map(|number| number.to_string())
         .collect();
     names
         .iter()
         .for_each(|name| estimator.record(reporter("a", name), &calls, now));
+
     let stored: Rate = estimator
         .rates
         .current(now)
@@ -229,6 +252,7 @@ fn one_namespace_displaces_neither_the_services_nor_the_proxies_of_others() {
         .map(|sample| sample.rate)
         .sum();
     assert_eq!(stored.millis(), MAX_RATES as u64 * 1_000);
+
     estimator.record(reporter("demo", "0"), &[(web.clone(), 150)].into(), now);
     let demand = estimator.sample(now);
     assert_eq!(

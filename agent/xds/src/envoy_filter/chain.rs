@@ -14,6 +14,7 @@ use crate::telemetry::edit;
 /// The chain with the patches that match it.
 pub(super) fn patched(chain: &FilterChain, patches: &[&Patch]) -> FilterChain {
     let mut chain = chain.clone();
+
     let mut merges = Vec::new();
     for patch in patches {
         match &patch.operation {
@@ -38,11 +39,13 @@ pub(super) fn patched(chain: &FilterChain, patches: &[&Patch]) -> FilterChain {
             Operation::Merge(filter) => merges.push(filter),
         }
     }
+
     // Last, because the result is no longer a message that the agent can decode.
     if let Some(proxy) = proxy(&mut chain) {
         merges.retain(|fields| fields.type_url == proxy.type_url);
         json::merge_into(proxy, &merges);
     }
+
     chain
 }
 
@@ -95,6 +98,7 @@ fn insert_network(filters: &mut Vec<Filter>, position: &Position, new: &Extensio
             &new.type_url,
             &new.config,
         )));
+
         filters.insert(
             index.min(filters.len().saturating_sub(1)),
             Filter {
@@ -111,15 +115,18 @@ fn insert_http(filters: &mut Vec<HttpFilter>, position: &Position, new: &Extensi
         .map(|filter| security::envoy_name(&filter.name))
         .collect();
     let router = filters.len().saturating_sub(1);
+
     // In Istio, each connection manager has these, between authorization and the router.
     let always = ["cors", "fault", "grpc_stats"].map(|name| format!("envoy.filters.http.{name}"));
     let is_implied =
         matches!(position, Position::Before(name) | Position::After(name) if always.contains(name));
+
     if let Some(index) = index(position, &names).or_else(|| is_implied.then_some(router)) {
         let config_type = Some(http_filter::ConfigType::TypedConfig(json::pack(
             &new.type_url,
             &new.config,
         )));
+
         filters.insert(
             index.min(router),
             HttpFilter {

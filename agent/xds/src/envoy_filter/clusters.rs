@@ -22,6 +22,7 @@ pub(crate) fn clusters(
         namespace,
         ..Client::UNKNOWN
     });
+
     let upstreams = patches
         .iter()
         .flat_map(|patch| &patch.clusters)
@@ -36,6 +37,7 @@ pub(crate) fn clusters(
                 None => Upstream::without_endpoints(name),
             }
         });
+
     let added = patches.iter().filter_map(|patch| match &patch.operation {
         Operation::AddCluster(cluster) => Some(added(cluster)),
         _ => None,
@@ -57,6 +59,7 @@ fn added(
     } else {
         AppProtocol::Http
     };
+
     let server = endpoint::at(host_address(host.clone(), port.get()));
     let mut cluster = cluster::base(name.clone(), DiscoveryType::StrictDns);
     cluster.dns_lookup_family = DnsLookupFamily::V4Preferred.into();

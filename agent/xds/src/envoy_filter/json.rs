@@ -36,12 +36,14 @@ pub(super) fn merge_into(message: &mut Any, patches: &[&Extension]) {
         patches
             .iter()
             .for_each(|patch| merge(&mut merged, &patch.config));
+
         // Envoy rejects a limit for one header above that for all.
         if let Some(all) = merged.get("maxRequestHeadersKb").and_then(Value::as_u64)
             && let Some(Value::Object(http2)) = merged.get_mut("http2ProtocolOptions")
         {
             http2.retain(|name, one| name != "maxHeaderFieldSizeKb" || one.as_u64() <= Some(all));
         }
+
         *message = pack(&message.type_url, &merged);
     }
 }
@@ -62,6 +64,7 @@ fn to_json(message: &Any) -> Option<Value> {
 /// As protobuf merges: lists are appended. `max_headers` and `maxHeaders` are the same field.
 fn merge(target: &mut Value, patch: &Value) {
     let spelling = |name: &str| name.replace('_', "").to_ascii_lowercase();
+
     match (target, patch) {
         (_, Value::Null) => {}
         (Value::Object(fields), Value::Object(changes)) => {

@@ -1,4 +1,5 @@
-//! Patches of the filters and settings of a listener. With each change, Envoy drains all of its connections.
+//! Patches of the filters and settings of a listener. With each change, Envoy drains all of its
+//! connections.
 
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ pub(super) fn apply_settings(listener: &mut Listener, patches: &[&Patch]) {
         let Operation::MergeListener(settings, _) = operation else {
             continue;
         };
+
         listener.per_connection_buffer_limit_bytes = settings
             .buffer_limit_bytes
             .or(listener.per_connection_buffer_limit_bytes);
@@ -27,6 +29,7 @@ pub(super) fn apply_settings(listener: &mut Listener, patches: &[&Patch]) {
             .map(duration)
             .or(listener.listener_filters_timeout);
         listener.continue_on_listener_filters_timeout |= settings.continues_after_timeout;
+
         if let Some(Keepalive {
             time,
             interval,
@@ -39,6 +42,7 @@ pub(super) fn apply_settings(listener: &mut Listener, patches: &[&Patch]) {
             keepalive.keepalive_interval = seconds(interval).or(keepalive.keepalive_interval);
             keepalive.keepalive_probes = probes.or(keepalive.keepalive_probes);
         }
+
         if settings.has_exact_balance {
             let balance_type = Some(BalanceType::ExactBalance(ExactBalance {}));
             listener.connection_balance_config = Some(ConnectionBalanceConfig { balance_type });
@@ -59,11 +63,13 @@ pub(super) fn insert_listener_filters(
             Operation::MergeListener(_, Some(filter)) => (&Position::First, filter),
             _ => continue,
         };
+
         let has_type = |other: &ListenerFilter| match &other.config_type {
             Some(ConfigType::TypedConfig(config)) => json::type_of(config) == filter.type_url,
             _ => false,
         };
         let names: Vec<_> = filters.iter().map(|other| other.name.as_str()).collect();
+
         // The header of the PROXY protocol precedes what other filters read.
         let position = if filter.type_url.ends_with(".ProxyProtocol") && *position == Position::Last
         {
@@ -71,6 +77,7 @@ pub(super) fn insert_listener_filters(
         } else {
             position
         };
+
         if let Some(index) = chain::index(position, &names)
             && !filters.iter().any(has_type)
         {
@@ -78,6 +85,7 @@ pub(super) fn insert_listener_filters(
                 &filter.type_url,
                 &filter.config,
             )));
+
             filters.insert(
                 index,
                 ListenerFilter {

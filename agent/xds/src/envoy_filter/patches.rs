@@ -1,7 +1,9 @@
-//! Applies EnvoyFilters to the configuration of one Envoy, and leaves out the patches that it rejects.
+//! Applies EnvoyFilters to the configuration of one Envoy, and leaves out the patches that it
+//! rejects.
 //!
-//! Envoy's error names only listeners. So each new patch also gets a probe: a listener without a socket that has the patches up to this
-//! one. The first probe in an error identifies the invalid patch. Meanwhile, Envoy keeps its earlier listeners.
+//! Envoy's error names only listeners. So each new patch also gets a probe: a listener without a
+//! socket that has the patches up to this one. The first probe in an error identifies the invalid
+//! patch. Meanwhile, Envoy keeps its earlier listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,55 +48,66 @@ impl ProxyPatches {
                 ..Self::default()
             };
         }
+
         if self.active.is_empty() {
             return;
         }
+
         let patches: Vec<&Patch> = self
             .active
             .iter()
             .map(|(_, patch)| patch.as_ref())
             .collect();
+
         let listeners = snapshot.resources_mut(ResourceType::Listener);
         let key = (
             listeners.version(),
             self.active.clone(),
             self.proven.clone(),
         );
+
         let patched = self.listeners.get(key, |(_, active, proven)| {
             let unproven = active
                 .iter()
                 .enumerate()
                 .filter(|(_, (name, _))| !proven.contains(name));
+
             let probes: Vec<_> = unproven
                 .filter_map(|(index, (name, _))| {
                     Some((name, probe(name, patches.get(..=index)?, plain)?))
                 })
                 .collect();
+
             self.probes = probes
                 .iter()
                 .map(|(patch, (probe, _))| (probe.clone(), (*patch).clone()))
                 .collect();
+
             let patched = listeners
                 .iter()
                 .map(|(name, listener)| (name.clone(), envoy_filter::patch(listener, &patches)));
+
             Resources::shared(
                 patched
                     .chain(probes.into_iter().map(|(_, probe)| probe))
                     .collect(),
             )
         });
+
         listeners.clone_from(&patched);
         let gateway = if let Role::Ingress(Some((_, gateway))) = proxy.role {
             Some(&**gateway)
         } else {
             None
         };
+
         let routes = snapshot.resources_mut(ResourceType::Route);
         let key = (routes.version(), self.active.clone());
         let patched = self.routes.get(key, |_| {
             envoy_filter::patch_routes(gateway, routes, &patches)
         });
         routes.clone_from(&patched);
+
         let [clusters, endpoints] = envoy_filter::clusters(proxy.ir, proxy.namespace, &patches);
         snapshot.add(ResourceType::Cluster, clusters);
         snapshot.add(ResourceType::Endpoint, endpoints);
@@ -105,6 +118,7 @@ impl ProxyPatches {
         let has_probes = !self.probes.is_empty();
         self.proven
             .extend(self.probes.drain(..).map(|(_, patch)| patch));
+
         self.accepted.extend(
             self.active
                 .iter()
@@ -126,6 +140,7 @@ impl ProxyPatches {
             });
             self.probes.clear();
         }
+
         error.contains(PROBE)
     }
 

@@ -21,7 +21,8 @@ use crate::common::messages::any;
 use crate::outbound::capture::default_host;
 use crate::resource::{Resource, Resources};
 
-/// The beginning of their names. It sorts before those of other listeners, so a truncated error has it.
+/// The beginning of their names. It sorts before those of other listeners, so a truncated error has
+/// it.
 pub(crate) const PROBE: &str = "EnvoyFilter ";
 
 /// A listener with what the last of `patches` changes, and its name. `None` if it changes nothing.
@@ -35,29 +36,34 @@ pub(crate) fn probe(
         bind_to_port: Some(false),
         ..Listener::default()
     };
+
     for (mut listener, mut patches) in listeners
         .iter()
         .filter_map(|(_, listener)| matching(listener, patches))
     {
         patches
             .retain(|patch| patch.port.is_none() || last.port.is_none() || patch.port == last.port);
+
         let Some((_, earlier)) = patches
             .split_last()
             .filter(|(own, _)| std::ptr::eq(**own, last))
         else {
             continue;
         };
+
         insert_listener_filters(&mut listener, earlier);
         let before = listener.listener_filters.len();
         insert_listener_filters(&mut listener, &[last]);
         if listener.listener_filters.len() > before {
             probe.listener_filters = listener.listener_filters;
         }
+
         let mut chains = listener
             .filter_chains
             .iter()
             .chain(&listener.default_filter_chain)
             .map(detached);
+
         let changed = chains.find_map(|it| {
             Some(chain::patched(&it, &patches)).filter(|new| *new != chain::patched(&it, earlier))
         });
@@ -66,9 +72,11 @@ pub(crate) fn probe(
             ..chain
         }));
     }
+
     if probe.filter_chains.is_empty() && probe.listener_filters.is_empty() {
         return None;
     }
+
     probe
         .filter_chains
         .push(listener::chain(REFUSED, vec![refuse()]));
@@ -77,9 +85,12 @@ pub(crate) fn probe(
         on_no_match: Some(matcher::chain(REFUSED).into()),
     });
     probe.name = format!("{PROBE}#{:03} {name}", patches.len());
-    // With the hash in the name, an error for an earlier version does not count. Envoy also needs distinct addresses.
+
+    // With the hash in the name, an error for an earlier version does not count. Envoy also needs
+    // distinct addresses.
     let hash = Resource::new(&probe).version;
     probe.name = format!("{} ({hash})", probe.name);
+
     probe.address = Some(address(
         (
             Ipv4Addr::from(u32::from_str_radix(hash.get(..8)?, 16).ok()?),
@@ -96,12 +107,14 @@ fn detached(original: &FilterChain) -> FilterChain {
         &original.name,
         original.filters.last().cloned().into_iter().collect(),
     );
+
     chain::edit_manager(&mut chain, |manager| {
         let routes = RouteConfiguration {
             virtual_hosts: vec![default_host()],
             ..Default::default()
         };
         manager.route_specifier = Some(RouteSpecifier::RouteConfig(routes));
+
         for config in manager
             .http_filters
             .iter_mut()
@@ -112,5 +125,6 @@ fn detached(original: &FilterChain) -> FilterChain {
             }
         }
     });
+
     chain
 }

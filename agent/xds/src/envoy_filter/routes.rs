@@ -14,7 +14,8 @@ use super::json;
 use crate::http::mutation::HeaderAppendAction;
 use crate::resource::{Resource, Resources};
 
-/// The route configurations of a gateway, or else the outbound one of a sidecar, with the patches that match them.
+/// The route configurations of a gateway, or else the outbound one of a sidecar, with the patches
+/// that match them.
 pub(crate) fn patch_routes(
     gateway: Option<&IngressGateway>,
     routes: &Resources,
@@ -25,6 +26,7 @@ pub(crate) fn patch_routes(
     } else {
         PatchContext::SidecarOutbound
     };
+
     let patched = routes.iter().map(|(name, original)| {
         // The names are those of the filter chains, such as `ingress_443/example.com`.
         let target = name.split(['_', '/']).find_map(|part| part.parse().ok());
@@ -33,6 +35,7 @@ pub(crate) fn patch_routes(
             [Some(port), of_pod.copied()].contains(&target)
         };
         let mut changed = None;
+
         for patch in patches
             .iter()
             .filter(|patch| [PatchContext::Any, own].contains(&patch.context))
@@ -47,6 +50,7 @@ pub(crate) fn patch_routes(
                 );
             }
         }
+
         (
             name.clone(),
             changed
@@ -54,6 +58,7 @@ pub(crate) fn patch_routes(
                 .map_or_else(|| original.clone(), Resource::new),
         )
     });
+
     Resources::shared(patched.collect())
 }
 
@@ -64,31 +69,39 @@ pub(super) fn merge(routes: &mut RouteConfiguration, matching: &RouteMatch, fiel
         .iter()
         .map(|it| json::decode(it).unwrap_or_default())
         .collect();
+
     let filters: Vec<_> = fields
         .filters
         .iter()
         .map(|it| (it.name.clone(), json::pack(&it.type_url, &it.config)))
         .collect();
-    let (request, response) = (&fields.request, &fields.response);
+
+    let request = &fields.request;
+    let response = &fields.response;
+
     if fields.is_for_configuration {
         add_headers(
             request,
             &mut routes.request_headers_to_add,
             &mut routes.request_headers_to_remove,
         );
+
         add_headers(
             response,
             &mut routes.response_headers_to_add,
             &mut routes.response_headers_to_remove,
         );
+
         routes.typed_per_filter_config.extend(filters);
         return;
     }
+
     let rule = matching
         .rule
         .as_ref()
         .map(|name| format!(", rule {name}"))
         .unwrap_or_default();
+
     let hosts = routes.virtual_hosts.iter_mut();
     for host in hosts.filter(|host| matching.host.as_ref().is_none_or(|name| host.name == *name)) {
         if fields.is_for_host {
@@ -97,15 +110,18 @@ pub(super) fn merge(routes: &mut RouteConfiguration, matching: &RouteMatch, fiel
                 &mut host.request_headers_to_add,
                 &mut host.request_headers_to_remove,
             );
+
             add_headers(
                 response,
                 &mut host.response_headers_to_add,
                 &mut host.response_headers_to_remove,
             );
+
             host.rate_limits.extend_from_slice(&limits);
             host.typed_per_filter_config.extend(filters.clone());
             continue;
         }
+
         for route in host
             .routes
             .iter_mut()
@@ -116,11 +132,13 @@ pub(super) fn merge(routes: &mut RouteConfiguration, matching: &RouteMatch, fiel
                 &mut route.request_headers_to_add,
                 &mut route.request_headers_to_remove,
             );
+
             add_headers(
                 response,
                 &mut route.response_headers_to_add,
                 &mut route.response_headers_to_remove,
             );
+
             route.typed_per_filter_config.extend(filters.clone());
             if let Some(Action::Route(action)) = &mut route.action {
                 action.rate_limits.extend_from_slice(&limits);
@@ -135,6 +153,7 @@ fn add_headers(
     to_remove: &mut Vec<String>,
 ) {
     to_remove.extend_from_slice(&patch.remove);
+
     to_add.extend(patch.add.iter().cloned().map(|(key, value, action)| {
         let action = match action {
             AppendAction::AppendIfExistsOrAdd => HeaderAppendAction::AppendIfExistsOrAdd,
@@ -142,6 +161,7 @@ fn add_headers(
             AppendAction::OverwriteIfExistsOrAdd => HeaderAppendAction::OverwriteIfExistsOrAdd,
             AppendAction::OverwriteIfExists => HeaderAppendAction::OverwriteIfExists,
         };
+
         HeaderValueOption {
             header: Some(HeaderValue { key, value }),
             append_action: action.into(),

@@ -11,17 +11,20 @@ use federation_model::traffic::{ImportKey, TrafficStats};
 
 use super::values::{latencies, to_u32, to_u64};
 
-/// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and invented names would displace others.
+/// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and
+/// invented names would displace others.
 pub(crate) fn is_known(config: &Clusterset, (service, target): &ImportKey) -> bool {
     let first = ServicePortId {
         service: service.clone(),
         port: NonZeroU16::MIN,
     };
+
     let imported = config
         .imports
         .range(first..)
         .next()
         .is_some_and(|(port, _)| port.service == *service);
+
     imported
         && target.as_ref().is_none_or(|target| {
             config
@@ -60,10 +63,12 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
         else {
             continue;
         };
+
         for metric in &family.metric {
             record(services.entry(service.clone()).or_default(), stat, metric);
         }
     }
+
     let mut traffic = BTreeMap::<_, TrafficStats>::new();
     for (
         ServicePortId { service, .. },
@@ -79,8 +84,10 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
             .values()
             .map(|requests| u64::from(requests.completed))
             .sum();
+
         for (cluster, requests) in &by_cluster {
-            // Envoy has no connections and bytes by zone, so they are divided in proportion to the requests.
+            // Envoy has no connections and bytes by zone, so they are divided in proportion to the
+            // requests.
             let mut stats = part(&connections, requests.completed.into(), served);
             requests.add_to(&mut stats);
             traffic
@@ -88,6 +95,7 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
                 .or_default()
                 .add(&stats);
         }
+
         let failed = connections.failed_connections;
         let mut rest = if served == 0 {
             // Their requests count when they complete.
@@ -102,12 +110,14 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
                 ..TrafficStats::default()
             }
         };
+
         let of_clusters = |count: fn(&Requests) -> u32| {
             by_cluster
                 .values()
                 .map(count)
                 .fold(0_u32, u32::saturating_add)
         };
+
         // Requests that reached no cluster. The latencies of the others are part of the sum.
         let unserved = Requests {
             completed: all
@@ -122,9 +132,11 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
                 None
             },
         };
+
         unserved.add_to(&mut rest);
         traffic.entry((service, None)).or_default().add(&rest);
     }
+
     traffic.retain(|_, stats| !stats.is_empty());
     traffic
 }
@@ -135,6 +147,7 @@ fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
     let successful = connections
         .connections
         .saturating_sub(connections.failed_connections);
+
     TrafficStats {
         connections: u32::try_from(part(successful.into())).unwrap_or(u32::MAX),
         bytes_sent: part(connections.bytes_sent),
@@ -143,7 +156,8 @@ fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
     }
 }
 
-/// Splits `cluster.<namespace>/<name>_<port>.<statistic>`. Envoy replaces the colon before the port.
+/// Splits `cluster.<namespace>/<name>_<port>.<statistic>`. Envoy replaces the colon before the
+/// port.
 pub(super) fn parse_name(name: &str) -> Option<(ServicePortId, &str)> {
     let (cluster, stat) = name.strip_prefix("cluster.")?.split_once('.')?;
     let (service, port) = cluster.rsplit_once('_')?;
@@ -162,8 +176,11 @@ fn record(stats: &mut ServiceStats, stat: &str, metric: &Metric) {
         .as_ref()
         .and_then(|counter| counter.value)
         .unwrap_or_default();
-    let (count, bytes) = (to_u32(value), to_u64(value));
+
+    let count = to_u32(value);
+    let bytes = to_u64(value);
     let connections = &mut stats.connections;
+
     match stat {
         "upstream_cx_total" => {
             connections.connections = connections.connections.saturating_add(count)
@@ -188,6 +205,7 @@ fn record(stats: &mut ServiceStats, stat: &str, metric: &Metric) {
                 let target = zones
                     .split_once('.')
                     .and_then(|(_from, rest)| rest.split_once('.'));
+
                 let Some((to, stat)) = target else { return };
                 if let Ok(cluster) = to.parse() {
                     stats
@@ -243,6 +261,7 @@ mod tests {
             quantile: Some(*quantile),
             value: Some(*value),
         };
+
         let summary = Summary {
             quantile: quantiles.iter().map(quantile).collect(),
             ..Summary::default()
@@ -251,6 +270,7 @@ mod tests {
             summary: Some(summary),
             ..Metric::default()
         };
+
         MetricFamily {
             name: Some(name.into()),
             metric: vec![metric],
@@ -284,6 +304,7 @@ mod tests {
             counter("cluster.demo/slow_80.upstream_cx_http1_total", 1.0),
             counter("http.admin.rq_total", 1.0),
         ]);
+
         let keys: Vec<String> = traffic
             .keys()
             .map(|(service, target)| {
@@ -293,13 +314,16 @@ mod tests {
                 )
             })
             .collect();
+
         assert_eq!(keys, ["demo/echo ", "demo/echo west"]);
+
         let [rest, west] = [None, Some(testing::parse("west"))]
             .map(|to| &traffic[&(testing::parse("demo/echo"), to)]);
         assert_eq!(
             (west.connections, west.bytes_sent, west.requests),
             (2, 5_000_000_000, 9)
         );
+
         assert_eq!(
             (rest.connections, rest.requests, rest.failed_requests),
             (0, 1, 1)

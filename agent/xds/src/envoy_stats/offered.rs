@@ -1,5 +1,5 @@
-//! Reads the calls that the clients of an Envoy have started. Completed requests would hide an overload, because they cannot exceed the
-//! capacity.
+//! Reads the calls that the clients of an Envoy have started. Completed requests would hide an
+//! overload, because they cannot exceed the capacity.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,7 +11,8 @@ use tokio::time::Instant;
 use super::imports::parse_name;
 use super::values::to_u32;
 
-/// The attempts of requests and TCP connections that got an upstream connection, or that ended without trying one.
+/// The attempts of requests and TCP connections that got an upstream connection, or that ended
+/// without trying one.
 const ATTEMPTS: [&str; 5] = [
     "upstream_rq_total",
     "upstream_rq_pending_overflow",
@@ -37,6 +38,7 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ServiceId, u32> {
     let is_read = |(_, stat): (&str, &str)| {
         [RETRIES, CONNECT_FAILURES].contains(&stat) || ATTEMPTS.contains(&stat)
     };
+
     for family in metrics {
         let name = family
             .name
@@ -46,24 +48,28 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ServiceId, u32> {
         let Some((port, stat)) = name.and_then(parse_name) else {
             continue;
         };
+
         let sum = counters
             .entry(port.service)
             .or_default()
             .entry(stat)
             .or_default();
+
         let values = family
             .metric
             .iter()
             .filter_map(|metric| metric.counter.as_ref()?.value);
         *sum = values.map(to_u32).fold(*sum, u32::saturating_add);
     }
+
     counters
         .into_iter()
         .map(|(id, all)| (id, calls(|name| all.get(name).copied().unwrap_or(0))))
         .collect()
 }
 
-/// The calls without their retries, from the counters of an Envoy cluster. A call for which all connections fail does not count.
+/// The calls without their retries, from the counters of an Envoy cluster. A call for which all
+/// connections fail does not count.
 pub fn calls(counter: impl Fn(&str) -> u32) -> u32 {
     let repeated = counter(RETRIES).saturating_sub(counter(CONNECT_FAILURES));
     ATTEMPTS
@@ -73,13 +79,15 @@ pub fn calls(counter: impl Fn(&str) -> u32) -> u32 {
         .saturating_sub(repeated)
 }
 
-/// Learns the `stats_flush_interval` of an Envoy from the median time between the last messages of its stream.
+/// Learns the `stats_flush_interval` of an Envoy from the median time between the last messages of
+/// its stream.
 ///
 /// With a mean, one stall of the Envoy would lower the rates of all its later reports.
 #[derive(Debug, Default)]
 pub(super) struct FlushInterval {
     has_started: bool,
-    /// The arrival of the last message, except for the first one, which has waited for the connection and the token review.
+    /// The arrival of the last message, except for the first one, which has waited for the
+    /// connection and the token review.
     last_at: Option<Instant>,
     /// The newest one first.
     gaps: VecDeque<Duration>,
@@ -95,8 +103,10 @@ impl FlushInterval {
             self.gaps.push_front(now.duration_since(last_at));
             self.gaps.truncate(MAX_GAPS);
         }
+
         let mut sorted: Vec<Duration> = self.gaps.iter().copied().collect();
         sorted.sort_unstable();
+
         let median = sorted.get(sorted.len().saturating_sub(1) / 2);
         median
             .copied()
@@ -126,6 +136,7 @@ mod tests {
             ("cluster.local/demo/echo_80.upstream_rq_total", 7.0),
             ("cluster.inbound/demo/echo_80.upstream_rq_total", 7.0),
         ];
+
         let metrics = counters.map(|(name, value)| {
             let metric = Metric {
                 counter: Some(Counter { value: Some(value) }),
@@ -136,6 +147,7 @@ mod tests {
                 metric: vec![metric],
             }
         });
+
         assert_eq!(read(&metrics), [(parse("demo/echo"), 142)].into());
     }
 
@@ -147,7 +159,8 @@ mod tests {
             ([1, 2, 4, 12, 12, 12, 12], [5, 5, 2, 2, 2, 2, 2]),
             ([0, 10, 20, 30, 40, 50, 60], [5, 5, 10, 10, 10, 10, 10]),
         ] {
-            let (mut flushes, start) = (FlushInterval::default(), Instant::now());
+            let mut flushes = FlushInterval::default();
+            let start = Instant::now();
             let intervals =
                 arrivals.map(|at| flushes.observe(start + Duration::from_secs(at)).as_secs());
             assert_eq!(intervals, expected, "{arrivals:?}");

@@ -21,7 +21,8 @@ const NOT_CONNECTED: [&str; 6] = ["UF", "UH", "UO", "URX", "NR", "NC"];
 /// The state of one Envoy's stream.
 #[derive(Debug, Default)]
 pub(super) struct StandardReader {
-    /// The bytes of open connections at the last flush. Envoy reports totals for them, and counts them again at their end.
+    /// The bytes of open connections at the last flush. Envoy reports totals for them, and counts
+    /// them again at their end.
     open: Option<Edges>,
 }
 
@@ -45,23 +46,29 @@ impl StandardReader {
         config: &Clusterset,
         report: &mut TrafficReport,
     ) {
-        let (mut edges, mut open) = (Edges::new(), Edges::new());
+        let mut edges = Edges::new();
+
+        let mut open = Edges::new();
         for family in metrics {
             // Most series are idle.
             let Some(metric) = family.metric.first().filter(|metric| value(metric) > 0.0) else {
                 continue;
             };
+
             let Some((name, key)) = family.name.as_deref().and_then(parse_name) else {
                 continue;
             };
+
             if !key.is_source && is_reported_by_client(key.peer.as_ref(), key.description, key.host)
             {
                 continue;
             }
+
             let (sum, name) = name
                 .strip_suffix("_open")
                 .map_or((&mut edges, name), |name| (&mut open, name));
             let edge = key.edge(name.starts_with("tcp_"), local, config);
+
             if key.is_source
                 && name == "requests_total"
                 && let Some(failures) = key.failures_beyond_cluster_stats(to_u32(value(metric)))
@@ -69,10 +76,12 @@ impl StandardReader {
                 let import = edge.import().filter(|import| is_known(config, import));
                 report.record(&TrafficKey { import, edge: None }, &failures);
             }
+
             sum.entry(Arc::new(edge))
                 .or_default()
                 .add(&key.stats(name, metric));
         }
+
         // Another agent has counted the bytes until the first flush.
         if let Some(before) = &self.open {
             open.iter()
@@ -83,7 +92,9 @@ impl StandardReader {
                 stats.bytes_received = stats.bytes_received.saturating_sub(counted.bytes_received);
             }
         }
+
         self.open = Some(open);
+
         for (edge, stats) in edges.into_iter().filter(|(_, stats)| !stats.is_empty()) {
             report.record(
                 &TrafficKey {
@@ -115,6 +126,7 @@ fn parse_name(name: &[u8]) -> Option<(&str, Key<'_>)> {
         .next()?;
     let (metric, key) = str::from_utf8(name).ok()?.split_once("._key.")?;
     let fields: Vec<&str> = key.splitn(8, ';').collect();
+
     let [
         reporter,
         _overridden,
@@ -125,8 +137,12 @@ fn parse_name(name: &[u8]) -> Option<(&str, Key<'_>)> {
         peer,
         subject,
     ] = fields.try_into().ok()?;
-    let (peer, description) = (peer.parse().ok(), subject.strip_prefix("description="));
-    let (status, grpc_status) = (status.parse().ok(), grpc_status.parse().ok());
+
+    let peer = peer.parse().ok();
+    let description = subject.strip_prefix("description=");
+    let status = status.parse().ok();
+    let grpc_status = grpc_status.parse().ok();
+
     Some((
         metric,
         Key {
@@ -142,14 +158,17 @@ fn parse_name(name: &[u8]) -> Option<(&str, Key<'_>)> {
 }
 
 impl Key<'_> {
-    /// The failures of `count` requests that the statistics of Envoy's clusters lack. These count only response headers, by their HTTP status.
+    /// The failures of `count` requests that the statistics of Envoy's clusters lack. These count
+    /// only response headers, by their HTTP status.
     fn failures_beyond_cluster_stats(&self, count: u32) -> Option<TrafficStats> {
         let requests = match self.status? {
             NO_RESPONSE => count,
-            // With flags, Envoy has made the gRPC status from an HTTP status, which the cluster has counted.
+            // With flags, Envoy has made the gRPC status from an HTTP status, which the cluster has
+            // counted.
             ..500 if self.flags == "-" && is_failed_request(self.status, self.grpc_status) => 0,
             _ => return None,
         };
+
         Some(TrafficStats {
             requests,
             failed_requests: count,
@@ -171,23 +190,28 @@ impl Key<'_> {
             &config.trust.cluster_domains,
         );
         let peer = WorkloadId::new(cluster, &workload.namespace, &workload.name);
-        // After a timeout or a reset, the client has no certificate either. Envoy can also answer by itself.
+
+        // After a timeout or a reset, the client has no certificate either. Envoy can also answer
+        // by itself.
         let has_upstream = self.flags == "-"
             && (self.description.is_some() || self.host == crate::telemetry::PASSTHROUGH);
         let security = match &self.peer {
             None if self.is_source && !has_upstream => Security::Unknown,
             peer => Security::with_peer(peer.as_ref(), &config.trust.trust_domain),
         };
+
         let protocol = match self.grpc_status {
             _ if is_tcp => TrafficProtocol::Tcp,
             None => TrafficProtocol::Http,
             Some(_) => TrafficProtocol::Grpc,
         };
+
         let (source, destination) = if self.is_source {
             (local.clone(), peer)
         } else {
             (peer, local.clone())
         };
+
         Edge {
             source,
             host: Name::new(self.host),
@@ -198,30 +222,35 @@ impl Key<'_> {
     }
 
     fn stats(&self, name: &str, metric: &Metric) -> TrafficStats {
-        let (mut stats, count) = (TrafficStats::default(), to_u32(value(metric)));
+        let mut stats = TrafficStats::default();
+        let count = to_u32(value(metric));
+
         let bytes = to_u64(
             metric
                 .summary
                 .as_ref()
                 .map_or_else(|| value(metric), |sizes| sizes.sample_sum()),
         );
+
         match (name, &metric.summary) {
             ("requests_total", _) => {
                 let has_failed = is_failed_request(self.status, self.grpc_status);
-                (stats.requests, stats.failed_requests) =
-                    (count, if has_failed { count } else { 0 });
+                stats.requests = count;
+                stats.failed_requests = if has_failed { count } else { 0 };
             }
             ("request_duration_milliseconds", Some(times)) => {
                 stats.latencies = latencies(times, count)
             }
             ("tcp_connections_opened_total", _) => stats.connections = count,
             ("tcp_connections_closed_total", _) if !self.is_connected() => {
-                (stats.connections, stats.failed_connections) = (count, count);
+                stats.connections = count;
+                stats.failed_connections = count;
             }
             ("request_bytes" | "tcp_received_bytes_total", _) => stats.bytes_sent = bytes,
             ("response_bytes" | "tcp_sent_bytes_total", _) => stats.bytes_received = bytes,
             _ => {}
         }
+
         stats
     }
 }

@@ -17,18 +17,18 @@ pub(super) fn to_u32(value: f64) -> u32 {
 pub(super) fn latencies(time: &Summary, count: u32) -> Latencies {
     let mut latencies = Latencies::default();
     let mut recorded = 0;
+
     // Without a response, there is no sample.
     for quantile in time
         .quantile
         .iter()
         .filter(|quantile| !quantile.value().is_nan())
     {
-        let (part, millis) = (
-            quantile.quantile.unwrap_or_default(),
-            quantile.value.unwrap_or_default(),
-        );
+        let part = quantile.quantile.unwrap_or_default();
+        let millis = quantile.value.unwrap_or_default();
         let until = (part * f64::from(count)).round();
         let until = to_u32(until);
+
         // Zero stands for less than one millisecond.
         latencies.record(
             to_u32(millis.max(0.5) * 1_000.0),
@@ -36,5 +36,6 @@ pub(super) fn latencies(time: &Summary, count: u32) -> Latencies {
         );
         recorded = until.max(recorded);
     }
+
     latencies
 }

@@ -1,5 +1,6 @@
-//! A lingering close, as in nginx: after a response that ends before its request, Envoy reads and discards the rest of the upload for a
-//! moment. Otherwise, closing the socket would send a reset, and the client would report that instead of the response.
+//! A lingering close, as in nginx: after a response that ends before its request, Envoy reads and
+//! discards the rest of the upload for a moment. Otherwise, closing the socket would send a reset,
+//! and the client would report that instead of the response.
 
 use std::sync::LazyLock;
 
@@ -17,7 +18,8 @@ use crate::common::messages::{extension, inline};
 use crate::resource::{Resource, ResourceSet};
 use crate::upstream::{cluster, endpoint};
 
-/// Lua cannot sleep, so the script retries a request to this cluster, which refuses connections, until a timeout.
+/// Lua cannot sleep, so the script retries a request to this cluster, which refuses connections,
+/// until a timeout.
 pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
     let name = "linger_timer".to_owned();
     let nowhere = Address {
@@ -25,6 +27,7 @@ pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
             path: "/dev/null".to_owned(),
         })),
     };
+
     let timer = cds::Cluster {
         load_assignment: Some(endpoint::inline(name.clone(), vec![endpoint::at(nowhere)])),
         circuit_breakers: Some(cluster::disabled_circuit_breakers()),
@@ -33,16 +36,18 @@ pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
     [(name, Resource::new(&timer))].into()
 });
 
-/// Requests that need no lingering close, and do not pay for Lua. A body below 10,000 bytes fits into TCP's initial window, so it
-/// arrives with the headers. gRPC uses HTTP/2, which ends an upload without closing the connection.
+/// Requests that need no lingering close, and do not pay for Lua. A body below 10,000 bytes fits
+/// into TCP's initial window, so it arrives with the headers. gRPC uses HTTP/2, which ends an
+/// upload without closing the connection.
 const EXEMPT: [(&str, &str); 3] = [
     (":method", "GET|HEAD|DELETE|OPTIONS|CONNECT"),
     ("content-length", "[0-9]{1,4}"),
     ("content-type", "application/grpc([+;].*)?"),
 ];
 
-/// They must be the first filters, to see the responses of all others. Responses pass them in reverse order. In one composite filter,
-/// the first script would not see the body that the second one adds.
+/// They must be the first filters, to see the responses of all others. Responses pass them in
+/// reverse order. In one composite filter, the first script would not see the body that the second
+/// one adds.
 pub(super) fn filters() -> [HttpFilter; 2] {
     [
         for_uploads("linger_hold", include_str!("linger/hold.lua")),
@@ -56,12 +61,14 @@ fn for_uploads(name: &str, script: &str) -> HttpFilter {
         clear_route_cache: Some(false),
         shared_vm_id: name.to_owned(),
     };
+
     let run = matcher::action(
         name,
         &ExecuteFilterAction {
             typed_config: Some(extension(name, &lua)),
         },
     );
+
     http_filter(
         name,
         &Composite {

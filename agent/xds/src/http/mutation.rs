@@ -19,6 +19,7 @@ pub(crate) fn set(name: &str, format: &str, when: HeaderAppendAction) -> HeaderM
         key: name.to_owned(),
         value: format.to_owned(),
     });
+
     HeaderMutation {
         action: Some(Action::Append(HeaderValueOption {
             header,

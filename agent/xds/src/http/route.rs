@@ -6,7 +6,7 @@ use agent_data_plane::UNREACHED_HEADER;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use agent_envoy_api::envoy::extensions::retry::priority::previous_priorities::v3::PreviousPrioritiesConfig;
-use agent_policy::{HashKey, Semantics};
+use agent_policy::{HashKey, RouteBehavior};
 use rds::header_matcher::HeaderMatchSpecifier;
 use rds::route_action::ClusterSpecifier;
 use rds::route_match::{ConnectMatcher, PathSpecifier};
@@ -14,7 +14,8 @@ use rds::route_match::{ConnectMatcher, PathSpecifier};
 use crate::common::filter_state;
 use crate::common::messages::{any, duration, header};
 
-/// Marks the response of a sidecar whose application has closed the connection. It may have processed the request.
+/// Marks the response of a sidecar whose application has closed the connection. It may have
+/// processed the request.
 pub(crate) const RESET_HEADER: &str = "isthmus-reset";
 /// In these cases the request has not reached a workload, so a retry is safe.
 const SAFE_RETRIES: &str = "connect-failure,refused-stream,reset-before-request,retriable-headers";
@@ -42,7 +43,8 @@ pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds:
                 ),
             }],
             host_selection_retry_max_attempts: 3,
-            // Retries at the next priority at once, before outlier detection ejects the failed targets.
+            // Retries at the next priority at once, before outlier detection ejects the failed
+            // targets.
             retry_priority: Some(rds::retry_policy::RetryPriority {
                 name: "envoy.retry_priorities.previous_priorities".to_owned(),
                 config_type: Some(rds::retry_policy::retry_priority::ConfigType::TypedConfig(
@@ -57,13 +59,16 @@ pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds:
     }
 }
 
-/// Completes the virtual host of a client's proxy. In Istio, requests carry `x-envoy-attempt-count`, and routes without conditions for
-/// retries also retry two gRPC statuses.
-pub(crate) fn with_defaults(mut host: rds::VirtualHost, semantics: Semantics) -> rds::VirtualHost {
-    if !semantics.is_istio() {
+/// Completes the virtual host of a client's proxy.
+pub(crate) fn with_defaults(
+    mut host: rds::VirtualHost,
+    behavior: RouteBehavior,
+) -> rds::VirtualHost {
+    host.include_request_attempt_count |= behavior.sends_attempt_count;
+    if !behavior.retries_grpc_statuses {
         return host;
     }
-    host.include_request_attempt_count = true;
+
     for route in &mut host.routes {
         if let Some(rds::route::Action::Route(action)) = &mut route.action
             && let Some(retries) = &mut action.retry_policy
@@ -79,6 +84,7 @@ fn hash_policy(key: &HashKey) -> rds::route_action::HashPolicy {
     use rds::route_action::hash_policy::{
         Cookie, CookieAttribute, FilterState, Header, PolicySpecifier, QueryParameter,
     };
+
     let specifier = match key {
         HashKey::Client => PolicySpecifier::FilterState(FilterState {
             key: filter_state::CLIENT.to_owned(),
@@ -105,6 +111,7 @@ fn hash_policy(key: &HashKey) -> rds::route_action::HashPolicy {
                 .collect(),
         }),
     };
+
     rds::route_action::HashPolicy {
         policy_specifier: Some(specifier),
         terminal: false,
@@ -125,11 +132,13 @@ pub(crate) fn forward_all(
         action: Some(rds::route::Action::Route(forward(cluster.clone(), hash))),
         ..rds::Route::default()
     };
+
     // `CONNECT` requests have no path.
     let all = [
         PathSpecifier::Prefix("/".to_owned()),
         PathSpecifier::ConnectMatcher(ConnectMatcher {}),
     ];
+
     rds::VirtualHost {
         name,
         routes: all.map(route).into(),

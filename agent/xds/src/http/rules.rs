@@ -1,5 +1,5 @@
-//! Virtual hosts for services with routing rules. Envoy gets each one as a resource of its own (VHDS), so that a changed rule
-//! costs only this service.
+//! Virtual hosts for services with routing rules. Envoy gets each one as a resource of its own
+//! (VHDS), so that a changed rule costs only this service.
 
 mod action;
 mod filters;
@@ -38,6 +38,7 @@ pub(crate) fn routes(route: &PortRoute, context: &RouteContext<'_>) -> Vec<rds::
         r#match: Some(matching::route_match(matching)),
         ..rds::Route::default()
     };
+
     let with_headers = |headers| {
         let (response_headers_to_add, response_headers_to_remove) = changes(headers);
         rds::Route {
@@ -46,6 +47,7 @@ pub(crate) fn routes(route: &PortRoute, context: &RouteContext<'_>) -> Vec<rds::
             ..converted.clone()
         }
     };
+
     match route.action.as_ref() {
         Action::Forward(forward) => action::forward(forward, matching, context, converted),
         Action::Redirect(redirect) => vec![rds::Route {
@@ -62,8 +64,8 @@ pub(crate) fn routes(route: &PortRoute, context: &RouteContext<'_>) -> Vec<rds::
     }
 }
 
-/// The last route, for requests that no rule matches. Without it, Envoy would ask for a virtual host with the request's host, and
-/// wait.
+/// The last route, for requests that no rule matches. Without it, Envoy would ask for a virtual
+/// host with the request's host, and wait.
 pub(crate) fn not_found() -> rds::Route {
     respond_to_all(404)
 }
@@ -83,11 +85,17 @@ pub(crate) fn respond_to_all(status: u16) -> rds::Route {
 
 /// Answers without a service.
 fn respond(status: u16, body: &str, route: rds::Route) -> rds::Route {
-    let body = (!body.is_empty()).then(|| inline(body.to_owned()));
+    let body = if body.is_empty() {
+        None
+    } else {
+        Some(inline(body.to_owned()))
+    };
+
     let response = rds::DirectResponseAction {
         status: status.into(),
         body,
     };
+
     rds::Route {
         action: Some(rds::route::Action::DirectResponse(response)),
         ..route

@@ -14,23 +14,27 @@ pub(crate) fn apply(mut listener: Listener, settings: HttpSettings) -> Listener 
     if settings == HttpSettings::default() {
         return listener;
     }
+
     let chains = listener
         .filter_chains
         .iter_mut()
         .chain(&mut listener.default_filter_chain);
+
     for proxy in chains.filter_map(|chain| chain.filters.last_mut()) {
         let Some(ConfigType::TypedConfig(config)) = &mut proxy.config_type else {
             continue;
         };
+
         edit(config, |manager: &mut HttpConnectionManager| {
             if let Some(level) = settings.paths {
                 normalize_paths(manager, level);
             }
-            if settings.semantics.is_istio() {
+            if settings.behavior.authorizer_precedes_tokens {
                 security::ask_first(&mut manager.http_filters);
             }
         });
     }
+
     listener
 }
 

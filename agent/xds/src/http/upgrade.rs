@@ -1,5 +1,6 @@
-//! Upgrades to any protocol. Envoy rejects those that are not in its list, which has no wildcard. So the protocol has a listed name
-//! while Envoy checks it. Envoy forwards further data only after the server has accepted the upgrade.
+//! Upgrades to any protocol. Envoy rejects those that are not in its list, which has no wildcard.
+//! So the protocol has a listed name while Envoy checks it. Envoy forwards further data only after
+//! the server has accepted the upgrade.
 
 use agent_envoy_api::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use agent_envoy_api::envoy::extensions::filters::http::header_mutation::v3 as filter;

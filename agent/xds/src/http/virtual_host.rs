@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_ir::{BackendId, Routes};
-use agent_policy::{Client, PortRoute, Semantics};
+use agent_policy::{Client, PortRoute, RouteBehavior};
 use rds::route_action::ClusterSpecifier;
 
 use super::rules::RouteContext;
@@ -13,7 +13,8 @@ use crate::outbound::capture::host_name;
 use crate::resource::Resource;
 use crate::{telemetry, upstream};
 
-/// The routes to `cluster` or its destinations, from the rules that apply to a client. `name` gives the cluster of a backend.
+/// The routes to `cluster` or its destinations, from the rules that apply to a client. `name` gives
+/// the cluster of a backend.
 pub(crate) fn routes(
     id: &BackendId,
     routes: &Routes,
@@ -21,10 +22,8 @@ pub(crate) fn routes(
     name: fn(&BackendId) -> String,
     client: Client<'_>,
 ) -> Vec<rds::Route> {
-    let (applies, hash) = (
-        routes.rules.applicable(client),
-        routes.hash_key(id, client, None),
-    );
+    let applies = routes.rules.applicable(client);
+    let hash = routes.hash_key(id, client, None);
     let context = RouteContext {
         cluster: Some(cluster),
         port: id.port.port.get(),
@@ -32,6 +31,7 @@ pub(crate) fn routes(
         hash: hash.as_ref(),
         resolve: &|to| routes.backend(to).map(name),
     };
+
     let convert = |rule: &PortRoute| {
         let hash = routes.hash_key(id, client, Some(rule));
         rules::routes(
@@ -42,23 +42,27 @@ pub(crate) fn routes(
             },
         )
     };
+
     let of_aliases = routes
         .aliases
         .iter()
         .flat_map(|alias| alias.for_client(client));
     let mut converted: Vec<_> = of_aliases.flat_map(|rule| convert(&rule)).collect();
+
     let mut own = routes
         .rules
         .0
         .iter()
         .filter(|rule| applies(rule))
         .peekable();
+
     if own.peek().is_some() {
         converted.extend(own.flat_map(convert).chain([rules::not_found()]));
     } else {
         let to = ClusterSpecifier::Cluster(cluster.to_owned());
         converted.extend(route::forward_all(String::new(), to, context.hash).routes);
     }
+
     converted
 }
 
@@ -69,13 +73,17 @@ pub(crate) struct VirtualHost {
     pub(crate) routes: Arc<Routes>,
     pub(crate) cluster: String,
     pub(crate) domains: Vec<String>,
-    pub(crate) semantics: Semantics,
+    pub(crate) behavior: RouteBehavior,
 }
 
 impl VirtualHost {
     /// The same as [`Self::encode`], unless the client needs only the default virtual host.
     pub(crate) fn encode_for(&self, client: Client<'_>) -> Option<(String, Resource)> {
-        (!self.routes.are_for_others(&self.id, client)).then(|| self.encode(client))
+        if self.routes.are_for_others(&self.id, client) {
+            return None;
+        }
+
+        Some(self.encode(client))
     }
 
     /// The resource for a client.
@@ -93,9 +101,10 @@ impl VirtualHost {
             metadata: Some(telemetry::service_metadata(&self.id.host())),
             ..rds::VirtualHost::default()
         };
+
         (
             host.name.clone(),
-            Resource::new(&route::with_defaults(host, self.semantics)),
+            Resource::new(&route::with_defaults(host, self.behavior)),
         )
     }
 }

@@ -34,9 +34,11 @@ static LATE_CLUSTER: LazyLock<ResourceSet> = LazyLock::new(|| {
 pub(crate) struct InboundBuilder(Cache<HttpSettings, ListenerInput, ResourceSet>);
 
 impl InboundBuilder {
-    /// Adds the listener of a pod, and the limits of its Sidecar resource. An unknown pod accepts only mTLS.
+    /// Adds the listener of a pod, and the limits of its Sidecar resource. An unknown pod accepts
+    /// only mTLS.
     ///
-    /// `has_late_chains` stays true: removing the chains would close their connections, only because the pod has left a Service.
+    /// `has_late_chains` stays true: removing the chains would close their connections, only
+    /// because the pod has left a Service.
     pub(crate) fn add(
         &mut self,
         proxy: Proxy<'_>,
@@ -50,6 +52,7 @@ impl InboundBuilder {
             Some(pod) => (pod.mtls_required.clone(), pod.protocols.clone()),
             None => (PortSet::all(), BTreeMap::new()),
         };
+
         let mut forwards = BTreeMap::new();
         if let Some((_, sidecar)) = proxy.view().sidecar() {
             for (port, listener) in &sidecar.ingress {
@@ -60,6 +63,7 @@ impl InboundBuilder {
                         .map(|to| (*port, with_pod_address(to, node))),
                 );
             }
+
             if let Some(limits) = &sidecar.inbound_limits {
                 let cluster = capture::application(limits);
                 snapshot
@@ -67,19 +71,23 @@ impl InboundBuilder {
                     .offer([(cluster.name.clone(), Resource::new(&cluster))].into());
             }
         }
+
         let late = pod
             .map(|pod| late_detection::ports(pod, &protocols))
             .unwrap_or_default();
         *has_late_chains |= !late.is_empty();
+
         if *has_late_chains {
             snapshot.add(ResourceType::Listener, LATE_LISTENER.clone());
             snapshot.add(ResourceType::Cluster, LATE_CLUSTER.clone());
         }
+
         let settings = proxy.ir.policies.all.http;
         let grpc_web = match pod {
-            Some(pod) if settings.semantics.is_istio() => grpc_web::ports(pod, &protocols),
+            Some(pod) if settings.behavior.translates_grpc_web => grpc_web::ports(pod, &protocols),
             _ => BTreeSet::new(),
         };
+
         if !grpc_web.is_empty() {
             let limits = proxy
                 .view()
@@ -91,6 +99,7 @@ impl InboundBuilder {
                 [(cluster.name.clone(), Resource::new(&cluster))].into(),
             );
         }
+
         let key = (
             mtls_required,
             protocols,
@@ -99,6 +108,7 @@ impl InboundBuilder {
             forwards,
             ipv6,
         );
+
         let listener = self.0.get(settings, key, |input| {
             [(
                 LISTENER.to_owned(),
@@ -117,6 +127,7 @@ fn with_pod_address(to: SocketAddr, node: &NodeMeta) -> SocketAddr {
         .iter()
         .flat_map(|all| all.split(','))
         .filter_map(|text| text.parse::<IpAddr>().ok());
+
     match addresses.find(|own| own.is_ipv4() == to.is_ipv4()) {
         Some(own) if to.ip().is_unspecified() => SocketAddr::new(own, to.port()),
         _ => to,

@@ -1,4 +1,5 @@
-//! The filter chains that forward to the application. Envoy closes the connections of a chain when the chain changes.
+//! The filter chains that forward to the application. Envoy closes the connections of a chain when
+//! the chain changes.
 
 /// A filter chain of the inbound listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

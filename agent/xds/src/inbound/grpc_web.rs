@@ -29,6 +29,7 @@ pub(super) fn ports(pod: &Workload, protocols: &BTreeMap<u16, AppProtocol>) -> B
             .get(port)
             .is_some_and(|app| *app != AppProtocol::Undeclared)
     };
+
     pod.grpc_web_ports
         .iter()
         .copied()

@@ -1,8 +1,10 @@
 //! Detects HTTP a second time on the web ports of a pod, if they declare no protocol.
 //!
-//! The inbound listener selects a chain for TCP after a pause of the client, and cannot look into mTLS. These chains connect to a second
-//! listener, which waits for the data of the client. The connection is already authorized and counted, so that listener only removes
-//! `x-forwarded-client-cert`, validates tokens and applies rate limits. Envoy cannot wait for both sides, so a server that speaks first waits for [`TIMEOUT`].
+//! The inbound listener selects a chain for TCP after a pause of the client, and cannot look into
+//! mTLS. These chains connect to a second listener, which waits for the data of the client. The
+//! connection is already authorized and counted, so that listener only removes
+//! `x-forwarded-client-cert`, validates tokens and applies rate limits. Envoy cannot wait for both
+//! sides, so a server that speaks first waits for [`TIMEOUT`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -25,10 +27,12 @@ use crate::security;
 
 /// The name of the second listener, and of its cluster.
 pub(crate) const NAME: &str = "late_detection";
-/// The rules of a pod hold back an early FIN only for this address. Envoy would discard the data before such a FIN.
+/// The rules of a pod hold back an early FIN only for this address. Envoy would discard the data
+/// before such a FIN.
 const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)), INBOUND_PORT);
 
-/// The longest pause of an HTTP client. Without a limit, the clients of a server that speaks first would hang.
+/// The longest pause of an HTTP client. Without a limit, the clients of a server that speaks first
+/// would hang.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The ports of a pod that use the second listener.
@@ -47,6 +51,7 @@ pub(super) fn listener() -> lds::Listener {
         false,
         security::token_and_limit_filters().collect(),
     );
+
     let [http, tcp] = ["http", "tcp"];
     lds::Listener {
         name: NAME.to_owned(),

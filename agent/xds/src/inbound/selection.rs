@@ -1,5 +1,5 @@
-//! Selects the filter chain of a connection to a pod. The declared protocol of the port decides whether the filters for HTTP run, and
-//! what the client sends or announces only on other ports.
+//! Selects the filter chain of a connection to a pod. The declared protocol of the port decides
+//! whether the filters for HTTP run, and what the client sends or announces only on other ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +41,7 @@ pub(super) fn matcher(
         .chain(late)
         .copied()
         .collect();
+
     let by_port = |select: fn(Port) -> OnMatch| {
         let others = select(Port {
             app: AppProtocol::Undeclared,
@@ -48,9 +49,11 @@ pub(super) fn matcher(
             has_late_detection: false,
             is_grpc_web: false,
         });
+
         if ports.is_empty() {
             return others;
         }
+
         let port = |number: &u16| {
             let port = Port {
                 app: protocols
@@ -61,14 +64,17 @@ pub(super) fn matcher(
                 has_late_detection: late.contains(number),
                 is_grpc_web: grpc_web.contains(number),
             };
+
             (number.to_string(), select(port))
         };
+
         nested(tree(
             &DestinationPortInput {},
             exact(ports.iter().map(port)),
             Some(others),
         ))
     };
+
     let peers = prefixes([(SNI_PREFIX.to_owned(), by_port(with_mtls))]);
     tree(&ServerNameInput {}, peers, Some(by_port(without_mtls)))
 }
@@ -84,6 +90,7 @@ fn with_mtls(
     let [http, tcp, late] = [Chain::MtlsHttp, Chain::MtlsTcp, Chain::MtlsLate]
         .map(Chain::name)
         .map(chain);
+
     match app {
         _ if is_grpc_web => chain(Chain::MtlsGrpcWeb.name()),
         AppProtocol::Http | AppProtocol::Http2 => http,
@@ -111,6 +118,7 @@ fn without_mtls(
     let [http, tcp, late] = [Chain::PlainHttp, Chain::PlainTcp, Chain::PlainLate]
         .map(Chain::name)
         .map(chain);
+
     let plaintext = match app {
         _ if requires_mtls => return chain(REFUSED),
         _ if is_grpc_web => chain(Chain::PlainGrpcWeb.name()),
@@ -121,6 +129,7 @@ fn without_mtls(
         }
         AppProtocol::Undeclared => nested(by_protocol(&HTTP_DETECTED, http, tcp.clone())),
     };
+
     // The application terminates its own TLS.
     nested(tree(
         &TransportProtocolInput {},

@@ -32,6 +32,7 @@ impl Clusters {
                 },
             ))
         });
+
         Self(clusters.collect())
     }
 
@@ -50,6 +51,7 @@ pub(super) fn name((to, protocol): &(Destination, RouteProtocol), id: &BackendId
         RouteProtocol::Tls => "tls",
         RouteProtocol::Udp => "udp",
     };
+
     format!(
         "{protocol}|{}|{}|{}",
         id.port.port,

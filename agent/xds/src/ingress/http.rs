@@ -18,19 +18,21 @@ use crate::common::messages::duration;
 use crate::http::rules;
 use crate::inbound::grpc_web;
 use crate::outbound::capture::await_cluster;
-use crate::security::peers;
+use crate::security::{certificate, peers};
 use crate::{http, security};
 
 /// Parallel requests of an HTTP/2 connection.
 const MAX_STREAMS: u32 = 1_024;
 /// What a client can send for a request before the service reads it, in bytes.
 const STREAM_WINDOW: u32 = 64 * 1024;
-/// Maximum size and number of request headers. They are lower than in sidecars, because clients are not trusted.
+/// Maximum size and number of request headers. They are lower than in sidecars, because clients are
+/// not trusted.
 const MAX_HEADERS_KB: u32 = 256;
 const MAX_HEADERS: u32 = 1_000;
 /// How long a client may take for the headers of a request.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Headers that only proxies set. CGI and WSGI servers read `_` as `-`, so this includes such spellings of `x-forwarded-*`.
+/// Headers that only proxies set. CGI and WSGI servers read `_` as `-`, so this includes such
+/// spellings of `x-forwarded-*`.
 const INTERNAL_HEADERS: &str =
     "(x[-_]envoy|x[-_]isthmus|isthmus|x_forwarded)[-_].*|x-forwarded(-.*)?_.*";
 
@@ -52,13 +54,18 @@ pub(super) fn filters(
 ) -> Vec<Filter> {
     let certificates = match clients {
         Peers::Certificates(mode) => Some(mode),
-        Peers::Mesh if ingress.semantics.is_istio() => Some(ClientCertificateMode::Required),
-        // The backends of an egress gateway are outside of the mesh, and need not learn its identities.
+        Peers::Mesh if ingress.security_behavior.appends_client_certificate => {
+            Some(ClientCertificateMode::Required)
+        }
+        // The backends of an egress gateway are outside of the mesh, and need not learn its
+        // identities.
         Peers::Mesh | Peers::Anonymous => None,
     };
+
     let first = (clients == Peers::Mesh)
         .then(peers::http_filter)
         .into_iter();
+
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(name)),
         common_http_protocol_options: Some(HttpProtocolOptions {
@@ -76,8 +83,8 @@ pub(super) fn filters(
         xff_num_trusted_hops: ingress.topology.trusted_proxies,
         // Clients with private addresses are clients too.
         internal_address_config: Some(InternalAddressConfig {}),
-        // Otherwise `/public/../admin` would follow the rules of `/public`. Escaped and double slashes remain, because the names of
-        // packages and objects can have them.
+        // Otherwise `/public/../admin` would follow the rules of `/public`. Escaped and double
+        // slashes remain, because the names of packages and objects can have them.
         normalize_path: Some(true),
         path_with_escaped_slashes_action: PathWithEscapedSlashesAction::KeepUnchanged.into(),
         forward_client_cert_details: match certificates {
@@ -85,7 +92,8 @@ pub(super) fn filters(
             None => ForwardClientCertDetails::Sanitize,
         }
         .into(),
-        set_current_client_cert_details: certificates.map(certificate_details),
+        set_current_client_cert_details: certificates
+            .map(|mode| certificate_details(mode, clients)),
         ..http::manager(
             name,
             vec![http::mutation::remove_matching(INTERNAL_HEADERS)],
@@ -98,22 +106,34 @@ pub(super) fn filters(
                 .collect(),
         )
     };
+
+    let client = if clients == Peers::Anonymous {
+        security::PEER
+    } else {
+        certificate::VERIFIED_CLIENT
+    };
+
     vec![
         filter_state::client_address(),
         filter(
             "envoy.filters.network.http_connection_manager",
-            &security::with_logs(manager),
+            &security::with_logs(manager, client),
         ),
     ]
 }
 
-/// What services learn in `x-forwarded-client-cert`. The names in a certificate say nothing unless it was verified.
-fn certificate_details(mode: ClientCertificateMode) -> SetCurrentClientCertDetails {
+/// What services learn in `x-forwarded-client-cert`. The names in a certificate say nothing unless
+/// it was verified.
+fn certificate_details(mode: ClientCertificateMode, clients: Peers) -> SetCurrentClientCertDetails {
     let is_verified = mode != ClientCertificateMode::Unverified;
+
+    // Envoy does not quote DNS names, so a CA of the mesh could append an element with any
+    // identity.
+    let dns = is_verified && clients != Peers::Mesh;
     SetCurrentClientCertDetails {
         subject: Some(is_verified),
         cert: true,
-        dns: is_verified,
+        dns,
         uri: is_verified,
     }
 }

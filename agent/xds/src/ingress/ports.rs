@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
-use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
@@ -18,7 +17,8 @@ use super::http::Peers;
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
 use crate::common::listener::{
-    REFUSED, any_address, discovered, forward_to, listener_filter, refuse, with_timeouts,
+    HANDSHAKE_TIMEOUT, REFUSED, any_address, discovered, forward_to, listener_filter, refuse,
+    with_timeouts,
 };
 use crate::common::messages::{KEEPALIVE, duration, extension};
 use crate::common::{filter_state, tls as mesh_tls};
@@ -27,10 +27,8 @@ use crate::outbound::capture::await_tcp_cluster;
 use crate::resource::{ByName, Resource};
 use crate::security;
 use crate::security::gate::Stage;
-use crate::security::peers;
+use crate::security::{certificate, peers};
 
-/// How long a TLS handshake may take.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// ALPN protocols for HTTPS, the preferred one first.
 const HTTPS: [&str; 2] = ["h2", "http/1.1"];
 
@@ -64,11 +62,13 @@ impl<'a> Ports<'a> {
             routes,
             extensions,
         };
+
         for (number, port) in &ingress.tcp {
             let target = *ingress.target_ports.get(number).unwrap_or(number);
             let listener = ports.tcp_listener(listener_name(ingress, *number), *number, port);
             ports.listeners.push((target, listener));
         }
+
         ports
     }
 
@@ -78,6 +78,7 @@ impl<'a> Ports<'a> {
             address: Some(any_address(port.get(), ipv6)),
             ..listener.clone()
         });
+
         tcp.chain(
             self.ingress
                 .udp
@@ -94,9 +95,11 @@ impl<'a> Ports<'a> {
             filters,
             ..lds::FilterChain::default()
         };
+
         let (mut listener_filters, filter_chains) = match port {
             TcpPort::Http(hosts) => {
                 self.add_routes(&name, number, hosts, None);
+
                 (
                     Vec::new(),
                     vec![chain(http::filters(
@@ -116,7 +119,8 @@ impl<'a> Ports<'a> {
                     Stage::Accept,
                 ))],
             ),
-            // Envoy would reject a listener without filter chains, and keep the routes that were deleted.
+            // Envoy would reject a listener without filter chains, and keep the routes that were
+            // deleted.
             TcpPort::Tls(hosts) if hosts.is_empty() => (Vec::new(), vec![chain(vec![refuse()])]),
             TcpPort::Tls(hosts) => {
                 let sets = self
@@ -125,9 +129,11 @@ impl<'a> Ports<'a> {
                     .get(&number)
                     .into_iter()
                     .flatten();
+
                 let shared: BTreeMap<&Hostname, &[Hostname]> = sets
                     .flat_map(|set| set.iter().map(move |host| (host, set.as_slice())))
                     .collect();
+
                 let chains = hosts.iter().map(|(host, then)| {
                     let set = shared.get(host).copied();
                     let own = set.unwrap_or_else(|| std::slice::from_ref(host));
@@ -142,18 +148,22 @@ impl<'a> Ports<'a> {
                         },
                     )
                 });
+
                 (
                     vec![listener_filter("tls_inspector", &TlsInspector {})],
                     chains.collect(),
                 )
             }
         };
+
         if self.ingress.topology.proxy_protocol {
             listener_filters.insert(
                 0,
                 listener_filter("proxy_protocol", &ProxyProtocol::default()),
             );
         }
+
+        // The listener filters have Envoy's default timeout of 15 s.
         lds::Listener {
             name,
             listener_filters,
@@ -178,11 +188,13 @@ impl<'a> Ports<'a> {
         } else {
             ""
         };
+
         let name = format!("{prefix}{listener}/{host}");
         let routes = format!(
             "{prefix}{listener}/{}",
             connection.own.first().unwrap_or(host)
         );
+
         let (filters, transport_socket) = match then {
             TlsHost::Passthrough(targets) => (
                 self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept),
@@ -197,8 +209,9 @@ impl<'a> Ports<'a> {
                     ]
                     .concat(),
                 };
+
                 (
-                    [peers::network_filters().into(), filters].concat(),
+                    [peers::network_filters(), filters].concat(),
                     Some(mesh_tls::sidecar()),
                 )
             }
@@ -215,7 +228,8 @@ impl<'a> Ports<'a> {
                 let peers = clients.map_or(Peers::Anonymous, |clients| {
                     Peers::Certificates(clients.mode)
                 });
-                let (filters, alpn) = match then {
+
+                let (mut filters, alpn) = match then {
                     // Envoy would wait for a missing certificate, and not open the port.
                     _ if certificates.is_empty() => (vec![refuse()], [].as_slice()),
                     Decrypted::Http(_) => (
@@ -227,15 +241,22 @@ impl<'a> Ports<'a> {
                         [].as_slice(),
                     ),
                 };
+
+                if clients.is_some() {
+                    filters.insert(0, certificate::derive_identity());
+                }
+
                 let socket = tls::from_clients(&certificates, clients, options, alpn);
                 (filters, (!certificates.is_empty()).then_some(socket))
             }
         };
+
         let server_names = if *host == Hostname::any() {
             Vec::new()
         } else {
             vec![host.to_string()]
         };
+
         lds::FilterChain {
             filter_chain_match: Some(lds::FilterChainMatch {
                 server_names,
@@ -250,7 +271,8 @@ impl<'a> Ports<'a> {
         }
     }
 
-    /// The hosts of a connection share the routes `name`, so that their size does not grow with the square of their number.
+    /// The hosts of a connection share the routes `name`, so that their size does not grow with the
+    /// square of their number.
     fn https(
         &mut self,
         name: &str,
@@ -266,6 +288,7 @@ impl<'a> Ports<'a> {
                 (clients != Peers::Mesh).then_some(connection),
             );
         }
+
         http::filters(name, clients, self.ingress, number)
     }
 
@@ -298,6 +321,7 @@ impl<'a> Ports<'a> {
             let cluster = to.as_ref().and_then(|to| self.clusters.get(to, protocol));
             (cluster.map_or(REFUSED, |cluster| &cluster.name), *weight)
         };
+
         let selection =
             filter_state::weighted_cluster(&targets.iter().map(backend).collect::<Vec<_>>());
         let backends = format!("{name}{BACKENDS_SUFFIX}");
@@ -305,25 +329,30 @@ impl<'a> Ports<'a> {
             backends.clone(),
             Resource::new(&extension(&backends, &selection)),
         );
+
         let proxy = TcpProxy {
             stat_prefix: name.to_owned(),
             on_demand: Some(await_tcp_cluster()),
             ..forward_to(REFUSED, true)
         };
+
         // As in Istio, a route has the timeouts of its first destination.
         let destination = targets
             .iter()
             .find_map(|(to, _)| self.clusters.get(to.as_ref()?, protocol));
+
         let proxy = with_timeouts(
             proxy,
             destination
                 .map(|cluster| cluster.timeouts)
                 .unwrap_or_default(),
         );
+
         let first = [
             filter_state::client_address(),
             discovered::<SetFilterState>(&backends),
         ];
+
         first
             .into_iter()
             .chain(security::authorized_tcp_proxy(stage, proxy))

@@ -20,7 +20,8 @@ const MAX_LISTED: usize = 64;
 /// The hosts of a TLS connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TlsConnection<'a> {
-    /// The host that the client sent as SNI, and those that share their routes with it. They are sorted.
+    /// The host that the client sent as SNI, and those that share their routes with it. They are
+    /// sorted.
     pub(super) own: &'a [Hostname],
     /// Whether it is one of [`Ingress::shared_routes`].
     pub(super) is_shared: bool,
@@ -38,6 +39,7 @@ pub(super) fn configuration(
 ) -> rds::RouteConfiguration {
     let mut domains: BTreeMap<&Hostname, Vec<rds::Route>> = BTreeMap::new();
     let any = Hostname::any();
+
     if let Some(tls) = tls {
         let has_routes = |host: &Hostname| {
             !tls.misdirects(host) && host.covering().any(|name| hosts.contains_key(&name))
@@ -47,10 +49,12 @@ pub(super) fn configuration(
             .hosts
             .keys()
             .filter(|host| are_few || tls.own.iter().any(|own| own.covers(host)));
+
         let others = listed
             .filter(|host| !has_routes(host))
             .chain((!are_few).then_some(&any));
         domains.extend(others.map(|host| (host, vec![rules::respond_to_all(421)])));
+
         domains.extend(
             tls.own
                 .iter()
@@ -58,9 +62,11 @@ pub(super) fn configuration(
                 .map(|host| (host, Vec::new())),
         );
     }
+
     let rules = hosts
         .iter()
         .filter(|(host, _)| tls.is_none_or(|tls| !tls.misdirects(host)));
+
     domains.extend(rules.map(|(host, routes)| {
         (
             host,
@@ -71,21 +77,23 @@ pub(super) fn configuration(
                 .collect(),
         )
     }));
+
     let virtual_host = |(host, routes): (&Hostname, _)| rds::VirtualHost {
         name: host.to_string(),
         domains: vec![host.to_string()],
-        routes: if ingress.semantics.is_istio() {
+        routes: if ingress.security_behavior.authorizer_precedes_tokens {
             with_fallback(routes)
         } else {
             routes
         },
         ..rds::VirtualHost::default()
     };
+
     let virtual_hosts = domains.into_iter().map(virtual_host);
     rds::RouteConfiguration {
         name: name.to_owned(),
         virtual_hosts: virtual_hosts
-            .map(|host| with_defaults(host, ingress.semantics))
+            .map(|host| with_defaults(host, ingress.route_behavior))
             .collect(),
         ignore_port_in_host_matching: true,
         response_headers_to_remove: vec![UNREACHED_HEADER.to_owned(), RESET_HEADER.to_owned()],
@@ -94,7 +102,8 @@ pub(super) fn configuration(
     }
 }
 
-/// Envoy skips the authorizer for a request without a route. If JWT validation runs after it, the claims could then select a route.
+/// Envoy skips the authorizer for a request without a route. If JWT validation runs after it, the
+/// claims could then select a route.
 fn with_fallback(mut routes: Vec<rds::Route>) -> Vec<rds::Route> {
     let mut matches = routes.iter().filter_map(|route| route.r#match.as_ref());
     if matches.any(|matching| !matching.headers.is_empty() || !matching.dynamic_metadata.is_empty())
@@ -116,8 +125,9 @@ impl TlsConnection<'_> {
             .collect()
     }
 
-    /// Whether requests for `host` belong on a connection with another name. A browser uses one connection for all hosts
-    /// that the certificate has, but each host can demand other certificates of clients (GEP-3567).
+    /// Whether requests for `host` belong on a connection with another name. A browser uses one
+    /// connection for all hosts that the certificate has, but each host can demand other
+    /// certificates of clients (GEP-3567).
     fn misdirects(&self, host: &Hostname) -> bool {
         let Some((name, then)) = host
             .covering()
@@ -125,6 +135,7 @@ impl TlsConnection<'_> {
         else {
             return false;
         };
+
         let accepts_all_clients = match then {
             TlsHost::Passthrough(_) => true,
             TlsHost::Mesh(_) => false,
@@ -135,6 +146,7 @@ impl TlsConnection<'_> {
                 ..
             } => clients.is_none() && !certificates.is_empty(),
         };
+
         self.own.binary_search(name).is_err() && !(self.is_shared && accepts_all_clients)
     }
 }
@@ -149,6 +161,7 @@ fn converted(route: &PortRoute, port: u16, tls: bool, clusters: &Clusters) -> Ve
     let hash = destinations
         .iter()
         .find_map(|to| cluster(to.to.as_ref()?)?.hash.as_ref());
+
     rules::routes(
         route,
         &RouteContext {
@@ -172,18 +185,22 @@ mod tests {
         let names: Vec<Hostname> = (0..100)
             .map(|number| host(&format!("{number}.example.com")))
             .collect();
-        let (wildcard, any) = (host("*.example.com"), Hostname::any());
+
+        let wildcard = host("*.example.com");
+        let any = Hostname::any();
         let all = names
             .iter()
             .chain([&wildcard])
             .map(|name| (name.clone(), TlsHost::Passthrough(Vec::new())));
         let all: BTreeMap<_, _> = all.collect();
+
         let domains = |host: &Hostname| {
             let tls = Some(TlsConnection {
                 own: std::slice::from_ref(host),
                 is_shared: false,
                 hosts: &all,
             });
+
             let routes = configuration(
                 "a",
                 443,
@@ -191,12 +208,14 @@ mod tests {
                 tls,
                 (&Ingress::default(), &Clusters::default()),
             );
+
             routes
                 .virtual_hosts
                 .into_iter()
                 .flat_map(|host| host.domains)
                 .collect::<Vec<_>>()
         };
+
         assert_eq!(domains(&names[0]), [any.to_string(), names[0].to_string()]);
         assert_eq!(domains(&wildcard).len(), names.len() + 2);
     }

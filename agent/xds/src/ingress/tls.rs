@@ -33,6 +33,7 @@ pub(super) fn certificates(ingress: &Ingress) -> ResourceSet {
             private_key: Some(inline(certificate.key.clone())),
             ..tls::TlsCertificate::default()
         };
+
         let name = secret_name(name);
         let secret = tls::Secret {
             name: name.clone(),
@@ -40,6 +41,7 @@ pub(super) fn certificates(ingress: &Ingress) -> ResourceSet {
         };
         (name, Resource::new(&secret))
     };
+
     ingress.certificates.iter().map(secret).collect()
 }
 
@@ -55,6 +57,7 @@ pub(super) fn from_clients(
             ClientCertificateMode::Unverified => TrustChainVerification::AcceptUntrusted,
             _ => TrustChainVerification::VerifyTrustChain,
         };
+
         tls::CertificateValidationContext {
             trusted_ca: Some(inline(authorities.clone())),
             trust_chain_verification: verification.into(),
@@ -66,6 +69,7 @@ pub(super) fn from_clients(
             ..tls::CertificateValidationContext::default()
         }
     });
+
     let context = tls::DownstreamTlsContext {
         common_tls_context: Some(common(certificates, validation, options, alpn)),
         require_client_certificate: clients
@@ -76,6 +80,7 @@ pub(super) fn from_clients(
         disable_stateful_session_resumption: clients.is_some(),
         ..tls::DownstreamTlsContext::default()
     };
+
     socket("envoy.transport_sockets.tls", &context)
 }
 
@@ -87,17 +92,20 @@ pub(crate) fn to_backend(backend: &BackendTls, app: AppProtocol) -> TransportSoc
         names,
         certificate,
     } = backend;
+
     let of_host = [SubjectName::Dns(hostname.to_string())];
     let names = if names.is_empty() {
         &of_host
     } else {
         names.as_slice()
     };
+
     let validation = tls::CertificateValidationContext {
         trusted_ca: Some(authorities.clone().map_or_else(system_authorities, inline)),
         match_typed_subject_alt_names: names.iter().map(expected).collect(),
         ..tls::CertificateValidationContext::default()
     };
+
     let certificates: Vec<&String> = certificate.iter().collect();
     originate(
         hostname.to_string(),
@@ -138,6 +146,7 @@ pub(crate) fn expected(name: &SubjectName) -> tls::SubjectAltNameMatcher {
         SubjectName::Dns(name) => (SanType::Dns, name),
         SubjectName::Uri(uri) => (SanType::Uri, uri),
     };
+
     tls::SubjectAltNameMatcher {
         san_type: san_type.into(),
         matcher: Some(exact(name.clone())),
@@ -157,10 +166,12 @@ fn common(
         TlsVersion::V1_2 => TlsProtocol::TlSv12,
         TlsVersion::V1_3 => TlsProtocol::TlSv13,
     };
+
     let secret = |name: &&String| tls::SdsSecretConfig {
         name: secret_name(name),
         sds_config: Some(ads()),
     };
+
     tls::CommonTlsContext {
         tls_params: Some(tls::TlsParameters {
             tls_minimum_protocol_version: protocol(options.min_version).into(),

@@ -1,4 +1,5 @@
-//! UDP ports: a listener and a cluster for each. The first datagram of a client selects the endpoint for all others.
+//! UDP ports: a listener and a cluster for each. The first datagram of a client selects the
+//! endpoint for all others.
 
 use std::num::NonZeroU16;
 
@@ -26,15 +27,18 @@ pub(super) fn listener(port: NonZeroU16, ipv6: bool) -> Listener {
     if let Some(Address::SocketAddress(socket)) = &mut address.address {
         socket.protocol = Protocol::Udp.into();
     }
+
     let route = matcher::extension(
         "route",
         &Route {
             cluster: name(port),
         },
     );
+
     let to_cluster = matcher::OnMatch {
         on_match: Some(on_match::OnMatch::Action(route)),
     };
+
     let proxy = UdpProxyConfig {
         stat_prefix: name(port),
         route_specifier: Some(RouteSpecifier::Matcher(Matcher {
@@ -42,6 +46,7 @@ pub(super) fn listener(port: NonZeroU16, ipv6: bool) -> Listener {
             ..Matcher::default()
         })),
     };
+
     Listener {
         name: name(port),
         address: Some(address),
@@ -57,6 +62,7 @@ pub(super) fn upstream((&port, settings): (&NonZeroU16, &PortEndpoints)) -> Upst
         upstream_connection_options: None,
         ..clusters::service(name(port), settings, clusters::Path::Direct, &[])
     };
+
     let endpoints = endpoint::assignment(name(port), settings);
     Upstream {
         name: name(port),

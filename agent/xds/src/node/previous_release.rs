@@ -1,8 +1,8 @@
 //! The agent parses the nodes in the bootstraps of the previous release.
 
 use federation_kit::grpc::LocalAddr;
-use federation_kit::testing::fixtures;
 use federation_model::testing::parse;
+use federation_testkit::fixtures;
 use prost::Name;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage};
 
@@ -28,6 +28,7 @@ fn agent_parses_nodes_of_pods() {
         .replace("$(POD_NAME)", "web-0")
         .replace("$(POD_IPS)", "10.0.0.1,fd00::1");
     let nodes: serde_json::Value = serde_json::from_str(&recorded).unwrap();
+
     for (group, has_telemetry) in [("without telemetry", false), ("with telemetry", true)] {
         for (role, gateway) in [
             ("sidecar", false),
@@ -39,6 +40,7 @@ fn agent_parses_nodes_of_pods() {
                 gateway,
                 ..NodeMeta::default()
             };
+
             let expected = NodeInfo {
                 id: "web-0".into(),
                 version: None,
@@ -67,6 +69,7 @@ fn standalone_envoy_keeps_its_node_metadata() {
         }],
         ..NodeMeta::default()
     };
+
     let rendered = bootstrap::render(&Bootstrap {
         node_id: "echo-0".into(),
         node_cluster: "east".into(),
@@ -75,6 +78,7 @@ fn standalone_envoy_keeps_its_node_metadata() {
         agent: LocalAddr::Tcp(parse("127.0.0.1:15010")),
         protocol: bootstrap::XdsProtocol::Delta,
     });
+
     let node = &serde_json::from_str::<serde_json::Value>(&rendered).unwrap()["node"];
     fixtures::assert_unchanged("envoy-standalone-node.json", format!("{node:#}\n"));
     assert_eq!(

@@ -16,7 +16,8 @@ pub(super) const ALL_CHAINS: &str = "*";
 /// Maximum number of entries. Envoy chooses the names that it reports.
 const MAX_CHAINS: usize = 1_024;
 
-/// How often the connections of each filter chain of one Envoy were closed, by the name of the chain.
+/// How often the connections of each filter chain of one Envoy were closed, by the name of the
+/// chain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Generations(BTreeMap<String, u32>);
 
@@ -38,7 +39,8 @@ impl Generations {
         *generation = generation.wrapping_add(1);
     }
 
-    /// Marks the chains of inbound listeners. Their versions contain the generations, which the next agent gets back from Envoy.
+    /// Marks the chains of inbound listeners. Their versions contain the generations, which the
+    /// next agent gets back from Envoy.
     pub(crate) fn apply(&self, listeners: &mut Resources) {
         if !self.0.is_empty() {
             let marked = listeners.iter().map(|(name, listener)| {
@@ -57,6 +59,7 @@ impl Generations {
         let mut listener = listener
             .filter(|listener| listener.traffic_direction() == TrafficDirection::Inbound)?;
         let mut suffix = String::new();
+
         for chain in &mut listener.filter_chains {
             if let generation @ 1.. = self.get(&chain.name) {
                 chain
@@ -65,6 +68,7 @@ impl Generations {
                 suffix += &format!(" {}={generation}", chain.name);
             }
         }
+
         let Resource { body, .. } = Resource::new(&listener);
         Some(Resource {
             version: format!("{version}{suffix}").into(),
@@ -72,7 +76,8 @@ impl Generations {
         })
     }
 
-    /// Continues with the generations of listeners that Envoy already has. Returns whether there are any.
+    /// Continues with the generations of listeners that Envoy already has. Returns whether there
+    /// are any.
     pub(crate) fn restore(&mut self, versions: &[&str]) -> bool {
         let entries = versions
             .iter()
@@ -81,6 +86,7 @@ impl Generations {
                 let (chain, generation) = entry.split_once('=')?;
                 Some((chain.to_owned(), generation.parse().ok()?))
             });
+
         let held = Self(entries.take(MAX_CHAINS).collect());
         !held.0.is_empty() && std::mem::replace(self, held) != *self
     }

@@ -12,18 +12,21 @@ use super::generations;
 
 /// The scope, the name and the tag of the counter.
 pub(crate) const NAME: [&str; 3] = ["isthmus_inbound", "open_intervals", "client"];
-/// How often an open connection is counted: at least once between two reports. Shorter connections cost nothing.
+/// How often an open connection is counted: at least once between two reports. Shorter connections
+/// cost nothing.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(4);
 /// Maximum number of different clients and ports.
 pub(crate) const MAX_SERIES: u32 = 4_096;
 
 /// The value of the tag. The client chooses the SNI, so it comes last.
-pub(crate) fn format(is_http: bool) -> String {
+pub(crate) fn format(is_http: bool, identity: &str) -> String {
     let chain = format!(
         "%FILTER_CHAIN_NAME%|%FILTER_STATE({}:PLAIN)%",
         generations::KEY
     );
-    let client = "%DOWNSTREAM_PEER_URI_SAN%|%DOWNSTREAM_PEER_SERIAL%|%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%";
+    let client = format!(
+        "{identity}|%DOWNSTREAM_PEER_SERIAL%|%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%"
+    );
     format!("{chain}|{is_http}|{client}|%DOWNSTREAM_LOCAL_ADDRESS%|%REQUESTED_SERVER_NAME%")
 }
 
@@ -47,6 +50,7 @@ impl Report {
             .clone()
             .filter(|(_, count)| *count > 0.0)
             .take(MAX_SERIES as usize);
+
         Self {
             connections: open
                 .filter_map(|(tag, _)| OpenConnection::parse(&String::from_utf8_lossy(tag)))
@@ -82,12 +86,14 @@ impl OpenConnection {
             destination,
             server_name,
         ] = fields.try_into().ok()?;
+
         Some(Self {
             chain: chain.to_owned(),
             generation: generation.parse().unwrap_or_default(),
             is_http: is_http.parse().ok()?,
             client: client.parse().ok(),
-            serial: serial.to_owned(),
+            // Envoy writes the number zero with one digit.
+            serial: format!("{serial:0>2}"),
             source: source.parse().ok()?,
             destination: destination.parse().ok()?,
             // Envoy writes a missing value as a hyphen.

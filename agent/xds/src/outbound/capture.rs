@@ -1,7 +1,7 @@
 //! The listener of a sidecar for connections of its application, which are redirected to it.
 //!
-//! It hardly grows with the number of services: the cluster of a connection has the name of its original destination,
-//! and Envoy requests one that it did not get ahead when it is used first.
+//! It hardly grows with the number of services: the cluster of a connection has the name of its
+//! original destination, and Envoy requests one that it did not get ahead when it is used first.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -42,7 +42,8 @@ use crate::{http, telemetry};
 pub(crate) const LISTENER: &str = "outbound";
 /// The port to which outgoing connections of a pod are redirected.
 pub(crate) const OUTBOUND_PORT: u16 = 15_001;
-/// The value of `SO_PRIORITY` on connections from the sidecar to the application. The redirection leaves them alone.
+/// The value of `SO_PRIORITY` on connections from the sidecar to the application. The redirection
+/// leaves them alone.
 pub(crate) const TO_APPLICATION: u8 = 6;
 
 /// The cluster for destinations that are no service of the mesh.
@@ -55,16 +56,18 @@ pub(crate) const DESTINATION_HEADER: &str = "x-isthmus-destination";
 const DESTINATION: &str = "%DOWNSTREAM_LOCAL_ADDRESS%";
 /// The name of the route configuration.
 const ROUTES: &str = "outbound";
-/// Largest body of a response that a rule defines, in bytes. The default is 4 KiB, and Envoy rejects larger ones.
+/// Largest body of a response that a rule defines, in bytes. The default is 4 KiB, and Envoy
+/// rejects larger ones.
 pub(crate) const MAX_RESPONSE: u32 = 64 * 1024;
 /// How long Envoy waits for the cluster of a new destination.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Ports on which the server speaks first: FTP, SSH, SMTP, POP3, IMAP, MySQL, NATS. The list is fixed, because Envoy replaces
-/// the listener if it changes, and closes all connections of the old one.
+/// Ports on which the server speaks first: FTP, SSH, SMTP, POP3, IMAP, MySQL, NATS. The list is
+/// fixed, because Envoy replaces the listener if it changes, and closes all connections of the old
+/// one.
 pub(crate) const SERVER_FIRST: [u16; 9] = [21, 22, 25, 110, 143, 587, 3306, 4222, 33060];
 
-/// The listener for connections of the application. `ports` are the services of the mesh, and `pods` the ranges of its
-/// pods.
+/// The listener for connections of the application. `ports` are the services of the mesh, and
+/// `pods` the ranges of its pods.
 pub(crate) fn outbound(
     ports: &[(SocketAddr, ChainSelection)],
     pods: &BTreeSet<(IpAddr, u32)>,
@@ -81,11 +84,13 @@ pub(crate) fn outbound(
             )
         }),
     ];
+
     let of_services = [
         chain(destination::HTTP, http_filters(DESTINATION)),
         tcp_chain(destination::TCP, TcpTimeouts::default()),
         tcp_chain(destination::IMPORTED_TCP, TcpTimeouts::default()),
     ];
+
     lds::Listener {
         name: LISTENER.to_owned(),
         address: Some(any_address(OUTBOUND_PORT, ipv6)),
@@ -123,7 +128,9 @@ pub(crate) fn to_others(policy: OutboundTrafficPolicy) -> lds::FilterChain {
 pub(crate) fn clusters() -> [cds::Cluster; 2] {
     /// `SOL_SOCKET` and `SO_PRIORITY` on Linux.
     const OPTION: (i64, i64) = (1, 12);
+
     let priority = cluster::bind_option("SO_PRIORITY", OPTION, TO_APPLICATION.into());
+
     let cluster = |name: &str, upstream_bind_config| cds::Cluster {
         lb_policy: cds::cluster::LbPolicy::ClusterProvided.into(),
         connect_timeout: Some(duration(Duration::from_secs(10))),
@@ -137,6 +144,7 @@ pub(crate) fn clusters() -> [cds::Cluster; 2] {
         ),
         ..cluster::base(name.to_owned(), cds::cluster::DiscoveryType::OriginalDst)
     };
+
     let metadata = Some(telemetry::service_metadata(telemetry::PASSTHROUGH));
     [
         cds::Cluster {
@@ -159,8 +167,8 @@ pub(crate) fn application(limits: &ConnectionLimits) -> cds::Cluster {
     application
 }
 
-/// The routes of HTTP requests: a virtual host for each service with rules, and one for all others. The original destination
-/// selects it, so the host of the request does not matter.
+/// The routes of HTTP requests: a virtual host for each service with rules, and one for all others.
+/// The original destination selects it, so the host of the request does not matter.
 pub(crate) fn routes() -> rds::RouteConfiguration {
     rds::RouteConfiguration {
         name: ROUTES.to_owned(),
@@ -195,6 +203,7 @@ fn http_filters(selector: &str) -> Vec<lds::Filter> {
         selector,
         HeaderAppendAction::OverwriteIfExistsOrAdd,
     );
+
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(ROUTES)),
         ..http::manager(
@@ -206,6 +215,7 @@ fn http_filters(selector: &str) -> Vec<lds::Filter> {
                 .collect(),
         )
     };
+
     vec![
         filter_state::client(),
         filter("envoy.filters.network.http_connection_manager", &manager),
@@ -232,7 +242,8 @@ pub(crate) fn await_tcp_cluster() -> tcp_proxy::OnDemand {
     }
 }
 
-/// The chain [`destination::TCP`] or [`destination::IMPORTED_TCP`]. With timeouts, its name contains them.
+/// The chain [`destination::TCP`] or [`destination::IMPORTED_TCP`]. With timeouts, its name
+/// contains them.
 pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
     // The filter state replaces the name of the cluster.
     let proxy = TcpProxy {
@@ -240,7 +251,13 @@ pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
         stat_prefix: "outbound".to_owned(),
         ..forward_to("none", true)
     };
-    let alpn = (base == destination::IMPORTED_TCP).then(|| filter_state::alpn(&tls::ALPN_UPSTREAM));
+
+    let alpn = if base == destination::IMPORTED_TCP {
+        Some(filter_state::alpn(&tls::ALPN_UPSTREAM))
+    } else {
+        None
+    };
+
     let filters = alpn.into_iter().chain([
         filter_state::client(),
         filter_state::cluster(DESTINATION),
@@ -249,6 +266,7 @@ pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
             &with_timeouts(proxy, timeouts),
         ),
     ]);
+
     let name = match [timeouts.idle, timeouts.max_duration]
         .map(|time| time.unwrap_or_default().as_nanos())
     {
@@ -268,6 +286,7 @@ fn on_ports(ports: &[u16]) -> lds::ListenerFilterChainMatchPredicate {
             end: start + 1,
         }))
     };
+
     predicate(PortRule::OrMatch(MatchSet {
         rules: ports.iter().map(port).collect(),
     }))

@@ -25,19 +25,23 @@ pub(super) fn addresses(port: &ExternalPort) -> impl Iterator<Item = SocketAddr>
         .map(|address| SocketAddr::new(*address, port.port.number.get()))
 }
 
-/// Whether several hosts have the addresses of an HTTP port, so that the `Host` header must select one.
+/// Whether several hosts have the addresses of an HTTP port, so that the `Host` header must select
+/// one.
 pub(super) fn selects_by_host(port: &ExternalPort) -> bool {
     port.port.app != AppProtocol::Tcp && port.host.entry.hosts.len() > 1
 }
 
-/// The filter chains for the addresses of services, and for ports of other addresses. An earlier one of `external` takes precedence.
+/// The filter chains for the addresses of services, and for ports of other addresses. An earlier
+/// one of `external` takes precedence.
 pub(super) fn destinations(
     ir: &Ir,
     view: ClientView<'_>,
     scope: &EgressScope,
     external: &[&ExternalPort],
 ) -> (Vec<(SocketAddr, ChainSelection)>, Unknown) {
-    let (mut known, mut unknown) = (BTreeMap::new(), Unknown::default());
+    let mut known = BTreeMap::new();
+
+    let mut unknown = Unknown::default();
     for (id, app, entry) in ir
         .catalog
         .ports()
@@ -49,6 +53,7 @@ pub(super) fn destinations(
             timeouts::of_port(view, &id),
             &mut unknown,
         );
+
         let address = |address: &IpAddr| SocketAddr::new(*address, id.port.port.get());
         known.extend(
             entry
@@ -58,6 +63,7 @@ pub(super) fn destinations(
                 .map(|address| (address, selection.clone())),
         );
     }
+
     for backend in view
         .backends()
         .filter(|backend| backend.policy.tcp_timeouts != TcpTimeouts::default())
@@ -69,15 +75,18 @@ pub(super) fn destinations(
                 backend.policy.tcp_timeouts,
                 &mut unknown,
             );
+
             known
                 .entry(SocketAddr::new(pod, backend.id.port.port.get()))
                 .or_insert(selection);
         }
     }
+
     for external @ ExternalPort { id, host, port, .. } in external.iter().copied() {
         let number = port.number.get();
         let mut protocol = select(port.app, false, timeouts::of_port(view, id), &mut unknown);
         let has_routes = scope.streams(external).next().is_some();
+
         if port.app != AppProtocol::Tcp {
             unknown.http.insert(number);
             if selects_by_host(external) {
@@ -94,6 +103,7 @@ pub(super) fn destinations(
             } else {
                 &host.entry.addresses
             };
+
             for range in ranges {
                 unknown
                     .ranges
@@ -102,15 +112,19 @@ pub(super) fn destinations(
                     .entry(*range)
                     .or_insert_with(|| chain.name.clone());
             }
+
             if has_routes {
                 protocol = ChainSelection::Declared(chain.name.clone().into());
             }
+
             unknown.chains.insert(chain.name.clone(), chain);
         }
+
         for address in addresses(external) {
             known.entry(address).or_insert_with(|| protocol.clone());
         }
     }
+
     (known.into_iter().collect(), unknown)
 }
 
@@ -125,6 +139,7 @@ fn select(
         if timeouts == TcpTimeouts::default() {
             return Cow::Borrowed(base);
         }
+
         let chain = capture::tcp_chain(base, timeouts);
         Cow::Owned(
             unknown
@@ -135,6 +150,7 @@ fn select(
                 .clone(),
         )
     };
+
     match app {
         AppProtocol::Http | AppProtocol::Http2 => ChainSelection::Declared(HTTP.into()),
         AppProtocol::Tcp => ChainSelection::Declared(tcp(TCP)),
@@ -143,7 +159,8 @@ fn select(
     }
 }
 
-/// `None` if the default chain has the same effect. Connections for other hosts on the same port then keep their destination.
+/// `None` if the default chain has the same effect. Connections for other hosts on the same port
+/// then keep their destination.
 fn tcp_chain(
     view: ClientView<'_>,
     scope: &EgressScope,
@@ -154,6 +171,7 @@ fn tcp_chain(
     let keeps_address = is_transparent && entry.resolution == Resolution::Original;
     let has_ranges =
         entry.addresses.is_empty() || entry.single_addresses().count() < entry.addresses.len();
+
     match scope.outbound {
         _ if !has_ranges && scope.streams(port).next().is_none() => None,
         OutboundTrafficPolicy::AllowAny
@@ -180,8 +198,10 @@ pub(super) fn tls_chains<'a>(
 ) -> BTreeMap<(&'a Hostname, u16), FilterChain> {
     let mut chains = BTreeMap::new();
     for port in ports.iter().filter(|port| port.port.tls) {
-        let (host, number) = (&port.host.host, port.port.number.get());
+        let host = &port.host.host;
+        let number = port.port.number.get();
         let mut own = BTreeMap::new();
+
         for route in scope.streams(port).map(Some).chain([None]) {
             let name = host.common(route.and_then(|route| route.sni.as_ref()).unwrap_or(host));
             own.extend(
@@ -189,9 +209,11 @@ pub(super) fn tls_chains<'a>(
                     .map(|name| (name, external::chain(view, port, route))),
             );
         }
+
         // The routes of a wildcard do not replace the ServiceEntry of a single host.
         own.retain(|name, _| *name == host || !chains.contains_key(&(*name, number)));
         chains.extend(own.into_iter().map(|(name, chain)| ((name, number), chain)));
     }
+
     chains
 }

@@ -49,10 +49,11 @@ pub(crate) struct Unknown {
     pub(crate) chains: BTreeMap<String, FilterChain>,
 }
 
-/// Selects [`HTTP`] or [`TCP`] for connections to `ports`, and to `pods`: ranges with their prefix lengths. Others use the
-/// default filter chain, unless `unknown` has their port.
+/// Selects [`HTTP`] or [`TCP`] for connections to `ports`, and to `pods`: ranges with their prefix
+/// lengths. Others use the default filter chain, unless `unknown` has their port.
 ///
-/// Services with the same protocols share an entry, so the matcher needs little more than the list of addresses.
+/// Services with the same protocols share an entry, so the matcher needs little more than the list
+/// of addresses.
 pub(crate) fn matcher(
     ports: impl Iterator<Item = (SocketAddr, ChainSelection)>,
     pods: &BTreeSet<(IpAddr, u32)>,
@@ -65,7 +66,9 @@ pub(crate) fn matcher(
             .or_default()
             .insert(address.port(), protocol);
     }
+
     let single = |address: &IpAddr| (*address, if address.is_ipv4() { 32_u32 } else { 128 });
+
     // A pod with timeouts has an entry like a service.
     let is_listed = |pod: &&(IpAddr, u32)| **pod == single(&pod.0) && services.contains_key(&pod.0);
     let pod_ranges: Vec<_> = pods
@@ -74,6 +77,7 @@ pub(crate) fn matcher(
         .copied()
         .map(range)
         .collect();
+
     let mut addresses: BTreeMap<(Protocols, bool), BTreeSet<IpAddr>> = BTreeMap::new();
     for (address, protocols) in services {
         addresses
@@ -81,24 +85,33 @@ pub(crate) fn matcher(
             .or_default()
             .insert(address);
     }
+
     let range_matchers = addresses
         .iter()
         .map(|((protocols, is_pod), addresses)| IpRangeMatcher {
             ranges: addresses.iter().map(single).map(range).collect(),
-            // A Service refuses connections to other ports. So does the agent, which has no cluster for them.
+            // A Service refuses connections to other ports. So does the agent, which has no cluster
+            // for them.
             on_match: Some(nested(by_port(
                 protocols,
                 if *is_pod { detect(TCP) } else { chain(TCP) },
             ))),
         });
-    let pods = (!pod_ranges.is_empty()).then(|| IpRangeMatcher {
-        ranges: pod_ranges,
-        on_match: Some(detect(TCP)),
-    });
+
+    let pods = if pod_ranges.is_empty() {
+        None
+    } else {
+        Some(IpRangeMatcher {
+            ranges: pod_ranges,
+            on_match: Some(detect(TCP)),
+        })
+    };
+
     let ranges = IpMatcher {
         range_matchers: range_matchers.chain(pods).collect(),
     };
     let others = by_unknown_port(unknown).map(nested);
+
     tree(
         &DestinationIpInput {},
         TreeType::CustomMatch(extension("ranges", &ranges)),
@@ -119,7 +132,12 @@ fn by_unknown_port(
         .copied()
         .collect();
     let of = |port: u16| {
-        let by_sni = tls.contains(&port).then(|| chain(external::TLS));
+        let by_sni = if tls.contains(&port) {
+            Some(chain(external::TLS))
+        } else {
+            None
+        };
+
         let otherwise = match ranges.get(&port) {
             None => by_sni,
             Some(ranges) => {
@@ -131,12 +149,14 @@ fn by_unknown_port(
                     ranges: vec![range((*address, (*length).into()))],
                     on_match: Some(chain(name)),
                 });
+
                 let ranges = extension(
                     "ranges",
                     &IpMatcher {
                         range_matchers: ranges.collect(),
                     },
                 );
+
                 Some(nested(tree(
                     &DestinationIpInput {},
                     TreeType::CustomMatch(ranges),
@@ -144,9 +164,11 @@ fn by_unknown_port(
                 )))
             }
         };
+
         if !http.contains(&port) {
             return otherwise;
         }
+
         let detected = HTTP_DETECTED.map(|protocol| (protocol.to_owned(), chain(external::HTTP)));
         Some(nested(tree(
             &ApplicationProtocolInput {},
@@ -158,7 +180,11 @@ fn by_unknown_port(
         .into_iter()
         .filter_map(|port| Some((port.to_string(), of(port)?)))
         .collect();
-    (!ports.is_empty()).then(|| tree(&DestinationPortInput {}, exact(ports), None))
+    if ports.is_empty() {
+        return None;
+    }
+
+    Some(tree(&DestinationPortInput {}, exact(ports), None))
 }
 
 /// Selects the filter chain by the first bytes of the connection.

@@ -1,7 +1,8 @@
 //! How connections to unknown addresses find their host: by the `Host` header or the SNI.
 //!
-//! Only an inspector can read the SNI. Added to the sidecar's listener, it would replace that listener and close all of its
-//! connections. So these connections pass through a listener of their own, which exists only if a ServiceEntry needs it.
+//! Only an inspector can read the SNI. Added to the sidecar's listener, it would replace that
+//! listener and close all of its connections. So these connections pass through a listener of their
+//! own, which exists only if a ServiceEntry needs it.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -30,7 +31,8 @@ use crate::{telemetry, upstream};
 
 /// The filter chain for HTTP requests whose host says where they go.
 pub(crate) const HTTP: &str = "external_http";
-/// The filter chain for TLS connections whose SNI says where they go, and the listener and cluster behind it.
+/// The filter chain for TLS connections whose SNI says where they go, and the listener and cluster
+/// behind it.
 pub(crate) const TLS: &str = "external_tls";
 /// Where the listener for TLS accepts connections, only from this Envoy.
 const TLS_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 15_002);
@@ -39,7 +41,8 @@ const DETECTION: Duration = Duration::from_millis(100);
 /// The beginning of what selects the virtual host of a request, which no address has.
 const PREFIX: &str = "external/";
 
-/// What selects the virtual host: the host of the request, with its port if the client sends one, and the original port.
+/// What selects the virtual host: the host of the request, with its port if the client sends one,
+/// and the original port.
 pub(crate) const SELECTOR: &str = "external/%REQ(:authority)%:%DOWNSTREAM_LOCAL_PORT%";
 
 /// The values of [`SELECTOR`] for a host.
@@ -64,8 +67,8 @@ pub(crate) fn others(policy: OutboundTrafficPolicy) -> rds::VirtualHost {
     host
 }
 
-/// The filter chain for the connections to a port that follow a route, or none. As in Istio, a route has the timeouts of its first
-/// destination.
+/// The filter chain for the connections to a port that follow a route, or none. As in Istio, a
+/// route has the timeouts of its first destination.
 pub(crate) fn chain(
     view: ClientView<'_>,
     port: &ExternalPort,
@@ -80,6 +83,7 @@ pub(crate) fn chain(
             vec![filter_state::client(), to_cluster(&name, timeouts)],
         );
     };
+
     let names: Vec<_> = to
         .iter()
         .map(|(id, _)| {
@@ -87,16 +91,19 @@ pub(crate) fn chain(
                 .map_or_else(|| REFUSED.to_owned(), upstream::name)
         })
         .collect();
+
     let weighted: Vec<_> = names
         .iter()
         .zip(to)
         .map(|(name, (_, weight))| (name.as_str(), *weight))
         .collect();
+
     let filters = vec![
         filter_state::client(),
         filter_state::set(&filter_state::weighted_cluster(&weighted)),
         to_cluster(REFUSED, timeouts),
     ];
+
     listener::chain(
         &sni.iter().fold(name, |name, sni| format!("{name}/{sni}")),
         filters,
@@ -117,6 +124,7 @@ pub(crate) fn tls_listener(
         }),
         ..chain
     };
+
     lds::Listener {
         name: TLS.to_owned(),
         address: Some(address(TLS_ADDRESS)),
@@ -150,7 +158,8 @@ pub(crate) fn tls_cluster() -> Cluster {
     proxy_protocol_cluster(TLS, TLS_ADDRESS)
 }
 
-/// A cluster with another listener of this Envoy. The PROXY protocol tells it the original destination.
+/// A cluster with another listener of this Envoy. The PROXY protocol tells it the original
+/// destination.
 pub(crate) fn proxy_protocol_cluster(name: &str, listener: SocketAddr) -> Cluster {
     let socket = tls::after_proxy_header(ProxyProtocolVersion::V2, tls::plain());
     Cluster {

@@ -1,4 +1,5 @@
-//! Clusters for connections of a sidecar to addresses of pods, such as those behind headless Services.
+//! Clusters for connections of a sidecar to addresses of pods, such as those behind headless
+//! Services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -19,8 +20,8 @@ const MAX_DESTINATIONS: usize = 10_000;
 /// Ranges with their prefix lengths.
 pub(super) type PodRanges = BTreeSet<(IpAddr, u32)>;
 
-/// The range around the address of a pod. The set of ranges changes only when a node gets its first pod with a sidecar, so that
-/// sidecars rarely need a new listener.
+/// The range around the address of a pod. The set of ranges changes only when a node gets its first
+/// pod with a sidecar, so that sidecars rarely need a new listener.
 pub(super) fn range_of(pod: IpAddr) -> (IpAddr, u32) {
     match pod {
         IpAddr::V4(address) => (IpAddr::from((address.to_bits() & !0xff).to_be_bytes()), 24),
@@ -62,7 +63,8 @@ impl PodDestinations {
     }
 }
 
-/// At most `max` endpoints of headless Services. Connections to addresses outside `ranges` need no cluster.
+/// At most `max` endpoints of headless Services. Connections to addresses outside `ranges` need no
+/// cluster.
 pub(super) fn of_headless_services(
     ir: &Ir,
     backends: &Backends,
@@ -77,6 +79,7 @@ pub(super) fn of_headless_services(
     let addresses: BTreeSet<_> = addresses
         .filter(|pod| ranges.contains(&range_of(pod.ip())))
         .collect();
+
     addresses
         .into_iter()
         .take(max)
@@ -85,14 +88,13 @@ pub(super) fn of_headless_services(
 }
 
 pub(super) fn upstream(endpoint: &Endpoint) -> Upstream {
-    let (name, port) = (
-        endpoint.address.to_string(),
-        PortEndpoints::new(AppProtocol::Undeclared, vec![endpoint.clone()]),
-    );
+    let name = endpoint.address.to_string();
+    let port = PortEndpoints::new(AppProtocol::Undeclared, vec![endpoint.clone()]);
     let cluster = Cluster {
         alt_stat_name: format!("local/{name}"),
         ..cluster::service(name.clone(), &port, cluster::Path::Direct, &[])
     };
+
     Upstream {
         cluster: Resource::new(&cluster),
         endpoints: Some(Resource::new(&endpoint::assignment(name.clone(), &port))),

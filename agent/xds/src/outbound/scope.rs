@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use agent_ir::{ClientView, EgressScope, ExternalPort, Ir};
-use agent_policy::{Client, Semantics};
+use agent_policy::{Client, RouteBehavior};
 
 use super::chains::{addresses, destinations, selects_by_host, tls_chains};
 use super::pod_destinations::PodRanges;
@@ -43,22 +43,36 @@ impl Scope {
                 ))
             })
             .collect();
+
         let ports = with_listener(&all);
+
         // An address that several ServiceEntries name belongs to the oldest.
         all.sort_by_key(|(port, _)| &port.host.entry.created);
+
         let oldest_first = with_listener(&all);
         let (known, unknown) = destinations(ir, view, scope, &oldest_first);
-        let tls = (!unknown.tls.is_empty())
-            .then(|| external::tls_listener(tls_chains(view, scope, &ports), scope.outbound));
-        let tls_upstream = tls
-            .is_some()
-            .then(|| Upstream::inline(&external::tls_cluster()));
+        let tls = if unknown.tls.is_empty() {
+            None
+        } else {
+            Some(external::tls_listener(
+                tls_chains(view, scope, &ports),
+                scope.outbound,
+            ))
+        };
+
+        let tls_upstream = if tls.is_some() {
+            Some(Upstream::inline(&external::tls_cluster()))
+        } else {
+            None
+        };
+
         // The last cluster with a name replaces the others.
         let upstreams = all
             .iter()
             .rev()
             .flat_map(|(_, upstreams)| *upstreams)
             .chain(&tls_upstream);
+
         let listeners = [false, true].map(|ipv6| {
             let outbound = capture::outbound(&known, pods, &unknown, scope.outbound, ipv6);
             let outbound = settings::apply(outbound, ir.policies.all.http);
@@ -70,10 +84,18 @@ impl Scope {
                     .collect(),
             )
         });
-        let (for_all, by_client): (Vec<_>, _) = virtual_hosts(&oldest_first, ir.semantics())
+
+        let (for_all, by_client): (Vec<_>, _) = virtual_hosts(&oldest_first, ir.route_behavior())
             .partition(|host| host.routes.are_for_all());
-        let others = (!unknown.http.is_empty()).then(|| external::others(scope.outbound));
+
+        let others = if unknown.http.is_empty() {
+            None
+        } else {
+            Some(external::others(scope.outbound))
+        };
+
         let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
+
         Self {
             listeners,
             upstreams: upstream::by_type(upstreams),
@@ -114,11 +136,12 @@ fn with_listener<'a, T>(ports: &[(&'a ExternalPort, T)]) -> Vec<&'a ExternalPort
 /// Envoy rejects all virtual hosts if two have the same domain, so only the first one gets it.
 fn virtual_hosts<'a>(
     ports: &'a [&ExternalPort],
-    semantics: Semantics,
+    behavior: RouteBehavior,
 ) -> impl Iterator<Item = VirtualHost> + 'a {
     let mut taken = BTreeSet::new();
     ports.iter().filter_map(move |port| {
-        let (routes, number) = (port.routes.clone()?, port.port.number.get());
+        let routes = port.routes.clone()?;
+        let number = port.port.number.get();
         let mut domains = external::domains(port.host.host.as_str(), number);
         for address in addresses(port) {
             domains.push(address.to_string());
@@ -138,8 +161,12 @@ fn virtual_hosts<'a>(
             routes,
             cluster,
             domains,
-            semantics,
+            behavior,
         };
-        (!host.domains.is_empty()).then_some(host)
+        if host.domains.is_empty() {
+            return None;
+        }
+
+        Some(host)
     })
 }

@@ -1,4 +1,5 @@
-//! The timeouts of TCP connections. They belong to a filter chain, so the destinations with the same timeouts share one.
+//! The timeouts of TCP connections. They belong to a filter chain, so the destinations with the
+//! same timeouts share one.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ pub(super) fn common(backends: &Backends) -> Timeouts {
         .collect()
 }
 
-/// The ports for which a client has other timeouts than clients without DestinationRules of their own.
+/// The ports for which a client has other timeouts than clients without DestinationRules of their
+/// own.
 pub(super) fn own(view: ClientView<'_>) -> Timeouts {
     let common = |id: &BackendId| {
         let backend = match id.domain {
@@ -27,10 +29,12 @@ pub(super) fn own(view: ClientView<'_>) -> Timeouts {
                 .and_then(|port| port.backend(id)),
             _ => view.layers().common.get(id),
         };
+
         backend
             .map(|backend| backend.policy.tcp_timeouts)
             .unwrap_or_default()
     };
+
     let differing = view.own_backends().filter(|backend| {
         backend.id.subset.is_none() && backend.policy.tcp_timeouts != common(&backend.id)
     });

@@ -37,40 +37,48 @@ impl VirtualHosts {
             .get((ir.catalog.clone(), view.routes().clone()), |_| {
                 // Clients of a headless Service connect to its pods.
                 let ports = view.routes().iter().filter(|(id, _)| id.address.is_some());
+
                 let hosts = ports.flat_map(|(id, routes)| {
                     let names = backends
                         .get(id)
                         .into_iter()
                         .flat_map(|backend| upstream::names(backend));
+
                     names.map(|cluster| VirtualHost {
                         id: id.clone(),
                         routes: routes.clone(),
                         domains: vec![cluster.clone()],
                         cluster,
-                        semantics: ir.semantics(),
+                        behavior: ir.route_behavior(),
                     })
                 });
+
                 let (for_all, by_client): (Vec<_>, _) =
                     hosts.partition(|host| host.routes.are_for_all());
                 self.client_hosts = by_client.into();
+
                 let for_all = for_all
                     .into_iter()
                     .map(|host| ((host.id.clone(), host.cluster.clone()), host));
+
                 let hosts = self
                     .hosts
                     .update(for_all, |_, host| host.encode(Client::UNKNOWN))
                     .into_iter()
                     .map(|(_, host)| host.as_ref().clone());
-                let default = route::with_defaults(capture::default_host(), ir.semantics());
+
+                let default = route::with_defaults(capture::default_host(), ir.route_behavior());
                 Resources::shared(
                     hosts
                         .chain([(default.name.clone(), Resource::new(&default))])
                         .collect(),
                 )
             });
+
         shared
             .resources_mut(ResourceType::VirtualHost)
             .advance(&hosts);
+
         let routes = capture::routes();
         shared.share(
             ResourceType::Route,
@@ -83,12 +91,14 @@ impl VirtualHosts {
         if self.client_hosts.is_empty() {
             return None;
         }
+
         let key = (client.namespace.cloned(), client.labels.clone());
         let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
             let hosts = self
                 .client_hosts
                 .iter()
                 .filter_map(|host| host.encode_for(client));
+
             let share = |(name, host): (String, Resource)| {
                 let shared =
                     self.by_version
@@ -97,6 +107,7 @@ impl VirtualHosts {
             };
             hosts.map(share).collect()
         });
+
         Some(hosts.as_ref().clone())
     }
 }

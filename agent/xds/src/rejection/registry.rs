@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Maximum number of resources in one report. With errors of 1 KiB, the report of a replica fits into a gRPC message.
+/// Maximum number of resources in one report. With errors of 1 KiB, the report of a replica fits
+/// into a gRPC message.
 const MAX_RESOURCES: usize = 1_024;
 
 /// Messages by resource, such as `HTTPRoute shop/web`.
@@ -37,6 +38,7 @@ impl RejectedResources {
             id = reports.last_reporter;
             false
         });
+
         Reporter {
             all: self.clone(),
             id,
@@ -97,12 +99,15 @@ mod tests {
         let rejected = RejectedResources::default();
         let report =
             |message: &str| ByResource::from([("HTTPRoute a/b".to_owned(), message.to_owned())]);
-        let (first, second) = (rejected.reporter(), rejected.reporter());
+        let first = rejected.reporter();
+        let second = rejected.reporter();
         second.set(report("second"));
         first.set(report("first"));
         assert_eq!(rejected.all(), report("first"));
+
         drop(first);
         assert_eq!(rejected.all(), report("second"));
+
         second.set([]);
         assert!(rejected.all().is_empty());
     }

@@ -14,12 +14,15 @@ pub(crate) fn explain(proxy: Proxy<'_>, node: &str, rejections: &[Rejection]) ->
     let has_clusters = rejections
         .iter()
         .any(|it| matches!(it.kind, ResourceType::Cluster | ResourceType::Endpoint));
+
     let backends = if has_clusters {
         backends(proxy)
     } else {
         BTreeMap::new()
     };
+
     let mut messages = ByResource::new();
+
     for rejection in rejections {
         let sources = match (rejection.kind, &rejection.part) {
             (ResourceType::Route | ResourceType::VirtualHost, part) => {
@@ -35,12 +38,14 @@ pub(crate) fn explain(proxy: Proxy<'_>, node: &str, rejections: &[Rejection]) ->
             (ResourceType::Listener | ResourceType::Secret, _) => tls_sources(proxy, rejection),
             (ResourceType::Extension, _) => security::sources(proxy, &rejection.name),
         };
+
         for source in sources {
             messages
                 .entry(source)
                 .or_insert_with(|| format!("the Envoy of {node} {rejection}"));
         }
     }
+
     messages
 }
 
@@ -68,15 +73,18 @@ fn backends(proxy: Proxy<'_>) -> BTreeMap<String, &Backend> {
     }
 }
 
-/// The resources that define the left-out host of an ingress gateway, or the hosts with a rejected certificate.
+/// The resources that define the left-out host of an ingress gateway, or the hosts with a rejected
+/// certificate.
 fn tls_sources(proxy: Proxy<'_>, rejection: &Rejection) -> Vec<String> {
     let Role::Ingress(Some((_, gateway))) = proxy.role else {
         return Vec::new();
     };
+
     let mut sources = Vec::new();
     for (number, port) in &gateway.listeners.tcp {
         let TcpPort::Tls(hosts) = port else { continue };
         let listener = ingress::listener_name(&gateway.listeners, *number);
+
         for (host, then) in hosts {
             let TlsHost::Terminate {
                 certificates,
@@ -86,6 +94,7 @@ fn tls_sources(proxy: Proxy<'_>, rejection: &Rejection) -> Vec<String> {
             else {
                 continue;
             };
+
             let is_left_out = rejection.part.as_ref() == Some(&format!("{listener}/{host}"));
             if is_left_out
                 || certificates
@@ -96,5 +105,6 @@ fn tls_sources(proxy: Proxy<'_>, rejection: &Rejection) -> Vec<String> {
             }
         }
     }
+
     sources
 }

@@ -1,4 +1,5 @@
-//! The bytes of a resource. Protobuf merges concatenated messages, so resources can share a large part, such as a list of endpoints.
+//! The bytes of a resource. Protobuf merges concatenated messages, so resources can share a large
+//! part, such as a list of endpoints.
 
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};

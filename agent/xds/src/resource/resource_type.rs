@@ -10,8 +10,8 @@ use agent_envoy_api::envoy::config::route::v3::{RouteConfiguration, VirtualHost}
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::Secret;
 use prost::Name;
 
-/// The served resource types, in the order of sending: a resource is sent before those that refer to it (xDS protocol,
-/// "eventual consistency considerations").
+/// The served resource types, in the order of sending: a resource is sent before those that refer
+/// to it (xDS protocol, "eventual consistency considerations").
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourceType {
     /// CDS.
@@ -42,7 +42,6 @@ impl ResourceType {
         Self::Secret,
     ];
 
-    /// The type URL.
     pub fn type_url(self) -> String {
         match self {
             Self::Cluster => Cluster::type_url(),
@@ -77,8 +76,9 @@ impl ResourceType {
         }
     }
 
-    /// Whether a state-of-the-world response must contain all subscribed resources, because Envoy deletes the missing
-    /// ones. For these types, a first request without names subscribes to all resources.
+    /// Whether a state-of-the-world response must contain all subscribed resources, because Envoy
+    /// deletes the missing ones. For these types, a first request without names subscribes to all
+    /// resources.
     pub fn is_full_state(self) -> bool {
         matches!(self, Self::Cluster | Self::Listener)
     }

@@ -16,7 +16,8 @@ impl fmt::Display for Version {
     }
 }
 
-/// The resources of one type for one Envoy. If layers have the same name, `offered` precedes `shared`, which precedes `added`.
+/// The resources of one type for one Envoy. If layers have the same name, `offered` precedes
+/// `shared`, which precedes `added`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Resources {
     version: Version,
@@ -24,7 +25,8 @@ pub struct Resources {
     shared: ResourceSet,
     shared_version: Version,
     changes: Option<Arc<Changes>>,
-    /// If set, Envoys get other shared resources than these only when they subscribe to their names.
+    /// If set, Envoys get other shared resources than these only when they subscribe to their
+    /// names.
     always: Option<Arc<BTreeSet<String>>>,
     /// For some Envoys. A later set precedes an earlier one.
     added: Vec<ResourceSet>,
@@ -34,7 +36,8 @@ pub struct Resources {
     preloaded: Option<Arc<[String]>>,
 }
 
-/// The shared resources that were added, removed or replaced. With them, a stream need not compare all resources.
+/// The shared resources that were added, removed or replaced. With them, a stream need not compare
+/// all resources.
 #[derive(Debug, PartialEq)]
 struct Changes {
     /// The shared version before.
@@ -71,6 +74,7 @@ impl Resources {
         if self.version == next.version {
             return;
         }
+
         let is_new =
             |(name, resource): &(&String, &Resource)| self.shared.get(*name) != Some(resource);
         let added = next.shared.iter().filter(is_new).map(|(name, _)| name);
@@ -80,11 +84,13 @@ impl Resources {
             .filter(|name| !next.shared.contains_key(*name));
         let [before, now] =
             [&*self, next].map(|resources| resources.always.clone().unwrap_or_default());
+
         let names = added
             .chain(removed)
             .chain(before.symmetric_difference(&now))
             .cloned()
             .collect();
+
         *self = Self {
             changes: Some(Arc::new(Changes {
                 since: self.shared_version,
@@ -109,7 +115,8 @@ impl Resources {
         }
     }
 
-    /// Adds or replaces resources for one Envoy. A wildcard subscription includes only those that [`Self::on_demand`] names.
+    /// Adds or replaces resources for one Envoy. A wildcard subscription includes only those that
+    /// [`Self::on_demand`] names.
     pub fn offer(&mut self, set: ResourceSet) {
         if !set.is_empty() {
             self.version = Version(hash([self.version.0, set.hash]));
@@ -125,7 +132,8 @@ impl Resources {
         }
     }
 
-    /// The names of the shared resources that differ from an earlier shared version; `None` if they are not known.
+    /// The names of the shared resources that differ from an earlier shared version; `None` if they
+    /// are not known.
     pub(crate) fn shared_changes(&self, since: Version) -> Option<&BTreeSet<String>> {
         static NONE: BTreeSet<String> = BTreeSet::new();
         if since == self.shared_version {
@@ -145,11 +153,13 @@ impl Resources {
         let shared = self.shared_changes(previous.shared_version)?;
         let layers = changed_sets(&self.added, &previous.added)
             .chain(changed_sets(&self.offered, &previous.offered));
+
         let preloaded = if self.preloaded == previous.preloaded {
             &[]
         } else {
             self.preloaded()
         };
+
         Some(
             shared
                 .iter()
@@ -196,6 +206,7 @@ impl Resources {
         } else {
             None
         };
+
         let names = shared
             .into_iter()
             .chain(&self.added)

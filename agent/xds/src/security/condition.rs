@@ -5,13 +5,14 @@ use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, Semantics, glob_regex,
-    path_condition,
+    AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, SecurityBehavior,
+    glob_regex, path_condition,
 };
 use federation_model::TrustDomain;
 use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
+use super::certificate::without_identity;
 use super::identity::{behind_gateway, gateway, identity};
 use super::jwt;
 use super::logic::{
@@ -37,7 +38,7 @@ pub(super) struct RuleEncoder<'a> {
     pub(super) protocol: RbacProtocol,
     /// Otherwise, the rules are for an ingress gateway.
     pub(super) is_sidecar: bool,
-    pub(super) semantics: Semantics,
+    pub(super) behavior: SecurityBehavior,
 }
 
 /// A condition about the client, or about what it does.
@@ -52,6 +53,7 @@ impl RuleEncoder<'_> {
             split(conditions.iter().map(|one| self.condition(one)).collect())
         };
         let (mut clients, mut requests) = encode(&rule.when);
+
         if !rule.from.is_empty() {
             clients.push(one_client(
                 rule.from
@@ -60,6 +62,7 @@ impl RuleEncoder<'_> {
                     .collect(),
             ));
         }
+
         if !rule.to.is_empty() {
             requests.push(one_request(
                 rule.to
@@ -68,6 +71,7 @@ impl RuleEncoder<'_> {
                     .collect(),
             ));
         }
+
         rbac::Policy {
             permissions: vec![all_requests(requests)],
             principals: vec![all_clients(clients)],
@@ -89,17 +93,21 @@ impl RuleEncoder<'_> {
                 any
             })
         };
+
         let client = |matching| Part::Client(if *is_negated { not(matching) } else { matching });
         let token = |claims: Vec<Identifier>| {
             client(one_client(claims.into_iter().map(principal).collect()))
         };
+
         let header = |name: &str, matchers: Vec<HeaderMatchSpecifier>| {
             let rules = matchers
                 .into_iter()
                 .map(|matcher| Rule::Header(header(name, matcher)));
             request(rules.collect())
         };
+
         let grants = self.grants != *is_negated;
+
         match attribute {
             Attribute::Identity(ids) => {
                 let named = one_client(
@@ -107,8 +115,16 @@ impl RuleEncoder<'_> {
                         .map(|id| identity(id, self.own, grants))
                         .collect(),
                 );
+
                 // The local gateway connects for pods without an identity.
-                client(all_clients(vec![named, not(gateway(self.own.as_str()))]))
+                let mut conditions = vec![named, not(gateway(self.own.as_str()))];
+
+                // Only an ingress gateway serves certificates with several URI names.
+                if grants && !self.is_sidecar {
+                    conditions.push(not(without_identity()));
+                }
+
+                client(all_clients(conditions))
             }
             Attribute::Address(all) => client(self.source(all, false, grants)),
             Attribute::ForwardedAddress(all) => client(self.source(all, true, grants)),
@@ -128,12 +144,14 @@ impl RuleEncoder<'_> {
                     .collect(),
             ),
             Attribute::Host(hosts) => {
-                // Istio compares the port too. A client could then avoid a rule that denies, because routes ignore the port.
-                let port = if grants && self.semantics.is_istio() {
+                // Istio compares the port too. A client could then avoid a rule that denies,
+                // because routes ignore the port.
+                let port = if grants && self.behavior.allow_compares_host_port {
                     ""
                 } else {
                     "(:[0-9]+)?"
                 };
+
                 let host = |host: &Glob| {
                     let pattern = format!("(?i){}{port}", glob_regex(host, "."));
                     HeaderMatchSpecifier::StringMatch(regex(pattern))
@@ -150,6 +168,7 @@ impl RuleEncoder<'_> {
                         ..glob(name)
                     })
                 };
+
                 header(":method", methods.iter().map(method).collect())
             }
             Attribute::Header(name, values) => header(name, values.iter().map(value).collect()),
@@ -171,13 +190,15 @@ impl RuleEncoder<'_> {
         }
     }
 
-    /// Clients with an address in the ranges. An east-west gateway hides the address, which can then be in any range.
+    /// Clients with an address in the ranges. An east-west gateway hides the address, which can
+    /// then be in any range.
     fn source(self, ranges: &[IpRange], is_forwarded: bool, grants: bool) -> rbac::Principal {
         let identifier = if is_forwarded {
             Identifier::RemoteIp
         } else {
             Identifier::DirectRemoteIp
         };
+
         let in_range = one_client(
             ranges
                 .iter()
@@ -186,14 +207,17 @@ impl RuleEncoder<'_> {
                 .map(principal)
                 .collect(),
         );
+
         if !self.is_sidecar {
             return in_range;
         }
+
         let mut hidden = behind_gateway(self.own);
         if is_forwarded && self.protocol == RbacProtocol::Http {
             let named = header("x-forwarded-for", HeaderMatchSpecifier::PresentMatch(true));
             hidden = all_clients(vec![hidden, not(principal(Identifier::Header(named)))]);
         }
+
         if grants {
             all_clients(vec![in_range, not(hidden)])
         } else {
@@ -220,13 +244,15 @@ pub(super) fn tunnel() -> rbac::Policy {
 }
 
 fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {
-    let (mut clients, mut requests) = (Vec::new(), Vec::new());
+    let mut clients = Vec::new();
+    let mut requests = Vec::new();
     for part in parts {
         match part {
             Part::Client(client) => clients.push(client),
             Part::Request(request) => requests.push(request),
         }
     }
+
     (clients, requests)
 }
 

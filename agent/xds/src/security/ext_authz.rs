@@ -20,16 +20,16 @@ pub(super) const MARK: &str = "ask_";
 /// `cluster` is the one of its service.
 pub(super) fn filter(authorizer: &Authorizer, cluster: &str) -> ext_authz::ExtAuthz {
     let cluster = cluster.to_owned();
-    let (host, timeout) = (
-        authorizer.service.service.host(),
-        Some(duration(authorizer.timeout)),
-    );
+    let host = authorizer.service.service.host();
+    let timeout = Some(duration(authorizer.timeout));
+
     let (services, allowed_headers) = match &authorizer.protocol {
         AuthorizerProtocol::Grpc => {
             let target = grpc_service::EnvoyGrpc {
                 cluster_name: cluster,
                 authority: host,
             };
+
             let target_specifier = Some(grpc_service::TargetSpecifier::EnvoyGrpc(target));
             (
                 ext_authz::ext_authz::Services::GrpcService(GrpcService {
@@ -49,10 +49,12 @@ pub(super) fn filter(authorizer: &Authorizer, cluster: &str) -> ext_authz::ExtAu
             (service, headers(&http.request_headers))
         }
     };
+
     let marked = ValueMatcher {
         match_pattern: Some(value_matcher::MatchPattern::PresentMatch(true)),
     };
     let policy = format!("{MARK}shadow_effective_policy_id");
+
     ext_authz::ExtAuthz {
         services: Some(services),
         transport_api_version: ApiVersion::V3.into(),
@@ -81,6 +83,7 @@ fn http_service(http: &HttpAuthorizer, uri: HttpUri) -> ext_authz::HttpService {
         .clone()
         .into_iter()
         .map(|(key, value)| HeaderValue { key, value });
+
     ext_authz::HttpService {
         server_uri: Some(uri),
         path_prefix: http.path_prefix.clone(),
@@ -109,7 +112,11 @@ fn headers(names: &[String]) -> Option<ListStringMatcher> {
             ..pattern.as_ref().map_or_else(|| exact(name.clone()), glob)
         }
     };
-    (!names.is_empty()).then(|| ListStringMatcher {
+    if names.is_empty() {
+        return None;
+    }
+
+    Some(ListStringMatcher {
         patterns: names.iter().map(name).collect(),
     })
 }

@@ -1,10 +1,12 @@
-//! The filters of a pod in its waypoint. A node proxy forwards the connection, so its attributes are in the filter state.
+//! The filters of a pod in its waypoint. A node proxy forwards the connection, so its attributes
+//! are in the filter state.
 //!
-//! Those that precede the routes of a service port also have names of their own, but see the client directly.
+//! Those that precede the routes of a service port also have names of their own, but see the client
+//! directly.
 
 use agent_envoy_api::envoy::config::core::v3::{CidrRange, TypedExtensionConfig};
 use agent_envoy_api::envoy::config::rbac::v3::permission::Rule;
-use agent_envoy_api::envoy::config::rbac::v3::principal::{Authenticated, Identifier};
+use agent_envoy_api::envoy::config::rbac::v3::principal::Identifier;
 use agent_envoy_api::envoy::config::rbac::v3::{Permission, Principal};
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
@@ -14,7 +16,7 @@ use agent_envoy_api::xds::core::v3 as xds;
 use agent_ir::Ir;
 use agent_policy::EffectivePolicies;
 
-use super::{PEER, http_configs, rules};
+use super::{PEER, certificate, http_configs, rules};
 use crate::common::messages::header;
 use crate::resource::{ByName, Resource};
 use crate::telemetry::filters::PRINCIPAL;
@@ -39,14 +41,17 @@ pub(crate) fn filters(ir: &Ir, policies: &EffectivePolicies, uid: &str) -> ByNam
     let rules = stages
         .iter_mut()
         .flat_map(|stage| stage.rules.iter_mut().chain(&mut stage.shadow_rules));
+
     for policy in rules.flat_map(|rules| rules.policies.values_mut()) {
         policy.principals.iter_mut().for_each(rewrite_principal);
         policy.permissions.iter_mut().for_each(rewrite_permission);
     }
+
     named(http_configs(ir, policies, &stages, CLIENT), uid)
 }
 
-/// The same for the service port with this SNI. They keep the tokens, because the pod validates them again.
+/// The same for the service port with this SNI. They keep the tokens, because the pod validates
+/// them again.
 pub(crate) fn routing_filters(ir: &Ir, policies: &EffectivePolicies, server_name: &str) -> ByName {
     let mut policies = policies.clone();
     for issuer in policies
@@ -56,6 +61,7 @@ pub(crate) fn routing_filters(ir: &Ir, policies: &EffectivePolicies, server_name
     {
         issuer.is_forwarded = true;
     }
+
     let (stages, _tcp) = rules::filters(&policies, &ir.trust().trust_domain);
     named(http_configs(ir, &policies, &stages, PEER), server_name)
 }
@@ -74,9 +80,10 @@ fn rewrite_principal(Principal { identifier }: &mut Principal) {
             return set.ids.iter_mut().for_each(rewrite_principal);
         }
         Some(Identifier::NotId(one)) => return rewrite_principal(one),
-        Some(Identifier::Authenticated(Authenticated { principal_name })) => {
-            (PRINCIPAL, principal_name.take().map(Matcher::StringMatch))
-        }
+        Some(Identifier::Custom(custom)) => (
+            PRINCIPAL,
+            certificate::id_matcher(custom).map(Matcher::StringMatch),
+        ),
         Some(Identifier::DirectRemoteIp(CidrRange {
             address_prefix,
             prefix_len,
@@ -92,6 +99,7 @@ fn rewrite_principal(Principal { identifier }: &mut Principal) {
         }
         _ => return,
     };
+
     *identifier = Some(Identifier::FilterState(FilterStateMatcher {
         key: key.to_owned(),
         matcher,

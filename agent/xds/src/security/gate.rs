@@ -1,7 +1,7 @@
 //! Closes a denied TCP connection before it reaches the application.
 //!
-//! Envoy's RBAC filter decides at the first byte of the client, so a silent client would receive all that a server sends by itself. The
-//! gate checks the same rules earlier, as a CEL expression.
+//! Envoy's RBAC filter decides at the first byte of the client, so a silent client would receive
+//! all that a server sends by itself. The gate checks the same rules earlier, as a CEL expression.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,12 @@ use agent_envoy_api::envoy::r#type::matcher::v3::{
 };
 use ipnet::IpNet;
 
+use super::certificate::{FIRST_URI, HAS_VERIFIED_URI, id_matcher};
 use crate::common::filter_state;
 use crate::common::listener::REFUSED;
 
 /// Length above which an expression is split, in bytes. Envoy rejects more than 100,000.
 const MAX_LENGTH: usize = 16_000;
-const PEER: &str = "connection.uri_san_peer_certificate";
 
 /// When a gate decides.
 #[derive(Debug, Clone, Copy)]
@@ -40,12 +40,14 @@ pub(crate) fn gate<'a>(stage: Stage, filters: impl IntoIterator<Item = &'a Rbac>
     if denied == Operator::Or.neutral() {
         return Config::default();
     }
+
     let variables = compiler.networks.into_iter().chain(compiler.subexpressions);
     let cluster = filter_state::cluster_value(&format!("%CEL({denied} ? '{REFUSED}' : '')%"));
     let values = variables
         .map(|(key, format)| filter_state::string(&key, &format))
         .chain([cluster])
         .collect();
+
     match stage {
         Stage::Accept => Config {
             on_new_connection: values,
@@ -80,7 +82,8 @@ impl Operator {
     }
 }
 
-/// Compiles RBAC rules to CEL. Its fields are the filter state that the expression reads: keys with their format strings.
+/// Compiles RBAC rules to CEL. Its fields are the filter state that the expression reads: keys with
+/// their format strings.
 #[derive(Default)]
 struct Compiler {
     networks: BTreeMap<String, String>,
@@ -94,6 +97,7 @@ impl Compiler {
         let matches = self.join(Operator::Or, rules.policies.values(), |this, policy| {
             this.policy(policy, denies)
         });
+
         if denies {
             matches
         } else {
@@ -122,9 +126,9 @@ impl Compiler {
                 Identifier::AndIds(set) => Some(self.join(Operator::And, &set.ids, nested)),
                 Identifier::OrIds(set) => Some(self.join(Operator::Or, &set.ids, nested)),
                 Identifier::NotId(one) => Some(format!("!{}", self.principal(one, !unknown))),
-                Identifier::Authenticated(peer) => Some(format!(
-                    "(has({PEER}) && {})",
-                    text(PEER, peer.principal_name.as_ref()?)?
+                Identifier::Custom(custom) => Some(format!(
+                    "({HAS_VERIFIED_URI} && {})",
+                    text(FIRST_URI, &id_matcher(custom)?)?
                 )),
                 Identifier::DirectRemoteIp(range) | Identifier::RemoteIp(range) => {
                     self.address("REMOTE", range)
@@ -132,6 +136,7 @@ impl Compiler {
                 Identifier::FilterState(state) => filter_state(state),
                 _ => None,
             });
+
         expression.unwrap_or_else(|| unknown.to_string())
     }
 
@@ -147,6 +152,7 @@ impl Compiler {
             Rule::RequestedServerName(name) => text("connection.requested_server_name", name),
             _ => None,
         });
+
         expression.unwrap_or_else(|| unknown.to_string())
     }
 
@@ -156,6 +162,7 @@ impl Compiler {
         let network = IpNet::new(range.address_prefix.parse().ok()?, length)
             .ok()?
             .trunc();
+
         let key = format!("isthmus.{side}/{length}");
         self.networks.insert(
             key.clone(),
@@ -170,25 +177,31 @@ impl Compiler {
         operands: impl IntoIterator<Item = T>,
         compile: impl Fn(&mut Self, T) -> String,
     ) -> String {
-        let (mut parts, mut length) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+
+        let mut length = 0;
         for operand in operands {
             let part = compile(self, operand);
             if part != operator.neutral() {
                 length += part.len();
                 parts.push(part);
             }
+
             if length > MAX_LENGTH {
                 let key = format!("isthmus.gate/{}", self.subexpressions.len());
                 self.subexpressions.push((
                     key.clone(),
                     format!("%CEL({})%", parts.join(operator.symbol())),
                 ));
-                (parts, length) = (vec![state_equals(&key, "true")], 0);
+                parts = vec![state_equals(&key, "true")];
+                length = 0;
             }
         }
+
         if parts.len() > 1 {
             return format!("({})", parts.join(operator.symbol()));
         }
+
         parts.pop().unwrap_or_else(|| operator.neutral().to_owned())
     }
 }

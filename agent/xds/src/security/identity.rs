@@ -1,19 +1,20 @@
 //! The identities of clients. [`ClientIdentity::includes`] says the same without Envoy.
 //!
-//! Matchers only compare text: it is faster than a regular expression, and [`super::gate`] can do it too.
+//! Matchers only compare text: it is faster than a regular expression, and [`super::gate`] can do
+//! it too.
 
 use agent_envoy_api::envoy::config::rbac::v3::Principal;
-use agent_envoy_api::envoy::config::rbac::v3::principal::{Authenticated, Identifier};
-use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
 use agent_policy::{ClientIdentity, Glob};
 use federation_model::{SpiffeId, TrustDomain};
 
-use super::logic::{all_clients, not, one_client, principal};
+use super::certificate::authenticated;
+use super::logic::{all_clients, not, one_client};
 use crate::common::messages::{contains, exact, prefix, suffix};
 
 const SCHEME: &str = "spiffe://";
 
-/// The clients with an identity. `own` is the trust domain of the cluster; `grants` says whether they get access.
+/// The clients with an identity. `own` is the trust domain of the cluster; `grants` says whether
+/// they get access.
 pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: bool) -> Principal {
     let domains = || {
         prefix(if grants {
@@ -22,13 +23,12 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
             SCHEME.to_owned()
         })
     };
+
     let matchers = match identity {
         ClientIdentity::Principal(glob) => match glob.with_domain(own) {
             (Glob::Exact(name), _) => vec![exact(format!("{SCHEME}{name}"))],
             (Glob::Prefix(start), true) => vec![prefix(format!("{SCHEME}{start}"))],
             (Glob::Prefix(start), false) => vec![prefix(format!("{SCHEME}{start}")), domains()],
-            // No SPIFFE id ends like this, but the subject of a certificate does, and Envoy compares that too.
-            (Glob::Suffix(end), _) if end.ends_with(':') => vec![exact(SCHEME.to_owned())],
             (Glob::Suffix(end), _) => vec![suffix(end), domains()],
             (Glob::Any, _) => vec![domains()],
         },
@@ -40,6 +40,7 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
                     contains(start)
                 }
             };
+
             match glob {
                 Glob::Exact(name) => vec![path(format!("/ns/{name}/sa/"))],
                 Glob::Prefix(start) => vec![path(format!("/ns/{start}"))],
@@ -56,16 +57,20 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
             }]
         }
     };
+
     let mut named: Vec<_> = matchers.into_iter().map(authenticated).collect();
+
     // In the identities of a namespace `sa`, the segment `ns` also precedes `/sa/`.
     if matches!(identity, ClientIdentity::Namespace(Glob::Suffix(end)) if "ns".ends_with(end.as_str()))
     {
         named.push(not(authenticated(contains("/ns/sa/sa/".to_owned()))));
     }
+
     let named = all_clients(named);
     if grants {
         return named;
     }
+
     one_client(vec![
         named,
         identity
@@ -94,10 +99,4 @@ pub(super) fn behind_gateway(own: &TrustDomain) -> Principal {
         any_identity(),
         not(authenticated(prefix(format!("{SCHEME}{own}/ns/")))),
     ])
-}
-
-pub(crate) fn authenticated(id: StringMatcher) -> Principal {
-    principal(Identifier::Authenticated(Authenticated {
-        principal_name: Some(id),
-    }))
 }

@@ -39,10 +39,12 @@ pub(super) fn filter(
             .enumerate()
             .map(move |(index, issuer)| (format!("{name}/{index}"), issuer))
     });
+
     let issuers: BTreeMap<_, _> = issuers.collect();
     if issuers.is_empty() {
         return jwt::JwtAuthentication::default();
     }
+
     let rule = jwt::RequirementRule {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
@@ -52,10 +54,12 @@ pub(super) fn filter(
             &issuers,
         ))),
     };
+
     let providers = issuers
         .into_iter()
         .map(|(name, issuer)| (name, provider(issuer, keys)))
         .collect();
+
     jwt::JwtAuthentication {
         providers,
         rules: vec![rule],
@@ -70,17 +74,21 @@ fn requirement(issuers: &BTreeMap<String, &TokenIssuer>) -> jwt::JwtRequirement 
     };
     let named = |(name, _): (&String, &&TokenIssuer)| of(RequiresType::ProviderName(name.clone()));
     let required = || issuers.iter().filter(|(_, issuer)| issuer.is_required);
+
     // An issuer that reads the place of a required token would reject that token.
     let is_optional = |issuer: &TokenIssuer| {
         let place = (&issuer.headers, &issuer.parameters, &issuer.cookies);
         required().all(|(_, other)| (&other.headers, &other.parameters, &other.cookies) != place)
     };
+
     let mut optional: Vec<_> = issuers
         .iter()
         .filter(|(_, issuer)| is_optional(issuer))
         .map(named)
         .collect();
+
     let mut all: Vec<_> = required().map(named).collect();
+
     if !optional.is_empty() {
         optional.push(of(RequiresType::AllowMissing(())));
         // First, because Envoy can remove the headers for the claims of each issuer that it tries.
@@ -91,6 +99,7 @@ fn requirement(issuers: &BTreeMap<String, &TokenIssuer>) -> jwt::JwtRequirement 
             })),
         );
     }
+
     match <[_; 1]>::try_from(all) {
         Ok([only]) => only,
         Err(requirements) => of(RequiresType::RequiresAll(jwt::JwtRequirementAndList {
@@ -107,10 +116,12 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
             .map(ToString::to_string)
             .unwrap_or_default(),
     };
+
     let headers = issuer.headers.iter().map(|header| jwt::JwtHeader {
         name: header.name.clone(),
         value_prefix: header.prefix.clone(),
     });
+
     let claims = issuer
         .claim_headers
         .iter()
@@ -118,10 +129,12 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
             header_name: header.name.clone(),
             claim_name: header.claim.clone(),
         });
+
     let lists = issuer.space_delimited_claims.iter().map(String::as_str);
     let lists = SPACE_DELIMITED
         .into_iter()
         .chain(lists.filter(|name| !SPACE_DELIMITED.contains(name)));
+
     jwt::JwtProvider {
         issuer: issuer.issuer.clone(),
         audiences: issuer.audiences.clone(),
@@ -142,7 +155,8 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
     }
 }
 
-/// Adds a key that verifies no token. Envoy rejects a JWKS without a valid key, and would keep the filter that it had before.
+/// Adds a key that verifies no token. Envoy rejects a JWKS without a valid key, and would keep the
+/// filter that it had before.
 fn with_unusable_key(jwks: &str) -> String {
     let jwks: Value = serde_json::from_str(jwks).unwrap_or_default();
     let keys = jwks
@@ -151,6 +165,7 @@ fn with_unusable_key(jwks: &str) -> String {
         .into_iter()
         .flatten()
         .filter(|key| key.is_object());
+
     // The point of P-256 with x = 5. It was not derived from a private key.
     let unusable = json!({
         "kty": "EC",
@@ -167,7 +182,8 @@ pub(super) fn claim(names: &[String], value: &Glob) -> Identifier {
     matching(names, glob(value))
 }
 
-/// The issuers and subjects that match together, with a slash between them. Both can contain slashes, too.
+/// The issuers and subjects that match together, with a slash between them. Both can contain
+/// slashes, too.
 pub(super) fn subject(value: &Glob) -> Vec<Identifier> {
     let any = || glob(&Glob::Any);
     let or_any = |text: &str, matcher: fn(String) -> StringMatcher| {
@@ -177,20 +193,24 @@ pub(super) fn subject(value: &Glob) -> Vec<Identifier> {
             matcher(text.to_owned())
         }
     };
+
     let (text, whole): (&str, _) = match value {
         Glob::Any => ("", Some((any(), any()))),
         Glob::Exact(text) => (text, None),
         Glob::Prefix(text) => (text, Some((prefix(text.clone()), any()))),
         Glob::Suffix(text) => (text, Some((any(), suffix(text.clone())))),
     };
+
     let split = text.match_indices('/').filter_map(|(at, _)| {
-        let (issuer, subject) = (text.get(..at)?, text.get(at.checked_add(1)?..)?);
+        let issuer = text.get(..at)?;
+        let subject = text.get(at.checked_add(1)?..)?;
         Some(match value {
             Glob::Prefix(_) => (exact(issuer.to_owned()), or_any(subject, prefix)),
             Glob::Suffix(_) => (or_any(issuer, suffix), exact(subject.to_owned())),
             _ => (exact(issuer.to_owned()), exact(subject.to_owned())),
         })
     });
+
     let both = |(issuer, subject)| {
         let ids = [("iss", issuer), ("sub", subject)];
         let ids = ids.map(|(name, matcher)| principal(matching(&[name.to_owned()], matcher)));
@@ -211,6 +231,7 @@ pub(crate) fn claim_matcher(names: &[String], matcher: StringMatcher) -> Metadat
     let value = |pattern| ValueMatcher {
         match_pattern: Some(pattern),
     };
+
     let text = value(MatchPattern::StringMatch(matcher));
     let one = list_matcher::MatchPattern::OneOf(Box::new(text.clone()));
     let list = value(MatchPattern::ListMatch(Box::new(ListMatcher {
@@ -219,6 +240,7 @@ pub(crate) fn claim_matcher(names: &[String], matcher: StringMatcher) -> Metadat
     let either = value(MatchPattern::OrMatch(OrMatcher {
         value_matchers: vec![text, list],
     }));
+
     metadata(
         FILTER,
         std::iter::once(CLAIMS).chain(names.iter().map(String::as_str)),
@@ -237,6 +259,7 @@ pub(super) fn metadata<'a>(
             name.to_owned(),
         )),
     };
+
     MetadataMatcher {
         filter: filter.to_owned(),
         path: path.into_iter().map(segment).collect(),

@@ -18,7 +18,8 @@ use agent_policy::{EffectivePolicies, LimitScope, RequestLimit, any_reading, glo
 
 use crate::common::messages::{agent, duration, header, regex};
 
-/// Maximum number of clients that a pod counts separately. It forgets the one that was quiet longest.
+/// Maximum number of clients that a pod counts separately. It forgets the one that was quiet
+/// longest.
 const MAX_CLIENTS: u32 = 10_000;
 
 /// How long a request waits for the agent.
@@ -32,7 +33,8 @@ fn limits(policies: &EffectivePolicies) -> impl Iterator<Item = (String, &Reques
     })
 }
 
-/// Asks the agent about requests with global rate limits. `is_strict`: only those that are rejected if it does not answer.
+/// Asks the agent about requests with global rate limits. `is_strict`: only those that are rejected
+/// if it does not answer.
 pub(super) fn global_filter(
     policies: &EffectivePolicies,
     client: &str,
@@ -44,7 +46,11 @@ pub(super) fn global_filter(
     let rate_limits: Vec<_> = limits
         .map(|(id, limit)| matching(&id, limit, client))
         .collect();
-    (!rate_limits.is_empty()).then(|| GlobalRateLimit {
+    if rate_limits.is_empty() {
+        return None;
+    }
+
+    Some(GlobalRateLimit {
         domain: "isthmus".to_owned(),
         timeout: Some(duration(TIMEOUT)),
         failure_mode_deny: is_strict,
@@ -65,13 +71,16 @@ pub(super) fn filter(policies: &EffectivePolicies, client: &str) -> LocalRateLim
     let limits: Vec<_> = limits(policies)
         .filter(|(_, limit)| limit.scope == LimitScope::Pod)
         .collect();
+
     let all = RuntimeFractionalPercent {
         default_value: Some(FractionalPercent {
             numerator: 100,
             ..FractionalPercent::default()
         }),
     };
-    let enabled = (!limits.is_empty()).then_some(all);
+
+    let enabled = if limits.is_empty() { None } else { Some(all) };
+
     LocalRateLimit {
         stat_prefix: "inbound".to_owned(),
         filter_enabled: enabled,
@@ -93,6 +102,7 @@ fn bucket(id: &str, limit: &RequestLimit) -> ratelimit::LocalRateLimitDescriptor
         key: key.to_owned(),
         value: value.to_owned(),
     };
+
     // An empty value stands for all values, each with a limit of its own.
     let client = limit.is_per_client.then(|| entry("client", ""));
     ratelimit::LocalRateLimitDescriptor {
@@ -116,6 +126,7 @@ fn matching(id: &str, limit: &RequestLimit, client: &str) -> RateLimit {
         .iter()
         .map(|method| glob_regex(method, "."))
         .collect::<Vec<_>>();
+
     let paths = limit.paths.iter().map(any_reading).collect::<Vec<_>>();
     let any = |patterns: Vec<String>| {
         if patterns.is_empty() {
@@ -124,6 +135,7 @@ fn matching(id: &str, limit: &RequestLimit, client: &str) -> RateLimit {
             format!("(?:{})", patterns.join("|"))
         }
     };
+
     let request = HeaderValueMatch {
         descriptor_value: id.to_owned(),
         headers: vec![
@@ -132,16 +144,21 @@ fn matching(id: &str, limit: &RequestLimit, client: &str) -> RateLimit {
         ],
         ..HeaderValueMatch::default()
     };
-    let client = limit.is_per_client.then(|| {
-        ActionSpecifier::GenericKey(GenericKey {
+
+    let client = if limit.is_per_client {
+        Some(ActionSpecifier::GenericKey(GenericKey {
             descriptor_key: "client".to_owned(),
             descriptor_value: client.to_owned(),
             default_value: "without mTLS".to_owned(),
-        })
-    });
+        }))
+    } else {
+        None
+    };
+
     let actions = [ActionSpecifier::HeaderValueMatch(request)]
         .into_iter()
         .chain(client);
+
     RateLimit {
         actions: actions
             .map(|specifier| Action {

@@ -1,4 +1,5 @@
-//! Logs: of requests that a policy wants to be logged, of connections without mTLS, and of those that stay open.
+//! Logs: of requests that a policy wants to be logged, of connections without mTLS, and of those
+//! that stay open.
 
 use accesslog::access_log_filter::FilterSpecifier;
 use agent_envoy_api::envoy::config::accesslog::v3 as accesslog;
@@ -49,7 +50,8 @@ const FIELDS: [(&str, &str); 10] = [
     ("milliseconds", "%DURATION%"),
 ];
 
-/// Tells the agent about connections without mTLS. Clients that are not part of the mesh would be denied if the pod required it.
+/// Tells the agent about connections without mTLS. Clients that are not part of the mesh would be
+/// denied if the pod required it.
 pub(crate) fn plain_text_log() -> accesslog::AccessLog {
     let config = TcpGrpcAccessLogConfig {
         common_config: Some(CommonGrpcAccessLogConfig {
@@ -61,10 +63,11 @@ pub(crate) fn plain_text_log() -> accesslog::AccessLog {
     logger("plain_text", expression("!connection.mtls"), &config)
 }
 
-/// Adds the audit log and the report of open requests.
-pub(crate) fn with_logs(manager: HttpConnectionManager) -> HttpConnectionManager {
+/// Adds the audit log and the report of open requests. `client` is the format of the identity in
+/// the report.
+pub(crate) fn with_logs(manager: HttpConnectionManager, client: &str) -> HttpConnectionManager {
     HttpConnectionManager {
-        access_log: vec![audit_log(super::PEER), open_connection_log(true)],
+        access_log: vec![audit_log(super::PEER), open_connection_log(true, client)],
         access_log_options: Some(HcmAccessLogOptions {
             access_log_flush_interval: Some(duration(report::INTERVAL)),
         }),
@@ -73,9 +76,9 @@ pub(crate) fn with_logs(manager: HttpConnectionManager) -> HttpConnectionManager
 }
 
 /// The same for connections.
-pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
+pub(super) fn with_tcp_logs(proxy: TcpProxy, client: &str) -> TcpProxy {
     TcpProxy {
-        access_log: vec![audit_log(super::PEER), open_connection_log(false)],
+        access_log: vec![audit_log(super::PEER), open_connection_log(false, client)],
         access_log_options: Some(TcpAccessLogOptions {
             access_log_flush_interval: Some(duration(report::INTERVAL)),
             flush_access_log_on_connected: false,
@@ -93,10 +96,12 @@ pub(crate) fn audit_log(client: &str) -> accesslog::AccessLog {
         matcher: Some(metadata("envoy.common", ["access_log_hint"], marked)),
         match_if_key_not_found: Some(false),
     };
+
     let filter = both(
         not_at(&PERIODIC),
         only(FilterSpecifier::MetadataFilter(marked)),
     );
+
     logger(
         "audit",
         filter,
@@ -104,13 +109,15 @@ pub(crate) fn audit_log(client: &str) -> accesslog::AccessLog {
     )
 }
 
-/// Counts the connections and requests of a filter chain periodically while they are open, by their client.
-fn open_connection_log(is_http: bool) -> accesslog::AccessLog {
+/// Counts the connections and requests of a filter chain periodically while they are open, by their
+/// client.
+fn open_connection_log(is_http: bool, client: &str) -> accesslog::AccessLog {
     let [scope, name, tag] = report::NAME.map(str::to_owned);
     let tags = vec![stats::config::Tag {
         name: tag,
-        value_format: report::format(is_http),
+        value_format: report::format(is_http, client),
     }];
+
     let config = stats::Config {
         stats_scope: Some(Scope {
             max_counters: Some(report::MAX_SERIES),
@@ -126,5 +133,6 @@ fn open_connection_log(is_http: bool) -> accesslog::AccessLog {
         }],
         ..stats::Config::default()
     };
+
     logger("open_connections", at(&PERIODIC), &config)
 }

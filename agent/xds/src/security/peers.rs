@@ -1,4 +1,5 @@
-//! The checks of [`Trust::admit`] as RBAC filters: export scopes, revocations and the mTLS mode. They precede all AuthorizationPolicies.
+//! The checks of [`Trust::admit`] as RBAC filters: export scopes, revocations and the mTLS mode.
+//! They precede all AuthorizationPolicies.
 
 use std::collections::BTreeMap;
 
@@ -6,22 +7,21 @@ use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::{ServicePortId, Trust};
 use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::config::rbac::v3::permission::{Rule, Set};
-use agent_envoy_api::envoy::config::rbac::v3::principal::Identifier;
 use agent_envoy_api::envoy::config::rbac::v3::rbac::Action;
 use agent_envoy_api::envoy::config::rbac::v3::{Policy, Principal, Rbac};
 use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpRbac;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as NetworkRbac;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
-use agent_envoy_api::envoy::r#type::matcher::v3::{FilterStateMatcher, filter_state_matcher};
+use agent_ir::TargetPorts;
 use agent_policy::ConnectionChecks;
 use federation_model::{ExportScope, Revoked, TrustDomain};
 use prost::Name;
 
+use super::certificate::{authenticated, require_identity, with_serial};
 use super::gate::{Stage, gate};
-use super::identity::{any_identity, authenticated, gateway};
-use super::logic::{all_clients, not, one_client, one_request, permission, policy, principal};
-use crate::common::filter_state;
+use super::identity::{any_identity, gateway};
+use super::logic::{all_clients, not, one_client, one_request, permission, policy};
 use crate::common::listener::discovered;
 use crate::common::messages::{exact, extension, prefix, suffix};
 use crate::http;
@@ -32,21 +32,13 @@ const DENY: &str = "peers_deny";
 const DENY_REQUESTS: &str = "peers_deny_requests";
 const GATE: &str = "peers_gate";
 
-/// The filter state with the serial number of the client's certificate.
-const CLIENT_SERIAL: &str = "isthmus.client_serial";
-
-/// Tells the rules the serial number of the client's certificate.
-pub(crate) fn client_serial() -> Filter {
-    filter_state::on_handshake(CLIENT_SERIAL, "%DOWNSTREAM_PEER_SERIAL%")
-}
-
 /// For connections with mTLS.
-pub(crate) fn network_filters() -> [Filter; 3] {
+pub(crate) fn network_filters() -> Vec<Filter> {
     [
-        client_serial(),
-        discovered::<NetworkRbac>(ALLOW),
-        discovered::<NetworkRbac>(DENY),
+        require_identity(),
+        [ALLOW, DENY].map(discovered::<NetworkRbac>),
     ]
+    .concat()
 }
 
 /// For TCP connections with mTLS.
@@ -60,8 +52,10 @@ pub(crate) fn http_filter() -> HttpFilter {
 }
 
 /// The configurations of these filters.
-pub(super) fn filters(checks: &ConnectionChecks) -> ResourceSet {
-    let (allow, deny) = (allowed(checks), denied(checks));
+pub(super) fn filters(checks: &ConnectionChecks, exported_ports: &TargetPorts) -> ResourceSet {
+    let allow = allowed(checks, exported_ports);
+    let deny = denied(checks);
+
     let network = |rules| NetworkRbac {
         rules,
         stat_prefix: "inbound.".to_owned(),
@@ -94,6 +88,7 @@ pub(crate) fn single_export(trust: &Trust, scope: Option<&ExportScope>) -> Rbac 
         action: Action::Allow.into(),
         ..Rbac::default()
     };
+
     if !principals.is_empty() {
         rules.policies.insert(
             "scope".to_owned(),
@@ -103,24 +98,40 @@ pub(crate) fn single_export(trust: &Trust, scope: Option<&ExportScope>) -> Rbac 
             },
         );
     }
+
     rules
 }
 
 /// Workloads of the local trust domain, and those of clusters in the scope of an export.
-fn allowed(ConnectionChecks { trust, exports, .. }: &ConnectionChecks) -> Rbac {
-    let local = (
-        "local trust domain".to_owned(),
-        policy(Rule::Any(true), not_revoked(trust, &trust.trust_domain)),
-    );
-    let exports = exports.iter().map(|(id, scope)| {
-        (
+fn allowed(
+    ConnectionChecks { trust, exports, .. }: &ConnectionChecks,
+    exported_ports: &TargetPorts,
+) -> Rbac {
+    let local = policy(Rule::Any(true), not_revoked(trust, &trust.trust_domain));
+    let mut policies = BTreeMap::from([("local trust domain".to_owned(), local)]);
+
+    for (id, ports) in exported_ports {
+        let Some(scope) = exports.get(id) else {
+            continue;
+        };
+
+        // A client with a route to the pod could name the export, and connect to another port.
+        let ports = ports
+            .iter()
+            .map(|port| permission(Rule::DestinationPort((*port).into())));
+
+        let rules = vec![permission(names_export(id)), one_request(ports.collect())];
+        policies.insert(
             id.to_string(),
-            policy(names_export(id), one_client(in_scope(trust, scope))),
-        )
-    });
+            policy(
+                Rule::AndRules(Set { rules }),
+                one_client(in_scope(trust, scope)),
+            ),
+        );
+    }
     Rbac {
         action: Action::Allow.into(),
-        policies: exports.chain([local]).collect(),
+        policies,
     }
 }
 
@@ -143,6 +154,7 @@ fn denied(
             );
         }
     }
+
     for (id, scope) in exports
         .iter()
         .filter(|(_, scope)| **scope != ExportScope::All)
@@ -152,12 +164,14 @@ fn denied(
             policy(names_export(id), not(one_client(in_scope(trust, scope)))),
         );
     }
+
     if *mtls_required != PortSet::default() {
         policies.insert(
             "mTLS required".to_owned(),
             without_mtls(mtls_required, &trust.trust_domain),
         );
     }
+
     if policies.is_empty() {
         None
     } else {
@@ -182,6 +196,7 @@ fn without_mtls(
             .map(|port| permission(Rule::DestinationPort((*port).into())))
             .collect(),
     );
+
     Policy {
         permissions: vec![if *by_default {
             permission(Rule::NotRule(Box::new(listed)))
@@ -227,13 +242,9 @@ fn not_revoked(trust: &Trust, domain: &TrustDomain) -> Principal {
 fn revoked(trust: &Trust, domain: &TrustDomain) -> Option<Principal> {
     let clients = trust.revocations(domain).map(|revoked| match revoked {
         Revoked::Identity(id) => authenticated(exact(id.to_string())),
-        Revoked::Certificate(serial) => principal(Identifier::FilterState(FilterStateMatcher {
-            key: CLIENT_SERIAL.to_owned(),
-            matcher: Some(filter_state_matcher::Matcher::StringMatch(exact(
-                serial.to_string(),
-            ))),
-        })),
+        Revoked::Certificate(serial) => with_serial(serial),
     });
+
     let clients: Vec<_> = clients.collect();
     if clients.is_empty() {
         None

@@ -15,27 +15,32 @@ pub(crate) fn is_check(filter: &str) -> bool {
     !filter.ends_with(BACKENDS_SUFFIX)
 }
 
-/// Filters that deny all clients. At a waypoint, only those of the pods and service ports with a `rejected` filter.
+/// Filters that deny all clients. At a waypoint, only those of the pods and service ports with a
+/// `rejected` filter.
 pub(crate) fn deny_all(ir: &Ir, role: Role<'_>, rejected: &BTreeSet<String>) -> ResourceSet {
     let policies = EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies");
     let Role::Waypoint(_, waypoint) = role else {
         return filters(ir, &policies).shared_set().clone();
     };
+
     // A filter without the UID of a pod or the SNI of a port is for all of them.
     let affected: Option<BTreeSet<&str>> = rejected
         .iter()
         .map(|name| Some(name.split_once('/')?.1))
         .collect();
+
     let is_affected = |name: &String| {
         affected
             .as_ref()
             .is_none_or(|names| names.contains(name.as_str()))
     };
+
     let names = waypoint
         .pods
         .keys()
         .cloned()
         .chain(waypoint.routed.keys().map(service_name));
+
     names
         .filter(is_affected)
         .flat_map(|name| forwarded::filters(ir, &policies, &name))
@@ -59,7 +64,9 @@ pub(crate) fn sources(proxy: Proxy<'_>, filter: &str) -> Vec<String> {
         },
         _ => return Vec::new(),
     };
+
     let name = |kind, key: &String| Source::new(kind, key).to_string();
+
     match stage {
         JWT => policies
             .authentications
@@ -78,6 +85,7 @@ pub(crate) fn sources(proxy: Proxy<'_>, filter: &str) -> Vec<String> {
                     .into_iter()
                     .chain(&it.allow)
             });
+
             let rules = sets.flat_map(|set| set.enforced.iter().chain(&set.dry_run).flatten());
             rules
                 .filter_map(|rule| Some(name("AuthorizationPolicy", &rule.policy()?)))

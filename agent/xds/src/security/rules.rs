@@ -10,7 +10,8 @@ use federation_model::TrustDomain;
 use super::condition::{RbacProtocol, RuleEncoder, ambiguous_path, tunnel};
 use super::ext_authz;
 
-/// The filters for HTTP and for other connections: audit, deny, allow, and allow by shared policies. `own` is the local trust domain.
+/// The filters for HTTP and for other connections: audit, deny, allow, and allow by shared
+/// policies. `own` is the local trust domain.
 pub(super) fn filters(
     policies: &EffectivePolicies,
     own: &TrustDomain,
@@ -28,28 +29,33 @@ pub(super) fn filters(
                 grants: action == Action::Allow,
                 protocol,
                 is_sidecar: !policies.is_ingress,
-                semantics: policies.settings.semantics,
+                behavior: policies.settings.behavior,
             };
+
             let rules = rules
                 .as_ref()?
                 .iter()
                 .map(|named| (named.id.clone(), encoder.rule(&named.rule)));
+
             Some(Rbac {
                 action: action.into(),
                 policies: rules.collect(),
             })
         };
+
         let stage = |set: &RuleSet, action| HttpFilter {
             rules: rbac(&set.enforced, action),
             shadow_rules: rbac(&set.dry_run, action),
             shadow_rules_stat_prefix: "dry_run_".to_owned(),
         };
+
         // Its shadow rules mark the requests for the external authorizer.
         let marks = HttpFilter {
             rules: rbac(&audit.enforced, Action::Log),
             shadow_rules: rbac(&custom.enforced, Action::Deny),
             shadow_rules_stat_prefix: ext_authz::MARK.to_owned(),
         };
+
         [
             marks,
             stage(deny, Action::Deny),
@@ -57,8 +63,10 @@ pub(super) fn filters(
             stage(shared, Action::Allow),
         ]
     };
+
     let mut http = stages(&policies.http, RbacProtocol::Http);
     let [_, deny, ..] = &mut http;
+
     for (is_denied, name, rule) in [
         (policies.denies_tunnels, "tunnel", tunnel()),
         (
@@ -75,6 +83,7 @@ pub(super) fn filters(
             rules.policies.insert(name.to_owned(), rule);
         }
     }
+
     let tcp = stages(&policies.tcp, RbacProtocol::Tcp).map(
         |HttpFilter {
              rules,
@@ -88,5 +97,6 @@ pub(super) fn filters(
             ..TcpFilter::default()
         },
     );
+
     (http, tcp)
 }

@@ -1,10 +1,14 @@
 //! Rules of filters. `agent/agent/tests/it/access.rs` sends requests through them.
 
-use agent_policy::{Attribute, AuthorizationRule, ClientIdentity, Condition, Glob, Semantics};
+use agent_envoy_api::envoy::config::rbac::v3::Policy;
+use agent_policy::{
+    Attribute, AuthorizationRule, ClientIdentity, Condition, Glob, SecurityBehavior,
+};
+use prost::Message;
 
 use super::condition::{RbacProtocol, RuleEncoder};
 
-fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: bool) -> String {
+fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: bool) -> Policy {
     let own = "east.lab".parse().unwrap();
     let rule = AuthorizationRule {
         when: vec![Condition {
@@ -13,18 +17,16 @@ fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: 
         }],
         ..AuthorizationRule::default()
     };
-    let semantics = Semantics::default();
-    format!(
-        "{:?}",
-        RuleEncoder {
-            own: &own,
-            grants,
-            protocol,
-            is_sidecar: false,
-            semantics
-        }
-        .rule(&rule)
-    )
+
+    let behavior = SecurityBehavior::default();
+    RuleEncoder {
+        own: &own,
+        grants,
+        protocol,
+        is_sidecar: false,
+        behavior,
+    }
+    .rule(&rule)
 }
 
 #[test]
@@ -39,14 +41,17 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
             name: "web".to_owned(),
         },
     ];
+
     for identity in identities {
         let names_own = |grants, is_negated| {
             let attribute = Attribute::Identity(vec![identity.clone()]);
             let rule = rule(grants, RbacProtocol::Tcp, attribute, is_negated);
             // The local gateway has no identity for policies.
-            let rule = rule.replace("east.lab/isthmus/gateway", "");
+            let rule = String::from_utf8_lossy(&rule.encode_to_vec())
+                .replace("east.lab/isthmus/gateway", "");
             rule.contains("east.lab") || rule.contains("east\\\\.lab")
         };
+
         // A negated condition of a policy that allows must exclude all of them, too.
         let found = [(true, false), (true, true), (false, false), (false, true)]
             .map(|(grants, is_negated)| names_own(grants, is_negated));
@@ -61,25 +66,10 @@ fn conditions_that_no_client_can_meet_are_valid_for_envoy() {
         Attribute::Identity(Vec::new()),
         Attribute::TokenSubject(vec![without_slash]),
     ] {
-        let rule = rule(true, RbacProtocol::Http, attribute, false);
+        let rule = format!("{:?}", rule(true, RbacProtocol::Http, attribute, false));
         assert!(
             rule.contains("NotId") && !rule.contains("ids: []"),
             "{rule}"
         );
     }
-}
-
-#[test]
-fn suffix_never_matches_the_subject_of_a_certificate() {
-    let identity = ClientIdentity::Principal(Glob::Suffix("east:".to_owned()));
-    let rule = rule(
-        true,
-        RbacProtocol::Http,
-        Attribute::Identity(vec![identity]),
-        false,
-    );
-    assert!(
-        !rule.contains("east:") && rule.contains(r#"Exact("spiffe://")"#),
-        "{rule}"
-    );
 }

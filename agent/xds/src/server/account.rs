@@ -16,7 +16,8 @@ pub struct ProxyAccount {
     pub service_account: String,
     /// The pod that the token is bound to.
     pub pod: Option<String>,
-    /// Completes when the token is no longer valid. The stream then ends, and Envoy connects again with its next token.
+    /// Completes when the token is no longer valid. The stream then ends, and Envoy connects again
+    /// with its next token.
     pub revoked: Shared<BoxFuture<'static, ()>>,
 }
 
@@ -28,7 +29,8 @@ impl ProxyAccount {
         node.meta.service_account = Some(self.service_account.clone());
     }
 
-    /// The id of its node, `namespace/pod`. The name that Envoy sends counts only if the token names no pod.
+    /// The id of its node, `namespace/pod`. The name that Envoy sends counts only if the token
+    /// names no pod.
     pub(crate) fn node_id(&self, claimed: &str) -> String {
         format!(
             "{}/{}",

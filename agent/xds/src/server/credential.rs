@@ -30,6 +30,7 @@ impl Subject {
         } else {
             None
         };
+
         let description = workload.map(|workload| workload.description(&ir.trust().cluster));
         Self {
             trust_domain: ir.trust().trust_domain.clone(),
@@ -41,9 +42,11 @@ impl Subject {
 /// The certificate of an Envoy, with the CA and the subject for which it was requested.
 #[derive(Debug)]
 pub(crate) struct Credential {
-    /// The secrets for Envoy. Empty if the node has no service account, or the certificate could not be issued.
+    /// The secrets for Envoy. Empty if the node has no service account, or the certificate could
+    /// not be issued.
     pub(crate) secrets: ResourceSet,
-    /// Completes when it is time for [`Credential::renew`]. `None` if the node has no service account.
+    /// Completes when it is time for [`Credential::renew`]. `None` if the node has no service
+    /// account.
     pub(crate) renewal: Option<Pin<Box<Sleep>>>,
     subject: Subject,
     ca_id: CaId,
@@ -62,6 +65,7 @@ impl Credential {
         else {
             return credential;
         };
+
         let id = match SpiffeId::workload(&credential.subject.trust_domain, namespace, account) {
             Ok(id) => id,
             Err(error) => {
@@ -69,6 +73,7 @@ impl Credential {
                 return credential;
             }
         };
+
         let mut renew_in = RETRY_DELAY;
         match issuer.issue_described_identity(&id, credential.subject.description.as_deref()) {
             Ok(identity) => {
@@ -86,6 +91,7 @@ impl Credential {
                 tracing::error!(node = node.id, %id, error, "cannot issue a certificate for Envoy");
             }
         }
+
         credential.renewal = Some(Box::pin(sleep(renew_in)));
         credential
     }
@@ -95,7 +101,8 @@ impl Credential {
         self.subject == *subject && self.ca_id == issuer.ca_id()
     }
 
-    /// Issues the next certificate. If that fails, the old one stays in use, unless the trust domain changed.
+    /// Issues the next certificate. If that fails, the old one stays in use, unless the trust
+    /// domain changed.
     pub(crate) fn renew(
         &mut self,
         issuer: &dyn CertificateIssuer,

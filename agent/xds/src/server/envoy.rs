@@ -1,4 +1,5 @@
-//! What the server adds to the encoded resources of one Envoy: its certificate, the clusters of its workload, and closed connections.
+//! What the server adds to the encoded resources of one Envoy: its certificate, the clusters of its
+//! workload, and closed connections.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use tokio::sync::watch;
 
 use super::XdsServer;
 use super::account::ProxyAccount;
+use super::bundles::RequestedBundles;
 use super::credential::{Credential, Subject};
 use crate::encoder::EnvoyState;
 use crate::node::NodeInfo;
@@ -23,13 +25,16 @@ use crate::used_clusters::ClusterNames;
 /// A connected Envoy.
 pub(super) struct Envoy {
     pub(super) state: EnvoyState,
-    /// For a sidecar: its workload, and the clusters that the sidecars of that workload have requested.
+    /// For a sidecar: its workload, and the clusters that the sidecars of that workload have
+    /// requested.
     pub(super) used: Option<(String, watch::Receiver<ClusterNames>)>,
     pub(super) credential: Credential,
     pub(super) connections: ConnectionMonitor,
+    bundles: RequestedBundles,
     /// The version of the filters for its policies.
     filters: Version,
-    /// Those that Envoy rejected. It would keep older rules, so it denies all clients until the policies change.
+    /// Those that Envoy rejected. It would keep older rules, so it denies all clients until the
+    /// policies change.
     pub(super) rejected_filters: BTreeSet<String>,
 }
 
@@ -47,11 +52,13 @@ impl Envoy {
             }
             _ => None,
         };
+
         Self {
             used,
             credential: Credential::issue(&*server.issuer, &node, Subject::new(ir, &node)),
             connections: server.connections.monitor(&node.id),
             state: server.encoder().connect(node),
+            bundles: RequestedBundles::default(),
             filters: Version::default(),
             rejected_filters: BTreeSet::new(),
         }
@@ -64,13 +71,16 @@ impl Envoy {
     /// Returns whether a request changes the resources.
     pub(super) fn observe<S: Session>(&mut self, request: &S::Request) -> bool {
         let has_new_pods = self.state.request_clusters(S::requested_clusters(request));
+
         // Other filter chains would close the connections of the Envoy.
         let (names, held): (Vec<_>, Vec<_>) = S::held_listeners(request).into_iter().unzip();
         let gets_late_chains =
             !self.state.has_late_chains && names.contains(&crate::inbound::late_detection::NAME);
         self.state.has_late_chains |= gets_late_chains;
+
         self.connections.generations.restore(&held)
             | self.state.telemetry.history.restore(&held)
+            | self.bundles.request(S::requested_secrets(request))
             | gets_late_chains
             | has_new_pods
     }
@@ -86,6 +96,7 @@ impl Envoy {
             clusters.shared_set().contains_key(*name)
                 || (clusters.get(name).is_some() && name.parse::<SocketAddr>().is_err())
         };
+
         if let Some((workload, _)) = &self.used
             && !requested.is_empty()
         {
@@ -104,11 +115,14 @@ impl Envoy {
     pub(super) fn snapshot(&mut self, server: &XdsServer, ir: &Arc<Ir>) -> Snapshot {
         let mut snapshot = server.encoder().encode(ir, &mut self.state);
         snapshot.add(ResourceType::Secret, self.credential.secrets.clone());
+        self.bundles.complete(ir.trust(), &mut snapshot);
+
         if let Some((_, names)) = &mut self.used {
             snapshot
                 .resources_mut(ResourceType::Cluster)
                 .preload(Arc::clone(&names.borrow_and_update()));
         }
+
         if ir.has_mesh {
             self.enforce_checks(ir, &mut snapshot);
             self.state.customize(ir, &mut snapshot);
@@ -116,21 +130,23 @@ impl Envoy {
                 .generations
                 .apply(snapshot.resources_mut(ResourceType::Listener));
         }
+
         snapshot
     }
 
     fn enforce_checks(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
-        let (proxy, filters) = (
-            self.state.node.proxy(ir),
-            snapshot.resources(ResourceType::Extension),
-        );
+        let proxy = self.state.node.proxy(ir);
+        let filters = snapshot.resources(ResourceType::Extension);
+
         // The other filters of an ingress gateway only select backends.
         let rules = if has_peer_filters(proxy.role) {
             filters.version()
         } else {
             filters.shared_version()
         };
+
         let checks = LazyCell::new(|| proxy.checks());
+
         self.connections.check(rules, |open| {
             if matches!(proxy.role, Role::Sidecar(_)) || open.is_at_mesh_server() {
                 checks.denies_open_connection(open.call())
@@ -142,9 +158,12 @@ impl Envoy {
                     == Verdict::Denied
             }
         });
+
         if self.filters != filters.shared_version() {
-            (self.filters, self.rejected_filters) = (filters.shared_version(), BTreeSet::new());
+            self.filters = filters.shared_version();
+            self.rejected_filters = BTreeSet::new();
         }
+
         if self.is_fail_closed() {
             let replacement = deny_all(ir, proxy.role, &self.rejected_filters);
             snapshot

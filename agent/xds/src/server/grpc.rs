@@ -1,7 +1,8 @@
 //! The gRPC framing of ADS responses.
 //!
-//! A generated tonic server keeps a buffer of its largest message for each stream, which is a copy of all virtual hosts for each
-//! sidecar. Here, a message is freed when it is sent, and streams share equal lists of resources until then.
+//! A generated tonic server keeps a buffer of its largest message for each stream, which is a copy
+//! of all virtual hosts for each sidecar. Here, a message is freed when it is sent, and streams
+//! share equal lists of resources until then.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -49,13 +50,16 @@ impl AdsService {
     }
 
     fn stream<S: Session>(&self, request: Request<Body>) -> Response<Body> {
-        let (workload, recent) = (request.extensions().get().cloned(), self.recent.clone());
+        let workload = request.extensions().get().cloned();
+        let recent = self.recent.clone();
         let requests = Requests::new(request.into_body(), self.max_request_bytes);
+
         // The first trailers end the body.
         let responses = self
             .server
             .serve::<S>(workload, requests)
             .chain(stream::iter([Err(Status::ok(""))]));
+
         let frames = responses.flat_map(move |response| {
             let frames = match response {
                 Ok(mut response) => recent
@@ -72,8 +76,10 @@ impl AdsService {
                     ]
                 }
             };
+
             stream::iter(frames)
         });
+
         let mut response = Response::new(Body::new(StreamBody::new(frames)));
         response
             .headers_mut()
@@ -88,13 +94,16 @@ struct RecentLists(Arc<Mutex<VecDeque<Bytes>>>);
 impl RecentLists {
     /// One gRPC message. Protobuf merges the fields of concatenated messages.
     fn frames(&self, resources: &impl Message, rest: &impl Message) -> Vec<Frame<Bytes>> {
-        let (resources, rest) = (resources.encode_to_vec(), rest.encode_to_vec());
+        let resources = resources.encode_to_vec();
+        let rest = rest.encode_to_vec();
         let length = u32::try_from(resources.len() + rest.len()).unwrap_or(u32::MAX);
         let uncompressed = [0];
         let start = [uncompressed.as_slice(), &length.to_be_bytes(), &rest].concat();
+
         if resources.len() < SHARED_BYTES {
             return vec![Frame::data([start, resources].concat().into())];
         }
+
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = recent
             .iter()

@@ -26,7 +26,8 @@ pub(super) struct OpenStream<S: Session> {
     pub(super) session: S,
     status: StreamStatus,
     pub(super) queue: VecDeque<S::Response>,
-    /// The publication time of the oldest configuration change that Envoy has not completely accepted yet.
+    /// The publication time of the oldest configuration change that Envoy has not completely
+    /// accepted yet.
     pending_since: Option<Instant>,
     /// What `status` and `reporter` show.
     rejections: Vec<Rejection>,
@@ -50,8 +51,10 @@ impl<S: Session> OpenStream<S> {
             snapshot.resources(ResourceType::Cluster),
             S::requested_clusters(&request),
         );
+
         let mut session = S::new(Arc::clone(&snapshot));
         let outcome = session.on_request(request);
+
         let mut open = Self {
             feed,
             version: current.version,
@@ -65,31 +68,37 @@ impl<S: Session> OpenStream<S> {
             rejections: Vec::new(),
             reporter: server.status.rejected_resources().reporter(),
         };
+
         open.handle_outcome(server, outcome);
         open
     }
 
-    /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
-    /// CA or the subject changed.
+    /// Updates the session to the current configuration. It also issues a new certificate if
+    /// `renew` is set, or if the CA or the subject changed.
     pub(super) fn update(&mut self, server: &XdsServer, renew: bool) {
         let Some(current) = self.feed.borrow_and_update().clone() else {
             return;
         };
+
         let subject = Subject::new(&current.ir, &self.envoy.state.node);
         if renew || !self.envoy.credential.is_current(&*server.issuer, &subject) {
             self.envoy
                 .credential
                 .renew(&*server.issuer, &self.envoy.state.node, subject);
         }
+
         self.snapshot = Arc::new(self.envoy.snapshot(server, &current.ir));
+
         // A renewed certificate alone is no configuration change.
         let is_new_config =
             std::mem::replace(&mut self.version, current.version) != current.version;
         self.sequence = current.sequence;
+
         let responses = self.session.on_snapshot(Arc::clone(&self.snapshot));
         if is_new_config && !responses.is_empty() {
             self.pending_since.get_or_insert(current.changed_at);
         }
+
         self.handle_outcome(
             server,
             Outcome {
@@ -105,6 +114,7 @@ impl<S: Session> OpenStream<S> {
         if let Some(acknowledgement) = &outcome.acknowledgement {
             server.metrics.count(acknowledgement);
         }
+
         if let Some(Acknowledgement::Nack { kind, error }) = &outcome.acknowledgement {
             let node = &self.envoy.state.node.id;
             tracing::warn!(
@@ -114,23 +124,28 @@ impl<S: Session> OpenStream<S> {
                 "Envoy rejected xDS resources"
             );
         }
+
         let for_listeners = outcome
             .acknowledgement
             .as_ref()
             .filter(|it| it.kind() == ResourceType::Listener);
+
         let has_new_listeners = for_listeners.is_some_and(|it| {
             self.envoy
                 .state
                 .acknowledge_listeners(it, self.session.accepts_listeners())
         });
+
         let is_fail_closed = self.envoy.is_fail_closed();
         let is_applied = self.queue.is_empty()
             && self.session.is_accepted()
             && !is_fail_closed
             && !has_new_listeners;
+
         if is_applied && let Some(since) = self.pending_since.take() {
             server.metrics.record_applied(since.elapsed());
         }
+
         // The status keeps the error while Envoy runs with the replacement.
         let is_for_replacement = match outcome.acknowledgement {
             Some(Acknowledgement::Ack {
@@ -143,16 +158,19 @@ impl<S: Session> OpenStream<S> {
             }) => self.envoy.state.has_rejected_part(),
             _ => false,
         };
+
         let rejected_checks = if is_fail_closed {
             BTreeSet::new()
         } else {
             self.rejected_checks()
         };
         self.report_rejections(!rejected_checks.is_empty());
+
         let progress = Progress {
             applied: is_applied.then_some(self.sequence),
             trusted: self.has_trust().then_some(self.sequence),
         };
+
         self.status.record(
             if is_for_replacement {
                 None
@@ -161,6 +179,7 @@ impl<S: Session> OpenStream<S> {
             },
             progress,
         );
+
         if !rejected_checks.is_empty() {
             tracing::error!(
                 node = self.envoy.state.node.id,
@@ -193,17 +212,20 @@ impl<S: Session> OpenStream<S> {
             .is_some_and(|names| !names.iter().any(is_trust))
     }
 
-    /// With `is_urgent`, it does not wait for the end of a search: the replacement of filters is about to erase their errors.
+    /// With `is_urgent`, it does not wait for the end of a search: the replacement of filters is
+    /// about to erase their errors.
     fn report_rejections(&mut self, is_urgent: bool) {
         if !is_urgent && self.session.is_narrowing() {
             return;
         }
+
         let mut current = self.session.rejections();
         let is_replaced = |it: &Rejection| {
             it.kind == ResourceType::Extension && self.envoy.rejected_filters.contains(&it.name)
         };
         current.retain(|it| !is_replaced(it));
         current.extend(self.rejections.iter().filter(|it| is_replaced(it)).cloned());
+
         if current != self.rejections
             && let Some(ir) = self.ir()
         {
@@ -213,6 +235,7 @@ impl<S: Session> OpenStream<S> {
                 .iter()
                 .next()
                 .map(|(source, message)| format!("{source}: {message}"));
+
             self.status
                 .set_rejection(of_source.or_else(|| Some(format!("Envoy {}", current.first()?))));
             self.reporter.set(messages);

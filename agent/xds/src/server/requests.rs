@@ -1,7 +1,8 @@
 //! The gRPC framing of ADS requests.
 //!
-//! The decoder of tonic keeps a buffer of its largest message for each stream. An Envoy that connects again names all its resources in one
-//! request, so that buffer would hold a list of all virtual hosts for each sidecar.
+//! The decoder of tonic keeps a buffer of its largest message for each stream. An Envoy that
+//! connects again names all its resources in one request, so that buffer would hold a list of all
+//! virtual hosts for each sidecar.
 
 use http_body_util::BodyExt;
 use prost::Message;
@@ -47,6 +48,7 @@ impl Requests {
                         "the request is compressed or too large",
                     ));
                 }
+
                 if let Some((message, rest)) = rest.split_at_checked(length) {
                     let request = R::decode(message)
                         .map_err(|error| Status::invalid_argument(error.to_string()));
@@ -54,11 +56,13 @@ impl Requests {
                     return request;
                 }
             }
+
             let frame = self
                 .body
                 .frame()
                 .await
                 .ok_or_else(|| Status::cancelled("Envoy closed the stream"))??;
+
             if let Some(data) = frame.data_ref() {
                 self.received.extend_from_slice(data);
             }
@@ -79,10 +83,12 @@ mod tests {
             .map(|chunk| Ok::<_, Status>(Frame::data(bytes::Bytes::from(chunk))));
         let mut requests =
             Requests::new(Body::new(StreamBody::new(futures::stream::iter(frames))), 4);
+
         let mut all = Vec::new();
         while let Some(request) = requests.next().await {
             all.push(request);
         }
+
         all
     }
 

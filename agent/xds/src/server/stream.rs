@@ -1,7 +1,7 @@
 //! The ADS stream of one Envoy.
 //!
-//! A stream does its work only when gRPC polls it for the next response. So it needs no task, and a slow Envoy delays
-//! no other one and gets the newest state when it continues to read.
+//! A stream does its work only when gRPC polls it for the next response. So it needs no task, and a
+//! slow Envoy delays no other one and gets the newest state when it continues to read.
 
 use std::time::Duration;
 
@@ -19,7 +19,8 @@ use crate::node::NodeInfo;
 use crate::resource::ResourceType;
 use crate::session::Session;
 
-/// Maximum wait of a new stream for its Secrets. Each has a shorter deadline, but a namespace can name new ones all the time.
+/// Maximum wait of a new stream for its Secrets. Each has a shorter deadline, but a namespace can
+/// name new ones all the time.
 const SECRETS_TIMEOUT: Duration = Duration::from_secs(45);
 
 struct AdsStream<S: Session> {
@@ -69,6 +70,7 @@ impl<S: Session> AdsStream<S> {
                 if let Some(response) = open.queue.pop_front() {
                     return Some(Ok(Some(response)));
                 }
+
                 tokio::select! {
                     request = self.requests.next() => {
                         let request = request?;
@@ -92,6 +94,7 @@ impl<S: Session> AdsStream<S> {
                         open.update(&self.server, true);
                     }
                 }
+
                 Some(Ok(None))
             }
         }
@@ -110,10 +113,12 @@ impl XdsServer {
             Some(account) => account.revoked.clone().left_future(),
             None => std::future::pending().right_future(),
         };
+
         let slot = self
             .streams
             .admit(account.as_ref().map(|account| account.namespace.clone()));
         let busy = slot.as_ref().map(|slot| slot.activity().begin());
+
         let evicted = async move {
             let _busy = busy;
             match slot {
@@ -121,12 +126,14 @@ impl XdsServer {
                 None => tracing::warn!("xDS stream rejected: its namespace has too many"),
             }
         };
+
         let stream = AdsStream {
             server: self.clone(),
             account,
             requests,
             state: StreamState::<S>::New,
         };
+
         stream::unfold(Box::new(stream), AdsStream::next)
             .take_until(stopped)
             .take_until(revoked)
@@ -151,29 +158,35 @@ impl XdsServer {
                 return Some(Err(Status::invalid_argument(format!("{error}{source}"))));
             }
         };
+
         if let Some(account) = account {
             account.apply_to(&mut node);
         }
+
         let Some(status) = self.status.add_stream(&node.id, node.version.clone()) else {
             return Some(Err(Status::resource_exhausted(
                 "too many Envoys are connected to this agent",
             )));
         };
+
         let mut feed = match &self.mesh {
             Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => mesh.clone(),
             _ => self.config.clone(),
         };
+
         // An incomplete response would delete resources that Envoy is using.
         let is_complete = |current: &Option<PublishedIr>| {
             current
                 .as_ref()
                 .is_some_and(|it| node.proxy(&it.ir).has_secrets())
         };
+
         feed.wait_for(Option::is_some).await.ok()?;
         if let Ok(Err(_)) = tokio::time::timeout(SECRETS_TIMEOUT, feed.wait_for(is_complete)).await
         {
             return None;
         }
+
         let current = feed.borrow_and_update().clone()?;
         tracing::info!(node = node.id, "Envoy connected");
         let envoy = Envoy::new(self, &current.ir, node, account);

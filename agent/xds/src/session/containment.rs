@@ -1,8 +1,9 @@
 //! Keeps what Envoy rejects from affecting anything else on a delta stream.
 //!
-//! Envoy can drop a whole response because of one resource, and a whole resource because of one route. After a rejection, the session
-//! therefore sends each half of the response again, until the rejected resources are alone. It then finds their invalid [`parts`] with
-//! [`probe`]s, and leaves these out until they change. A new Envoy is not ready before this has ended ([`startup`]).
+//! Envoy can drop a whole response because of one resource, and a whole resource because of one
+//! route. After a rejection, the session therefore sends each half of the response again, until the
+//! rejected resources are alone. It then finds their invalid [`parts`] with [`probe`]s, and leaves
+//! these out until they change. A new Envoy is not ready before this has ended ([`startup`]).
 //!
 //! Any pod can claim a rejection, so the result applies only to the stream that reports it.
 
@@ -40,7 +41,8 @@ pub struct Containment {
     /// The resources that Envoy has rejected once more during their search.
     rejected_again: BTreeSet<ResourceKey>,
     left_out: BTreeMap<ResourceKey, LeftOut>,
-    /// The last reaction to listeners during a search in them. Telemetry and patches must not take the error for theirs.
+    /// The last reaction to listeners during a search in them. Telemetry and patches must not take
+    /// the error for theirs.
     deferred: Option<Acknowledgement>,
     startup: Startup,
 }
@@ -59,6 +61,7 @@ impl Containment {
                 .offer([(name.clone(), rest)].into());
             true
         });
+
         self.startup.add_listener(&mut snapshot);
         self.errors
             .retain(|(kind, name), _| snapshot.resources(*kind).get(name).is_some());
@@ -79,16 +82,19 @@ impl Containment {
                 .filter_map(|half| self.delta.resend(kind, half))
                 .collect();
         }
+
         let mut probes = Vec::new();
         for name in names {
             let key = (kind, name.clone());
             if kind != ResourceType::Listener || error.contains(&format!("{name}: ")) {
                 self.errors.insert(key.clone(), error.to_owned());
             }
+
             let sent = self.delta.snapshot().resources(kind).get(name);
             let parts = sent
                 .map(|resource| parts::split(kind, resource))
                 .unwrap_or_default();
+
             match self.searches.entry(key) {
                 Entry::Occupied(running) => drop(self.rejected_again.insert(running.key().clone())),
                 Entry::Vacant(_) if parts.is_empty() => {}
@@ -99,6 +105,7 @@ impl Containment {
                 }
             }
         }
+
         probes
     }
 
@@ -109,6 +116,7 @@ impl Containment {
         let mut searches = self.searches.iter_mut();
         let (key, progress) =
             searches.find_map(|(key, it)| Some((key.clone(), it.advance(request)?)))?;
+
         Some(match progress {
             Progress::Continues(probes) => probes,
             Progress::Ended(invalid) => {
@@ -118,10 +126,13 @@ impl Containment {
                     .or_default()
                     .extend(invalid);
                 let mut responses = self.apply();
-                // The result can be outdated. Another rejection starts a search in the current version.
+
+                // The result can be outdated. Another rejection starts a search in the current
+                // version.
                 if self.rejected_again.remove(&key) && responses.is_empty() {
                     responses.extend(self.delta.resend(key.0, &[key.1]));
                 }
+
                 responses
             }
         })
@@ -135,9 +146,11 @@ impl Containment {
         if self.startup.observe(&mut request, &self.wanted) {
             responses = self.apply();
         }
+
         let [names, removed] = self.delta.answered_names(&request);
         let outcome = self.delta.on_request(request);
         responses.extend(outcome.responses);
+
         match &outcome.acknowledgement {
             Some(Acknowledgement::Nack { kind, error }) if !names.is_empty() => {
                 // Envoy has dropped the removals with the rest.
@@ -154,13 +167,15 @@ impl Containment {
             }
             _ => {}
         }
+
         Outcome {
             responses,
             acknowledgement: outcome.acknowledgement,
         }
     }
 
-    /// Envoy validates a certificate together with the listener that uses it, so a change of either can correct the error of both.
+    /// Envoy validates a certificate together with the listener that uses it, so a change of either
+    /// can correct the error of both.
     fn forget_tls_errors(&mut self, next: &Snapshot) {
         let [has_new_secrets, has_new_listeners] = [ResourceType::Secret, ResourceType::Listener]
             .map(|kind| self.wanted.resources(kind).version() != next.resources(kind).version());
@@ -168,6 +183,7 @@ impl Containment {
             self.left_out
                 .retain(|(kind, _), _| *kind != ResourceType::Listener);
         }
+
         self.errors.retain(|(kind, name), _| {
             let is_same =
                 || self.wanted.resources(*kind).get(name) == next.resources(*kind).get(name);
@@ -179,7 +195,8 @@ impl Containment {
         self.searches.keys().any(|(other, _)| *other == kind)
     }
 
-    /// Whether Envoy has its route configurations, and all other routes and listeners that it accepts.
+    /// Whether Envoy has its route configurations, and all other routes and listeners that it
+    /// accepts.
     fn has_routes(&self) -> bool {
         // Envoy requests no routes if only a left-out host refers to them.
         let lacks_hosts = self
@@ -190,6 +207,7 @@ impl Containment {
             let is_needless = self.wanted.resources(kind).iter().next().is_none() || lacks_hosts;
             (self.delta.is_subscribed(kind) || is_needless) && self.rejected(kind).is_some()
         };
+
         [
             ResourceType::Listener,
             ResourceType::Route,
@@ -225,6 +243,10 @@ impl Session for Containment {
         Delta::requested_clusters(request)
     }
 
+    fn requested_secrets(request: &Self::Request) -> &[String] {
+        Delta::requested_secrets(request)
+    }
+
     fn held_listeners(request: &Self::Request) -> Vec<(&str, &str)> {
         Delta::held_listeners(request)
     }
@@ -245,6 +267,7 @@ impl Session for Containment {
             },
             None => self.on_resource_request(request),
         };
+
         if self.is_searching(ResourceType::Listener) {
             let for_listeners = outcome
                 .acknowledgement
@@ -253,10 +276,12 @@ impl Session for Containment {
         } else if outcome.acknowledgement.is_none() {
             outcome.acknowledgement = self.deferred.take();
         }
+
         if self.startup == Startup::Waiting && self.has_routes() {
             self.startup = Startup::Done;
             outcome.responses.extend(self.apply());
         }
+
         outcome
     }
 
@@ -300,10 +325,12 @@ impl Session for Containment {
                 part: part.cloned(),
                 error: error.clone(),
             };
+
         let resources = self
             .errors
             .iter()
             .map(|(key, error)| rejection(key, None, error));
+
         let parts = self.left_out.iter().flat_map(|(key, left_out)| {
             left_out
                 .errors()

@@ -68,6 +68,7 @@ impl Delta {
                 .unacknowledged
                 .get(&request.response_nonce.parse().ok()?)
         });
+
         sent.map(|sent| [sent.names.clone(), sent.removed.clone()])
             .unwrap_or_default()
     }
@@ -84,10 +85,12 @@ impl Delta {
         } = self.types.get_mut(&kind)?;
         let sent = unacknowledged.remove(&nonce)?;
         let accepted = request.error_detail.is_none();
+
         // A resource can be deleted while its response is in flight.
         let mut names = sent.names;
         names.retain(|name| accepted || self.snapshot.resources(kind).get(name).is_some());
         subscription.record_acknowledgement(names, accepted);
+
         Some(Acknowledgement::new(
             kind,
             sent.version,
@@ -130,6 +133,16 @@ impl Session for Delta {
         }
     }
 
+    fn requested_secrets(request: &Self::Request) -> &[String] {
+        let is_secret =
+            ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Secret);
+        if is_secret {
+            &request.resource_names_subscribe
+        } else {
+            &[]
+        }
+    }
+
     fn held_listeners(request: &Self::Request) -> Vec<(&str, &str)> {
         if ResourceType::from_type_url(&request.type_url) != Some(ResourceType::Listener) {
             return Vec::new();
@@ -145,7 +158,9 @@ impl Session for Delta {
         let Some(kind) = ResourceType::from_type_url(&request.type_url) else {
             return Outcome::ignored();
         };
+
         let acknowledgement = self.acknowledge(kind, &request);
+
         // Each snapshot is sent at once, so an acknowledgement alone needs no response.
         if acknowledgement.is_some()
             && request.resource_names_subscribe.is_empty()
@@ -156,17 +171,20 @@ impl Session for Delta {
                 acknowledgement,
             };
         }
+
         let subscribed: usize = self
             .types
             .values()
             .map(|state| state.subscription.names.len())
             .sum();
+
         let remaining = MAX_NAMES.saturating_sub(subscribed);
         let current = self.snapshot.resources(kind);
         let TypeState { subscription, .. } = self.types.entry(kind).or_default();
         let is_first = subscription.start();
         let had_wildcard = subscription.wildcard;
         let has_no_resources = request.initial_resource_versions.is_empty();
+
         if is_first {
             // `forget_unsubscribed` below removes those that this request does not subscribe to.
             let versions = request
@@ -175,28 +193,36 @@ impl Session for Delta {
                 .take(remaining)
                 .collect();
             subscription.held = HeldVersions::reported(versions, current);
-            // The legacy wildcard. It remains in force when names are added later. Envoy subscribes to virtual hosts without
-            // any name.
+
+            // The legacy wildcard. It remains in force when names are added later. Envoy subscribes
+            // to virtual hosts without any name.
             subscription.wildcard = (kind.is_full_state() || kind == ResourceType::VirtualHost)
                 && request.resource_names_subscribe.is_empty();
         }
-        // Subscriptions are handled even if the nonce is stale: in the delta variant they are independent of it.
+
+        // Subscriptions are handled even if the nonce is stale: in the delta variant they are
+        // independent of it.
         let mut names = BTreeSet::new();
+
         for name in request.resource_names_subscribe.into_iter().take(remaining) {
             if name == "*" {
                 subscription.wildcard = true;
                 continue;
             }
-            // A resource that Envoy subscribes to again is sent again, even if it was sent before. Only the first
-            // request states reliably what Envoy has.
+
+            // A resource that Envoy subscribes to again is sent again, even if it was sent before.
+            // Only the first request states reliably what Envoy has.
             let has_current = current
                 .get(&name)
                 .is_some_and(|resource| subscription.holds(&name, resource));
+
             if !(is_first && has_current) {
                 names.insert(name.clone());
             }
+
             subscription.names.insert(name);
         }
+
         for name in request.resource_names_unsubscribe {
             if name == "*" {
                 subscription.wildcard = false;
@@ -204,10 +230,12 @@ impl Session for Delta {
                 && subscription.wildcard
                 && current.lists(&name)
             {
-                // The wildcard still includes the resource. The protocol requires a response that contains it.
+                // The wildcard still includes the resource. The protocol requires a response that
+                // contains it.
                 names.insert(name);
             }
         }
+
         subscription.forget_unsubscribed();
         if kind == ResourceType::Endpoint {
             let replaced = std::mem::take(&mut self.replaced_clusters);
@@ -217,24 +245,31 @@ impl Session for Delta {
                     .filter(|name| subscription.contains(name, current)),
             );
         }
+
         let replaced = match kind {
             ResourceType::Cluster => subscription.modified(current),
             _ => BTreeSet::new(),
         };
+
         let mut removed: BTreeSet<String> = names
             .iter()
             .filter(|name| current.get(name).is_none())
             .cloned()
             .collect();
+
         removed.extend(subscription.removed(current));
         names.retain(|name| !removed.contains(name));
         names.extend(subscription.outdated(current));
-        // Envoy waits for the response to a new wildcard subscription, even if there are no resources.
+
+        // Envoy waits for the response to a new wildcard subscription, even if there are no
+        // resources.
         let is_awaited = subscription.wildcard && !had_wildcard && has_no_resources;
+
         let mut responses = Vec::new();
         if is_awaited || !names.is_empty() || !removed.is_empty() {
             responses = self.respond_separately(kind, names, removed);
         }
+
         responses.extend(self.resend_endpoints(replaced));
         Outcome {
             responses,
@@ -255,7 +290,9 @@ impl Session for Delta {
             }
             _ => BTreeSet::new(),
         };
+
         let mut responses = Vec::new();
+
         for kind in ResourceType::ALL {
             let Some(TypeState {
                 subscription,
@@ -264,6 +301,7 @@ impl Session for Delta {
             else {
                 continue;
             };
+
             let resend = match kind {
                 ResourceType::Endpoint => &modified_clusters,
                 ResourceType::Extension if is_changed(kind) => &unacknowledged
@@ -272,26 +310,32 @@ impl Session for Delta {
                     .collect(),
                 _ => &BTreeSet::new(),
             };
+
             let names = subscription.take_changes(
                 previous.resources(kind),
                 snapshot.resources(kind),
                 resend,
             );
-            // A domain can move to another virtual host, and Envoy rejects two hosts with the same domain.
+
+            // A domain can move to another virtual host, and Envoy rejects two hosts with the same
+            // domain.
             let removed = match kind {
                 ResourceType::VirtualHost if !names.is_empty() => {
                     subscription.removed_since(previous.resources(kind), snapshot.resources(kind))
                 }
                 _ => BTreeSet::new(),
             };
+
             if !names.is_empty() {
                 responses.extend(self.respond_separately(kind, names, removed));
             }
         }
+
         for kind in REMOVAL_ORDER.into_iter().filter(|kind| is_changed(*kind)) {
             let Some(state) = self.types.get(&kind) else {
                 continue;
             };
+
             let removed = state
                 .subscription
                 .removed_since(previous.resources(kind), snapshot.resources(kind));
@@ -299,6 +343,7 @@ impl Session for Delta {
                 responses.push(self.respond(kind, BTreeSet::new(), removed));
             }
         }
+
         responses
     }
 
@@ -313,10 +358,11 @@ impl Session for Delta {
         let Some(state) = self.types.get(&kind) else {
             return Some(&NO_NAMES);
         };
-        state
-            .unacknowledged
-            .is_empty()
-            .then_some(&state.subscription.rejected)
+        if state.unacknowledged.is_empty() {
+            Some(&state.subscription.rejected)
+        } else {
+            None
+        }
     }
 
     fn accepts_listeners(&self) -> Option<bool> {

@@ -1,4 +1,5 @@
-//! Snapshots for the protocol tests. `"a=1 b=2"` stands for the resources `a` and `b` with the contents `1` and `2`.
+//! Snapshots for the protocol tests. `"a=1 b=2"` stands for the resources `a` and `b` with the
+//! contents `1` and `2`.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,7 +1,8 @@
 //! The versions of the resources that one Envoy has.
 //!
-//! Each sidecar has all virtual hosts, so a table for each stream would take most of the agent's memory. A stream therefore refers to the
-//! shared resources, and stores only how its Envoy differs from them.
+//! Each sidecar has all virtual hosts, so a table for each stream would take most of the agent's
+//! memory. A stream therefore refers to the shared resources, and stores only how its Envoy differs
+//! from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,15 +22,17 @@ impl HeldVersions {
     pub(super) fn reported(mut versions: BTreeMap<String, String>, current: &Resources) -> Self {
         let mut held = Self::default();
         if is_most_of(versions.len(), current) {
-            (held.base, held.base_version) =
-                (current.shared_set().clone(), current.shared_version());
+            held.base = current.shared_set().clone();
+            held.base_version = current.shared_version();
         }
+
         for (name, resource) in held.base.iter() {
             let version = versions.remove(name);
             if version.as_deref() != Some(&resource.version) {
                 held.exceptions.insert(name.clone(), version.map(Arc::from));
             }
         }
+
         held.exceptions.extend(
             versions
                 .into_iter()
@@ -51,6 +54,7 @@ impl HeldVersions {
             .iter()
             .filter(|(_, version)| version.is_some())
             .map(|(name, _)| name);
+
         self.base
             .keys()
             .filter(|name| !self.exceptions.contains_key(*name))
@@ -66,27 +70,32 @@ impl HeldVersions {
         }
     }
 
-    /// Records that Envoy gets the current versions of `sent`. Also releases the earlier shared resources.
+    /// Records that Envoy gets the current versions of `sent`. Also releases the earlier shared
+    /// resources.
     pub(super) fn update(&mut self, current: &Resources, sent: &BTreeSet<String>) {
         let absent = self
             .exceptions
             .values()
             .filter(|version| version.is_none())
             .count();
+
         let estimate = self.base.len() + self.exceptions.len() + sent.len() - 2 * absent;
         if is_most_of(estimate, current) {
             self.rebase(current, sent);
         } else {
             self.rebase(&Resources::default(), sent);
         }
+
         for name in sent {
             self.set(name, current.get(name).map(|resource| &resource.version));
         }
     }
 
-    /// Replaces the base. All resources keep their versions, except for those that the caller `replaces` next.
+    /// Replaces the base. All resources keep their versions, except for those that the caller
+    /// `replaces` next.
     fn rebase(&mut self, next: &Resources, replaces: &BTreeSet<String>) {
-        let (old, new) = (self.base.clone(), next.shared_set());
+        let old = self.base.clone();
+        let new = next.shared_set();
         let changed: Vec<_> = match next.shared_changes(self.base_version) {
             Some(names) => names.iter().collect(),
             None => old
@@ -95,16 +104,20 @@ impl HeldVersions {
                 .filter(|name| old.get(*name) != new.get(*name))
                 .collect(),
         };
+
         let kept = changed.into_iter().filter(|name| !replaces.contains(*name));
         let kept: Vec<_> = kept.map(|name| (name, self.get(name).cloned())).collect();
-        (self.base, self.base_version) = (new.clone(), next.shared_version());
+        self.base = new.clone();
+        self.base_version = next.shared_version();
+
         for (name, version) in kept {
             self.set(name, version.as_ref());
         }
     }
 }
 
-/// Whether it takes less memory to list the shared resources that Envoy lacks than the `count` that it has.
+/// Whether it takes less memory to list the shared resources that Envoy lacks than the `count` that
+/// it has.
 fn is_most_of(count: usize, current: &Resources) -> bool {
     2 * count > current.shared_set().len()
 }
@@ -123,6 +136,7 @@ mod tests {
             version: version.into(),
             body: Default::default(),
         };
+
         Resources::shared(
             versions
                 .iter()

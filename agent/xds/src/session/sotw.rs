@@ -1,5 +1,5 @@
-//! The state-of-the-world variant: a request lists all subscribed names, and a response for clusters or listeners
-//! contains all of them that exist.
+//! The state-of-the-world variant: a request lists all subscribed names, and a response for
+//! clusters or listeners contains all of them that exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,8 @@ pub struct Sotw {
 #[derive(Debug, Default)]
 struct TypeState {
     subscription: Subscription,
-    /// Whether a request has contained a name or `*`. After that, an empty list subscribes to nothing instead of all.
+    /// Whether a request has contained a name or `*`. After that, an empty list subscribes to
+    /// nothing instead of all.
     explicit: bool,
     last_response: Option<SentResponse>,
 }
@@ -40,9 +41,9 @@ struct SentResponse {
 }
 
 impl Sotw {
-    /// Creates a response with the resources in `names`, and records it as sent. If Envoy deletes missing resources of
-    /// this type, the response contains all subscribed ones. `retained` are removed resources that Envoy must not
-    /// delete yet.
+    /// Creates a response with the resources in `names`, and records it as sent. If Envoy deletes
+    /// missing resources of this type, the response contains all subscribed ones. `retained` are
+    /// removed resources that Envoy must not delete yet.
     fn respond(
         &mut self,
         kind: ResourceType,
@@ -51,11 +52,13 @@ impl Sotw {
     ) -> DiscoveryResponse {
         self.last_nonce += 1;
         let current = self.snapshot.resources(kind);
+
         let TypeState {
             subscription,
             last_response,
             ..
         } = self.types.entry(kind).or_default();
+
         let is_included = |name: &String| {
             names.contains(name) || kind.is_full_state() && subscription.contains(name, current)
         };
@@ -63,21 +66,26 @@ impl Sotw {
             .iter()
             .filter(|(name, _)| is_included(name))
             .collect();
-        // A response with retained resources differs from the snapshot, so it needs a version of its own.
+
+        // A response with retained resources differs from the snapshot, so it needs a version of
+        // its own.
         let version = format!(
             "{}{}",
             current.version(),
             if retained.is_empty() { "" } else { "+" }
         );
+
         let mut resources: Vec<Any> = Vec::with_capacity(included.len() + retained.len());
         if kind.is_full_state() && retained.is_empty() {
             subscription.held = HeldVersions::default();
         }
+
         let names = included.iter().map(|(name, _)| (*name).clone()).collect();
         subscription.held.update(current, &names);
         for (_, resource) in included {
             resources.push(resource.body.to_any());
         }
+
         resources.extend(retained);
         let nonce = self.last_nonce;
         *last_response = Some(SentResponse {
@@ -86,6 +94,7 @@ impl Sotw {
             names: Vec::from_iter(names),
             acknowledged: false,
         });
+
         DiscoveryResponse {
             version_info: version,
             resources,
@@ -124,29 +133,45 @@ impl Session for Sotw {
         &[]
     }
 
+    fn requested_secrets(request: &Self::Request) -> &[String] {
+        let is_secret =
+            ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Secret);
+        if is_secret {
+            &request.resource_names
+        } else {
+            &[]
+        }
+    }
+
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
         let Some(kind) = ResourceType::from_type_url(&request.type_url) else {
             return Outcome::ignored();
         };
+
         let other_types = self.types.iter().filter(|(other, _)| **other != kind);
         let subscribed: usize = other_types
             .map(|(_, state)| state.subscription.names.len())
             .sum();
         let remaining = MAX_NAMES.saturating_sub(subscribed);
         let current = self.snapshot.resources(kind);
+
         let TypeState {
             subscription,
             explicit,
             last_response,
         } = self.types.entry(kind).or_default();
+
         let mut acknowledgement = None;
+
         if let Some(last) = last_response
             && !request.response_nonce.is_empty()
         {
             if request.response_nonce != last.nonce.to_string() {
-                // Envoy sent this before it read the last response. Its next request repeats the subscription.
+                // Envoy sent this before it read the last response. Its next request repeats the
+                // subscription.
                 return Outcome::ignored();
             }
+
             if !std::mem::replace(&mut last.acknowledged, true) {
                 let error = request.error_detail.as_ref();
                 subscription
@@ -154,6 +179,7 @@ impl Session for Sotw {
                 acknowledgement = Some(Acknowledgement::new(kind, last.version.clone(), error));
             }
         }
+
         let is_first = subscription.start();
         let had_wildcard = subscription.wildcard;
         let mut names: BTreeSet<String> =
@@ -161,22 +187,28 @@ impl Session for Sotw {
         let has_star = names.remove("*");
         *explicit |= has_star || !names.is_empty();
         subscription.wildcard = has_star || kind.is_full_state() && !*explicit;
+
         let previous = std::mem::replace(&mut subscription.names, names);
         subscription.forget_unsubscribed();
+
         let has_new_names = !had_wildcard
             && subscription
                 .names
                 .iter()
                 .any(|name| !previous.contains(name));
         let outdated = subscription.outdated(current);
-        // Envoy waits for the response to a new subscription of these kinds, even if no resource exists.
+
+        // Envoy waits for the response to a new subscription of these kinds, even if no resource
+        // exists.
         let is_awaited = subscription.wildcard && (is_first || !had_wildcard)
             || has_new_names && kind.is_full_state();
+
         let responses = if is_awaited || !outdated.is_empty() {
             vec![self.respond(kind, outdated, Vec::new())]
         } else {
             Vec::new()
         };
+
         Outcome {
             responses,
             acknowledgement,
@@ -193,8 +225,10 @@ impl Session for Sotw {
                         .subscription
                         .modified(snapshot.resources(ResourceType::Cluster))
                 });
+
         let mut responses = Vec::new();
         let mut delete_clusters = false;
+
         for kind in ResourceType::ALL {
             let Some(TypeState {
                 subscription,
@@ -204,6 +238,7 @@ impl Session for Sotw {
             else {
                 continue;
             };
+
             let current = snapshot.resources(kind);
             let resend = match kind {
                 ResourceType::Endpoint => &modified_clusters,
@@ -217,15 +252,21 @@ impl Session for Sotw {
                 }
                 _ => &BTreeSet::new(),
             };
+
             let names = subscription.take_changes(previous.resources(kind), current, resend);
             let removed = subscription.removed(current);
+
             if !kind.is_full_state() {
-                // No response announces the removal: Envoy drops these resources when nothing refers to them.
+                // No response announces the removal: Envoy drops these resources when nothing
+                // refers to them.
                 subscription.record_removed(&removed);
             }
+
             if kind == ResourceType::Cluster && !removed.is_empty() {
-                // Routes may still refer to the removed clusters, so Envoy deletes them after it has the new routes.
+                // Routes may still refer to the removed clusters, so Envoy deletes them after it
+                // has the new routes.
                 delete_clusters = true;
+
                 if !names.is_empty() {
                     let resources = removed
                         .iter()
@@ -237,9 +278,11 @@ impl Session for Sotw {
                 responses.push(self.respond(kind, names, Vec::new()));
             }
         }
+
         if delete_clusters {
             responses.push(self.respond(ResourceType::Cluster, BTreeSet::new(), Vec::new()));
         }
+
         responses
     }
 
@@ -258,6 +301,7 @@ impl Session for Sotw {
         let Some(state) = self.types.get(&kind) else {
             return Some(&NO_NAMES);
         };
+
         // Reactions to earlier responses are ignored.
         let is_answered = state
             .last_response

@@ -1,4 +1,5 @@
-//! The subscription to one resource type on one stream, and the versions that Envoy has. Both protocol variants use it.
+//! The subscription to one resource type on one stream, and the versions that Envoy has. Both
+//! protocol variants use it.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +26,8 @@ impl Subscription {
         !std::mem::replace(&mut self.started, true)
     }
 
-    /// Whether the resource is subscribed to. One that the wildcard no longer lists stays up to date, because Envoy still uses it.
+    /// Whether the resource is subscribed to. One that the wildcard no longer lists stays up to
+    /// date, because Envoy still uses it.
     pub(super) fn contains(&self, name: &str, current: &Resources) -> bool {
         self.names.contains(name)
             || (self.wildcard && (self.held.get(name).is_some() || current.lists(name)))
@@ -38,16 +40,19 @@ impl Subscription {
             .then(|| current.listed())
             .into_iter()
             .flatten();
+
         let held = self
             .wildcard
             .then(|| self.held.names())
             .into_iter()
             .flatten();
+
         let named = self
             .names
             .iter()
             .chain(held)
             .filter_map(|name| Some((name, current.get(name)?)));
+
         let outdated = listed
             .chain(named)
             .filter(|(name, resource)| !self.holds(name, resource));
@@ -110,8 +115,9 @@ impl Subscription {
         })
     }
 
-    /// The resources to send after `previous` was replaced by `current`. If the type changed, these are the outdated
-    /// and the rejected ones. Those in `resend` are added in any case, if they exist and are subscribed to.
+    /// The resources to send after `previous` was replaced by `current`. If the type changed, these
+    /// are the outdated and the rejected ones. Those in `resend` are added in any case, if they
+    /// exist and are subscribed to.
     pub(super) fn take_changes(
         &mut self,
         previous: &Resources,
@@ -121,6 +127,7 @@ impl Subscription {
         let mut names = BTreeSet::new();
         let mut resend: BTreeSet<&String> = resend.iter().collect();
         let rejected;
+
         // Without a change, Envoy has everything: resources are sent when they are subscribed to.
         if current.version() != previous.version() {
             names = match current.changed_since(previous) {
@@ -130,9 +137,11 @@ impl Subscription {
                     .collect(),
                 None => self.outdated(current),
             };
+
             rejected = std::mem::take(&mut self.rejected);
             resend.extend(&rejected);
         }
+
         let exists = |name: &&String| self.contains(name, current) && current.get(name).is_some();
         names.extend(resend.into_iter().filter(exists).cloned());
         names
@@ -158,7 +167,8 @@ impl Subscription {
         }
     }
 
-    /// Forgets the versions of resources that are no longer subscribed to, so that a new subscription sends them again.
+    /// Forgets the versions of resources that are no longer subscribed to, so that a new
+    /// subscription sends them again.
     pub(super) fn forget_unsubscribed(&mut self) {
         if !self.wildcard {
             let unsubscribed: Vec<_> = self
@@ -172,7 +182,8 @@ impl Subscription {
         }
     }
 
-    /// Whether Envoy runs without the current version of a resource because it rejected that version.
+    /// Whether Envoy runs without the current version of a resource because it rejected that
+    /// version.
     pub(super) fn has_rejected_resources(&self) -> bool {
         !self.rejected.is_empty()
     }

@@ -1,4 +1,5 @@
-//! `EndToEnd` mode: the Envoy next to a workload terminates mTLS and authorizes clients by their SPIFFE id.
+//! `EndToEnd` mode: the Envoy next to a workload terminates mTLS and authorizes clients by their
+//! SPIFFE id.
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
@@ -9,38 +10,40 @@ use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::
 use agent_ir::Clusterset;
 use federation_model::AppProtocol;
 
-use crate::common::listener::{after_gate, chain, filter, forward_to, single_chain, tcp_proxy};
+use crate::common::listener::{after_gate, filter, forward_to, single_chain, tls_chain};
 use crate::common::{filter_state, tls};
 use crate::inbound::{http_manager, http_proxy};
 use crate::node::Inbound;
 use crate::security;
 use crate::security::gate::{Stage, gate};
-use crate::security::peers;
+use crate::security::{certificate, peers};
 use crate::upstream::cluster::{base, disabled_circuit_breakers, protocol, single_endpoint};
 
-/// The listener of a served port. It requires a client certificate from a cluster in the scope of the export, and
-/// forwards the connection to the workload. With the protocol of the port in `mesh`, it also enforces policies.
+/// The listener of a served port. It requires a client certificate from a cluster in the scope of
+/// the export, and forwards the connection to the workload. With the protocol of the port in
+/// `mesh`, it also enforces policies.
 pub(crate) fn listener(
     clusterset: &Clusterset,
     inbound: &Inbound,
     mesh: Option<AppProtocol>,
 ) -> lds::Listener {
-    let (trust, scope) = (
-        &clusterset.trust,
-        clusterset
-            .exports
-            .get(&inbound.service_port())
-            .map(|export| &export.scope),
-    );
-    let domains = || scope.into_iter().flat_map(|scope| trust.domains_in(scope));
+    let trust = &clusterset.trust;
+    let scope = clusterset
+        .exports
+        .get(&inbound.service_port())
+        .map(|export| &export.scope);
+
+    let domains = scope.into_iter().flat_map(|scope| trust.domains_in(scope));
     let rules = peers::single_export(trust, scope);
-    let (name, cluster) = (format!("inbound_{}", inbound.listen), cluster_name(inbound));
+    let name = format!("inbound_{}", inbound.listen);
+    let cluster = cluster_name(inbound);
     let gated = gated_cluster_name(inbound);
     let scope_gate = filter_state::set(&Gate {
         on_new_connection: vec![filter_state::cluster_value(&gated)],
         ..gate(Stage::Handshake, [&rules])
     });
     let mut filters = authorize(rules, format!("inbound_{}.", inbound.port));
+
     let mut behind_gates = |policies: Vec<lds::Filter>, proxy| {
         let address = filter_state::address_if_selected(&gated, inbound.backend);
         filters.extend(
@@ -50,11 +53,8 @@ pub(crate) fn listener(
                 .chain([address, proxy]),
         );
     };
+
     match mesh {
-        // Only revoked clients pass the handshake and are denied.
-        None if domains().all(|domain| trust.revocations(domain).next().is_none()) => {
-            filters.push(tcp_proxy(&cluster, false))
-        }
         None => {
             let proxy = after_gate(Stage::Handshake, forward_to(&gated, false));
             behind_gates(
@@ -74,10 +74,12 @@ pub(crate) fn listener(
             security::tcp_proxy(Stage::Handshake, forward_to(&gated, false)),
         ),
     }
-    let chain = lds::FilterChain {
-        transport_socket: Some(tls::downstream(domains())),
-        ..chain(if mesh.is_some() { &name } else { "" }, filters)
-    };
+
+    let chain = tls_chain(
+        if mesh.is_some() { &name } else { "" },
+        tls::downstream(domains),
+        filters,
+    );
     single_chain(name, inbound.listen, TrafficDirection::Inbound, chain)
 }
 
@@ -88,16 +90,18 @@ fn authorize(rules: rbac::Rbac, stat_prefix: String) -> Vec<lds::Filter> {
         stat_prefix,
         ..RbacFilter::default()
     };
-    vec![
-        peers::client_serial(),
-        filter("envoy.filters.network.rbac", &rbac),
-    ]
+
+    certificate::require_identity()
+        .into_iter()
+        .chain([filter("envoy.filters.network.rbac", &rbac)])
+        .collect()
 }
 
 /// The clusters that contain the workload. The second one is for connections behind a gate.
 ///
-/// Users write the bootstrap of this Envoy. Without `tcp_proxy_delay_route_selection` there, it selects the cluster before the gates
-/// have decided, but the address of an `ORIGINAL_DST` cluster after them.
+/// Users write the bootstrap of this Envoy. Without `tcp_proxy_delay_route_selection` there, it
+/// selects the cluster before the gates have decided, but the address of an `ORIGINAL_DST` cluster
+/// after them.
 pub(crate) fn clusters(inbound: &Inbound, mesh: Option<AppProtocol>) -> [cds::Cluster; 2] {
     // Envoy ends the name of a cluster in statistics at the first dot.
     let alt_stat_name = format!("inbound/{}", inbound.service_port());
@@ -110,6 +114,7 @@ pub(crate) fn clusters(inbound: &Inbound, mesh: Option<AppProtocol>) -> [cds::Cl
             cds::cluster::DiscoveryType::OriginalDst,
         )
     };
+
     let direct = cds::Cluster {
         alt_stat_name,
         typed_extension_protocol_options: mesh
@@ -123,6 +128,7 @@ pub(crate) fn clusters(inbound: &Inbound, mesh: Option<AppProtocol>) -> [cds::Cl
             .unwrap_or_default(),
         ..single_endpoint(cluster_name(inbound), inbound.backend)
     };
+
     [direct, gated]
 }
 

@@ -24,8 +24,9 @@ pub(super) type Ports = BTreeMap<ServicePortId, PortEndpoints>;
 
 /// The name of the HTTP proxy listener and of its route configuration.
 pub(crate) const OUTBOUND_HTTP: &str = "outbound_http";
-/// Maximum size of a request body that a standalone Envoy keeps to retry the request, in bytes. Sidecars keep Envoy's default of 1 MiB,
-/// because parallel uploads would exceed their memory limit.
+/// Maximum size of a request body that a standalone Envoy keeps to retry the request, in bytes.
+/// Sidecars keep Envoy's default of 1 MiB, because parallel uploads would exceed their memory
+/// limit.
 const MAX_RETRIED_BODY: u64 = 16 * 1024 * 1024;
 
 /// The HTTP proxy listener. The `Host` header of a request selects the imported service.
@@ -35,6 +36,7 @@ pub(super) fn http_listener(listen: SocketAddr, follows_routes: bool) -> lds::Li
     } else {
         Vec::new()
     };
+
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(OUTBOUND_HTTP)),
         ..http::manager(OUTBOUND_HTTP, Vec::new(), filters)
@@ -43,6 +45,7 @@ pub(super) fn http_listener(listen: SocketAddr, follows_routes: bool) -> lds::Li
         filter_state::client(),
         filter("envoy.filters.network.http_connection_manager", &manager),
     ];
+
     single_chain(
         OUTBOUND_HTTP.to_owned(),
         listen,
@@ -51,8 +54,8 @@ pub(super) fn http_listener(listen: SocketAddr, follows_routes: bool) -> lds::Li
     )
 }
 
-/// The listeners `<vip>_<port>` of a service port that is not declared as HTTP. Without `bind` they have no socket, and
-/// serve connections that are redirected to another listener.
+/// The listeners `<vip>_<port>` of a service port that is not declared as HTTP. Without `bind` they
+/// have no socket, and serve connections that are redirected to another listener.
 pub(super) fn tcp_listeners(
     id: &ServicePortId,
     port: &PortEndpoints,
@@ -61,51 +64,58 @@ pub(super) fn tcp_listeners(
     if matches!(port.app, AppProtocol::Http | AppProtocol::Http2) {
         return Vec::new();
     }
+
     let listener = |&vip: &IpAddr| {
         let client = port.sticky.then(filter_state::client);
         let filters = client
             .into_iter()
             .chain([tcp_proxy(&id.envoy_cluster(), port.sticky)])
             .collect();
-        let (name, listen) = (
-            format!("{vip}_{}", id.port),
-            SocketAddr::new(vip, id.port.get()),
-        );
+
+        let name = format!("{vip}_{}", id.port);
+        let listen = SocketAddr::new(vip, id.port.get());
         let listener = single_chain(name, listen, TrafficDirection::Outbound, chain("", filters));
         lds::Listener {
             bind_to_port: Some(bind),
             ..listener
         }
     };
+
     port.vip.iter().map(listener).collect()
 }
 
-/// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and `<vip>:<port>`. The
-/// first HTTP port of a service also has `<host>` and `<vip>`; ports without a declared protocol come last.
+/// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and
+/// `<vip>:<port>`. The first HTTP port of a service also has `<host>` and `<vip>`; ports without a
+/// declared protocol come last.
 pub(super) fn routes(ports: &Ports) -> rds::RouteConfiguration {
     let http = || {
         ports
             .iter()
             .filter(|(_, port)| port.app != AppProtocol::Tcp)
     };
+
     let declared = http().filter(|(_, port)| port.app != AppProtocol::Undeclared);
     let mut main_ports: BTreeMap<&ServiceId, &ServicePortId> = BTreeMap::new();
     for (id, _) in declared.chain(http()) {
         main_ports.entry(&id.service).or_insert(id);
     }
-    // Envoy rejects the whole configuration if a domain appears twice. VIPs should be unique, but one duplicate must not
-    // affect all services.
+
+    // Envoy rejects the whole configuration if a domain appears twice. VIPs should be unique, but
+    // one duplicate must not affect all services.
     let mut used: BTreeSet<String> = BTreeSet::new();
+
     let mut hosts = Vec::new();
     for (id, port) in http() {
         let host = id.service.host();
         let number = id.port.get();
         let mut domains = vec![format!("{host}:{number}")];
+
         domains.extend(
             port.vip
                 .iter()
                 .map(|vip| SocketAddr::new(*vip, number).to_string()),
         );
+
         if main_ports.get(&id.service) == Some(&id) {
             domains.push(host);
             domains.extend(port.vip.iter().map(|vip| match vip {
@@ -113,11 +123,13 @@ pub(super) fn routes(ports: &Ports) -> rds::RouteConfiguration {
                 IpAddr::V6(v6) => format!("[{v6}]"),
             }));
         }
+
         domains.retain(|domain| used.insert(domain.clone()));
         if !domains.is_empty() {
             hosts.push(virtual_host(id, port, domains));
         }
     }
+
     rds::RouteConfiguration {
         name: OUTBOUND_HTTP.to_owned(),
         virtual_hosts: hosts,

@@ -20,6 +20,7 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_envoy_api::envoy::extensions::filters::udp::udp_proxy::v3::UdpProxyConfig;
+use agent_envoy_api::envoy::extensions::rbac::principals::mtls_authenticated::v3::Config as MtlsAuthenticated;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::{
     self as tls, DownstreamTlsContext, UpstreamTlsContext,
 };
@@ -44,17 +45,21 @@ pub(crate) fn render(message: &impl Debug) -> String {
     let mut lines: Vec<String> = Vec::new();
     let mut source = text.lines();
     let mut packed_type = String::new();
+
     while let Some(line) = source.next() {
         let trimmed = line.trim();
         if let Some(url) = trimmed.strip_prefix("type_url: ") {
             packed_type = url.trim_matches(['"', ',']).to_owned();
         }
+
         let indent = &line[..line.len() - line.trim_start().len()];
+
         if trimmed == "value: [" {
             let bytes: Vec<u8> = source
                 .by_ref()
                 .map_while(|line| line.trim().trim_end_matches(',').parse().ok())
                 .collect();
+
             lines.extend(
                 unpack(&packed_type, &bytes)
                     .lines()
@@ -62,10 +67,12 @@ pub(crate) fn render(message: &impl Debug) -> String {
             );
             continue;
         }
+
         let empty = ["None,", "[],", "{},", "\"\",", "false,", "0,", "0.0,"];
         let is_empty = trimmed
             .split_once(": ")
             .is_some_and(|(_, value)| empty.contains(&value));
+
         if !(is_empty || ["),", "},", "],", "}", ")", "]"].contains(&trimmed)) {
             lines.push(
                 line.replace("Some(", "")
@@ -74,18 +81,25 @@ pub(crate) fn render(message: &impl Debug) -> String {
             );
         }
     }
+
     lines.join("\n")
 }
 
 fn unpack(url: &str, bytes: &[u8]) -> String {
     fn decode<M: Message + Name + Default + Debug>(url: &str, bytes: &[u8]) -> Option<String> {
-        (url == M::type_url()).then(|| render(&M::decode(bytes).unwrap()))
+        if url == M::type_url() {
+            Some(render(&M::decode(bytes).unwrap()))
+        } else {
+            None
+        }
     }
+
     decode::<UpstreamTlsContext>(url, bytes)
         .or_else(|| decode::<DownstreamTlsContext>(url, bytes))
         .or_else(|| decode::<HttpProtocolOptions>(url, bytes))
         .or_else(|| decode::<TcpProxy>(url, bytes))
         .or_else(|| decode::<Rbac>(url, bytes))
+        .or_else(|| decode::<MtlsAuthenticated>(url, bytes))
         .or_else(|| decode::<HttpConnectionManager>(url, bytes))
         .or_else(|| decode::<UdpProxyConfig>(url, bytes))
         .unwrap_or_else(|| format!("({} bytes)", bytes.len()))
@@ -102,6 +116,7 @@ pub(crate) fn target(address: &str, cluster: &str, via: Via) -> Endpoint {
         cluster: cluster.parse().unwrap(),
         via,
         remote: None,
+        revoked: [].into(),
         zone: None,
         workload: None,
     }
@@ -130,16 +145,18 @@ pub(crate) fn id(service: &str, port: u16) -> ServicePortId {
     }
 }
 
-/// A service with local endpoints in the first priority, and the gateways of `west` and an Envoy of `south` after them.
-/// It contains an empty group and repeated addresses.
+/// A service with local endpoints in the first priority, and the gateways of `west` and an Envoy of
+/// `south` after them. It contains an empty group and repeated addresses.
 fn echo(id: &ServicePortId) -> PortEndpoints {
     let group = |targets| Priority { endpoints: targets };
     let west = || mtls(id, "west", gateway_in("west"));
+
     let south = mtls(
         id,
         "south",
         ExpectedPeer::AnyOfNamespace("demo".parse().unwrap()),
     );
+
     PortEndpoints {
         vip: vec!["240.240.0.1".parse().unwrap(), "fd69::1".parse().unwrap()],
 
@@ -178,6 +195,7 @@ pub(crate) fn config() -> Clusterset {
         }]
         .into(),
     };
+
     let demo = id("demo/echo", 80);
     let egress = BTreeMap::from([
         (demo.clone(), echo(&demo)),
@@ -195,10 +213,12 @@ pub(crate) fn config() -> Clusterset {
             plain("10.0.0.1:8080", "240.240.0.1", AppProtocol::Http),
         ),
     ]);
+
     let cluster_domains = ["east", "south", "west"]
         .map(|name| (domain(name), name.parse().unwrap()))
         .into();
     let scope = ExportScope::Clusters(BTreeSet::from(["west".parse().unwrap()]));
+
     let ingress = BTreeMap::from([(
         id("demo/shop", 443),
         ExportedPort {
@@ -212,6 +232,7 @@ pub(crate) fn config() -> Clusterset {
             traits: Default::default(),
         },
     )]);
+
     let imports = egress
         .into_iter()
         .map(|(id, port)| (id, ImportedPort::new(port).into()))
@@ -220,6 +241,7 @@ pub(crate) fn config() -> Clusterset {
         cluster_domains,
         ..Trust::new("east".parse().unwrap(), domain("east"))
     };
+
     Clusterset {
         exports: ingress,
         imports,
@@ -242,12 +264,14 @@ pub(crate) fn cluster(port: &PortEndpoints) -> Cluster {
         imports: [(id.clone(), ImportedPort::new(port.clone()).into())].into(),
         ..config()
     };
+
     let node = NodeInfo {
         id: "a".to_owned(),
         version: None,
         has_telemetry: false,
         meta: NodeMeta::default(),
     };
+
     fresh_snapshot(&config, &node)
         .resources(ResourceType::Cluster)
         .get(&id.envoy_cluster())
@@ -280,6 +304,7 @@ fn route_domains_are_unique() {
         .iter()
         .map(|host| format!("{}: {}", host.name, host.domains.join(" ")))
         .collect();
+
     insta::assert_snapshot!(hosts.join("\n"), @r"
     outbound|80||echo.demo.svc.clusterset.local: echo.demo.svc.clusterset.local:80 240.240.0.1:80 [fd69::1]:80 echo.demo.svc.clusterset.local 240.240.0.1 [fd69::1]
     outbound|8080||echo.demo.svc.clusterset.local: echo.demo.svc.clusterset.local:8080 240.240.0.1:8080
@@ -297,6 +322,7 @@ fn tcp_listeners_bind_vips_only_on_request() {
             .collect()
     };
     insta::assert_snapshot!(render(&listeners(true)));
+
     let unbound = listeners(false);
     assert!(!unbound[0].bind_to_port.unwrap());
 }
@@ -318,10 +344,15 @@ fn inbound_listener_allows_only_clients_in_scope() {
         &inbound("shop"),
         None
     )));
+
     let not_exported = render(&inbound::listener(&config(), &inbound("secret"), None));
+
     // An RBAC filter without policies denies all clients.
+    let (_, from_rbac) = not_exported
+        .split_once("envoy.filters.network.rbac")
+        .unwrap();
     assert!(
-        not_exported.contains("Rbac") && !not_exported.contains("policies"),
+        from_rbac.contains("Rbac") && !from_rbac.contains("policies"),
         "{not_exported}"
     );
 }
@@ -338,6 +369,7 @@ fn resources_depend_on_node_settings() {
                 meta,
             },
         );
+
         let names = |kind| {
             snapshot
                 .resources(kind)
@@ -345,10 +377,12 @@ fn resources_depend_on_node_settings() {
                 .map(|(name, _)| name.clone())
                 .collect::<Vec<_>>()
         };
+
         ResourceType::ALL
             .map(|kind| format!("{}: {}", kind.short_name(), names(kind).join(" ")))
             .join("\n")
     };
+
     insta::assert_snapshot!(names(NodeMeta::default()), @r"
     cds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local linger_timer
     eds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local
@@ -358,6 +392,7 @@ fn resources_depend_on_node_settings() {
     vhds: 
     sds: 
     ");
+
     let outbound = Some("127.0.0.1:15001".parse().unwrap());
     insta::assert_snapshot!(names(NodeMeta { outbound, inbound: vec![inbound("shop")], ..NodeMeta::default() }), @r"
     cds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local linger_timer inbound|443|gated|127.0.0.1:8080 inbound|443||127.0.0.1:8080
@@ -381,6 +416,7 @@ fn equal_configurations_have_equal_versions() {
             ..NodeMeta::default()
         },
     };
+
     let expected = fresh_snapshot(&config(), &node);
     for _ in 0..20 {
         assert_eq!(fresh_snapshot(&config(), &node), expected);
@@ -403,7 +439,9 @@ fn change(config: &mut Clusterset, kind: u8, port: usize) {
     let Some(id) = keys.get(port % keys.len().max(1)) else {
         return *config = self::config();
     };
+
     let port = &mut Arc::make_mut(config.imports.get_mut(id).unwrap()).port;
+
     match kind {
         0 => drop(config.imports.remove(id)),
         1 => port.priorities = Vec::new().into(),
@@ -440,12 +478,15 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
         let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
         Arc::new(DomainCa::create(&domain(name), lifetime).unwrap())
     };
-    let (east, west) = (create_ca("east"), create_ca("west"));
+
+    let east = create_ca("east");
+    let west = create_ca("west");
     let bundle = |name: &str, authorities: Vec<CaCertificate>| {
         let bundle = Bundle::new(domain(name), authorities, 1, 60);
         (domain(name), bundle)
     };
     let mut config = config();
+
     Arc::make_mut(&mut config.trust).bundles = BTreeMap::from([
         bundle("east", vec![east.ca_certificate()]),
         bundle(
@@ -455,6 +496,7 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
         bundle("south", vec![CaCertificate(b"not a certificate".to_vec())]),
         bundle("north", Vec::new()),
     ]);
+
     let issuer = LocalCa::new(Arc::clone(&east), Duration::from_secs(600));
     let identity = issuer
         .issue_identity(&"spiffe://east.lab/ns/demo/sa/client".parse().unwrap())
@@ -463,6 +505,7 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
         .into_iter()
         .chain(secret::validation_contexts(&config.trust))
         .collect();
+
     let names: Vec<&str> = secrets.iter().map(|secret| secret.name.as_str()).collect();
     let id = "spiffe://east.lab/ns/demo/sa/client";
     assert_eq!(
@@ -476,14 +519,17 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
             "ALL"
         ]
     );
+
     let trust_domains = |secret: &tls::Secret| {
         let Some(tls::secret::Type::ValidationContext(context)) = &secret.r#type else {
             panic!("{secret:?}")
         };
+
         assert!(
             context.trusted_ca.is_none(),
             "there is no common list of trusted CAs"
         );
+
         let config = context
             .custom_validator_config
             .as_ref()
@@ -491,6 +537,7 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
             .typed_config
             .as_ref()
             .unwrap();
+
         let config = tls::SpiffeCertValidatorConfig::decode(config.value.as_slice()).unwrap();
         config
             .trust_domains
@@ -498,9 +545,11 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
             .map(|domain| domain.name)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(trust_domains(&secrets[2]), ["east.lab"]);
     assert_eq!(trust_domains(&secrets[3]), ["east.lab"]);
     assert_eq!(trust_domains(&secrets[5]), ["east.lab", "west.lab"]);
+
     Arc::make_mut(&mut config.trust).bundles.clear();
     assert!(secret::validation_contexts(&config.trust).is_empty());
 }

@@ -1,4 +1,5 @@
-//! The clusters of collectors. They are separate from those that applications use, because they have limits and a fixed protocol.
+//! The clusters of collectors. They are separate from those that applications use, because they
+//! have limits and a fixed protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use crate::common::messages::duration;
 use crate::resource::Resource;
 use crate::upstream::{ClientKind, Upstream};
 
-/// Maximum number of batches that wait for a collector, and of those in flight. Envoy drops further ones.
+/// Maximum number of batches that wait for a collector, and of those in flight. Envoy drops further
+/// ones.
 const MAX_BATCHES: u32 = 32;
 /// Time after which a batch is dropped. Envoy 1.40 ignores it for gRPC.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,6 +37,7 @@ pub(crate) fn cluster(
     } else {
         AppProtocol::Http
     };
+
     let mut backend = backend
         .map(|backend| Backend::clone(backend))
         .unwrap_or_else(|| {
@@ -45,12 +48,14 @@ pub(crate) fn cluster(
                 subset: None,
                 address: None,
             };
+
             Backend::new(
                 id,
                 PortEndpoints::new(app, Vec::new()),
                 TrafficPolicy::default(),
             )
         });
+
     backend.port.app = app;
     let max = Some(MAX_BATCHES);
     backend.policy.limits = Some(ConnectionLimits {
@@ -59,9 +64,11 @@ pub(crate) fn cluster(
         requests: max,
         ..ConnectionLimits::default()
     });
+
     let Upstream {
         cluster, endpoints, ..
     } = Upstream::new(name(collector), &backend, ClientKind::Ingress);
+
     // Batches are no calls of the application, and their failures are dropped telemetry.
     let renamed = |cluster| {
         Resource::new(&Cluster {
@@ -82,12 +89,16 @@ pub(super) fn services(
         Domain::Cluster.host(&collector.service.service),
         collector.service.port
     );
-    let (cluster_name, timeout) = (name(collector), Some(duration(TIMEOUT)));
+
+    let cluster_name = name(collector);
+    let timeout = Some(duration(TIMEOUT));
+
     if collector.protocol == CollectorProtocol::OtlpGrpc {
         let target = grpc_service::EnvoyGrpc {
             cluster_name,
             authority,
         };
+
         let target_specifier = Some(grpc_service::TargetSpecifier::EnvoyGrpc(target));
         return (
             Some(GrpcService {
@@ -97,12 +108,14 @@ pub(super) fn services(
             None,
         );
     }
+
     let http_upstream_type = Some(http_uri::HttpUpstreamType::Cluster(cluster_name));
     let uri = HttpUri {
         uri: format!("http://{authority}{path}"),
         http_upstream_type,
         timeout,
     };
+
     (
         None,
         Some(HttpService {

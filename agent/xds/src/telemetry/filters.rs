@@ -1,5 +1,5 @@
-//! The filters that know the pod: one describes its inbound connections, and one expands its series at a scrape. Envoy discovers them
-//! (ECDS), so pods share their listeners.
+//! The filters that know the pod: one describes its inbound connections, and one expands its series
+//! at a scrape. Envoy discovers them (ECDS), so pods share their listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,8 @@ use crate::resource::{Resource, ResourceSet};
 
 /// The filter state with the service that an inbound connection is for.
 pub(crate) const SERVICE: &str = "isthmus.service";
-/// The same with the SPIFFE id and the subject of the client. They are set only after a successful handshake.
+/// The same with the SPIFFE id and the subject of the client. They are set only after a successful
+/// handshake.
 pub(crate) const PRINCIPAL: &str = "isthmus.principal";
 pub(crate) const SUBJECT: &str = "isthmus.subject";
 
@@ -53,6 +54,7 @@ impl Pod {
         let filters = connection
             .into_iter()
             .chain([extension(SCRAPE_FILTER, &self.script())]);
+
         filters
             .map(|filter| (filter.name.clone(), Resource::new(&filter)))
             .collect()
@@ -65,15 +67,18 @@ impl Pod {
             .as_ref()
             .map(ToString::to_string)
             .unwrap_or_default();
+
         let clusters: String = self
             .clusters
             .iter()
             .map(|(domain, cluster)| format!("['{domain}']='{cluster}',"))
             .collect();
+
         let constants = format!(
             "local OWN, OWN_ID, CLUSTERS, IS_WAYPOINT = 'description={}', '{id}', {{{clusters}}}, {}",
             self.description, self.is_waypoint
         );
+
         Lua {
             default_source_code: Some(inline(format!(
                 "{constants} {}",

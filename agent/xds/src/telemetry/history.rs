@@ -1,7 +1,7 @@
 //! The versions of the telemetry settings for which an Envoy has filter chains.
 //!
-//! New settings take two steps. Envoy first gets their chains, and so validates the expressions of users. Only if it accepts all listeners
-//! do new connections select these chains.
+//! New settings take two steps. Envoy first gets their chains, and so validates the expressions of
+//! users. Only if it accepts all listeners do new connections select these chains.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::resource::Resource;
 
 /// Maximum number of accepted versions. Envoy closes the connections of an older one.
 const MAX_VERSIONS: usize = 10;
-/// Precedes the accepted settings in the version of a listener. The next agent gets them back from Envoy.
+/// Precedes the accepted settings in the version of a listener. The next agent gets them back from
+/// Envoy.
 const PREFIX: &str = "telemetry:";
 /// Longest text that is restored, in bytes.
 const MAX_RESTORED: usize = 256 * 1024;
@@ -47,6 +48,7 @@ impl History {
             Rejection::Settings(rejected) if *rejected != settings => Rejection::None,
             other => other,
         };
+
         let is_new = self.rejection == Rejection::None && self.accepted.last() != Some(&settings);
         let candidate = is_new.then_some(settings);
         if self.candidate != candidate {
@@ -82,6 +84,7 @@ impl History {
                 false
             }
         };
+
         self.update_id();
         has_changed
     }
@@ -91,19 +94,26 @@ impl History {
         matches!(self.rejection, Rejection::Settings(_))
     }
 
-    /// Continues with the settings in the versions of listeners that Envoy already has. Returns whether there are any.
+    /// Continues with the settings in the versions of listeners that Envoy already has. Returns
+    /// whether there are any.
     pub(crate) fn restore(&mut self, versions: &[&str]) -> bool {
         let texts = versions
             .iter()
             .flat_map(|version| version.split(' '))
             .filter_map(|word| word.strip_prefix(PREFIX));
+
         let held = texts
             .filter(|text| text.len() <= MAX_RESTORED)
             .find_map(|text| {
                 let held: Vec<Settings> =
                     serde_json::from_slice(&BASE64.decode(text).ok()?).ok()?;
-                (1..=MAX_VERSIONS).contains(&held.len()).then_some(held)
+                if (1..=MAX_VERSIONS).contains(&held.len()) {
+                    Some(held)
+                } else {
+                    None
+                }
             });
+
         let Some(held) = held else { return false };
         self.accepted = held;
         self.update_id();
@@ -115,7 +125,8 @@ impl History {
         self.candidate.iter().chain(&self.accepted).collect()
     }
 
-    /// What [`History::restore`] reads. It differs with a candidate, so that Envoy reacts to one that needs no new chain.
+    /// What [`History::restore`] reads. It differs with a candidate, so that Envoy reacts to one
+    /// that needs no new chain.
     pub(super) fn version_suffix(&self) -> String {
         let (settings, state) = match (&self.candidate, self.accepted.is_empty()) {
             (Some(first), true) => (std::slice::from_ref(first), ""),
@@ -128,6 +139,7 @@ impl History {
                 },
             ),
         };
+
         format!(
             " {PREFIX}{}{state}",
             BASE64.encode(serde_json::to_vec(settings).unwrap_or_default())

@@ -12,7 +12,8 @@ use crate::common::access_log::{at, both, expression, json, logger, stdout};
 use crate::common::messages::inline;
 use crate::security::PEER;
 
-/// The fields of Istio's default format, in its order, and whether a line of text has them in quotes. Existing parsers expect both.
+/// The fields of Istio's default format, in its order, and whether a line of text has them in
+/// quotes. Existing parsers expect both.
 const FIELDS: [(&str, &str, bool); 20] = [
     ("response_code", "%RESPONSE_CODE%", false),
     ("response_flags", "%RESPONSE_FLAGS%", false),
@@ -68,7 +69,8 @@ const MORE_FIELDS: [(&str, &str); 7] = [
     ("trace_id", "%TRACE_ID%"),
 ];
 
-/// The loggers for requests or connections. They write an entry at its `end`. `client` is the format of the downstream identity.
+/// The loggers for requests or connections. They write an entry at its `end`. `client` is the
+/// format of the downstream identity.
 pub(super) fn loggers(
     signals: &Signals,
     settings: &Settings,
@@ -82,6 +84,7 @@ pub(super) fn loggers(
             .map(expression)
             .into_iter()
             .fold(at(&[end]), both);
+
         match (&log.collector, &log.format) {
             (Some(collector), format) => {
                 logger("otlp", filter, &otlp(collector, format, settings, client))
@@ -103,6 +106,7 @@ fn line(format: &LogFormat) -> Option<String> {
     let LogFormat::Text(custom) = format else {
         return None;
     };
+
     let add = |line, (_, value, is_quoted): &(_, &str, bool)| {
         if *is_quoted {
             format!("{line} \"{value}\"")
@@ -110,6 +114,7 @@ fn line(format: &LogFormat) -> Option<String> {
             format!("{line} {value}")
         }
     };
+
     Some(custom.as_ref().map_or_else(
         || FIELDS.iter().fold(LINE_START.to_owned(), add),
         |line| line.trim_end().to_owned(),
@@ -144,6 +149,7 @@ fn otlp(
     let text = |value: &str| AnyValue {
         string_value: Some(value.to_owned()),
     };
+
     let list = |pairs: Vec<(&str, &str)>| KeyValueList {
         values: pairs
             .into_iter()
@@ -153,8 +159,10 @@ fn otlp(
             })
             .collect(),
     };
+
     let service = settings.service_name();
     let (grpc_service, http_service) = collector::services(to, "/v1/logs");
+
     OpenTelemetryAccessLogConfig {
         body: line(format).as_deref().map(text),
         attributes: Some(list(fields(format, client))),

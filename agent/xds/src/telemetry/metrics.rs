@@ -1,6 +1,7 @@
 //! Istio's standard metrics, from Envoy's stats logger.
 //!
-//! Each tag costs time for each request. So a series has one tag with all that varies, and `labels.lua` expands it at a scrape.
+//! Each tag costs time for each request. So a series has one tag with all that varies, and
+//! `labels.lua` expands it at a scrape.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +26,8 @@ use super::BLOCKED;
 use super::filters::{PRINCIPAL, SERVICE, SUBJECT};
 use crate::common::access_log::{at, both, logger, only};
 
-/// Maximum number of label sets of each metric. Envoy counts further events in `server.stats_overflow`.
+/// Maximum number of label sets of each metric. Envoy counts further events in
+/// `server.stats_overflow`.
 const MAX_SERIES: u32 = 1_000;
 /// Longest value of a custom label, in bytes.
 const MAX_VALUE: usize = 128;
@@ -54,6 +56,7 @@ enum Outcome {
 /// The logger for requests, unless all their metrics are disabled.
 pub(super) fn http(enabled: &Enabled, to: Destination) -> Option<AccessLog> {
     let stat = |metric, name| stat(enabled, metric, name, to, Outcome::Response);
+
     let histograms = [
         (
             Metric::RequestDuration,
@@ -71,12 +74,14 @@ pub(super) fn http(enabled: &Enabled, to: Destination) -> Option<AccessLog> {
             "%DOWNSTREAM_WIRE_BYTES_SENT%",
         ),
     ];
+
     let histograms = histograms.into_iter().filter_map(|(metric, name, value)| {
         Some(Histogram {
             stat: Some(stat(metric, name)?),
             value_format: value.to_owned(),
         })
     });
+
     let config = Config {
         stats_scope: Some(scope("http", 1)),
         counters: stat(Metric::RequestCount, "requests_total")
@@ -86,17 +91,20 @@ pub(super) fn http(enabled: &Enabled, to: Destination) -> Option<AccessLog> {
         histograms: histograms.collect(),
         gauges: Vec::new(),
     };
+
     non_empty(at(&[DownstreamEnd]), &config)
 }
 
-/// The loggers for connections. Every `interval`, Envoy logs the total of an open connection, not a difference. So its bytes are in a
-/// gauge until it ends, and `labels.lua` adds the gauges to the counter.
+/// The loggers for connections. Every `interval`, Envoy logs the total of an open connection, not a
+/// difference. So its bytes are in a gauge until it ends, and `labels.lua` adds the gauges to the
+/// counter.
 pub(super) fn tcp(
     enabled: &Enabled,
     to: Destination,
     interval: Duration,
 ) -> impl Iterator<Item = AccessLog> {
     let connections = |metric, name| stat(enabled, metric, name, to, Outcome::Connection).map(one);
+
     let bytes = || {
         let both = [
             (Metric::TcpSentBytes, "tcp_sent_bytes_total", "%BYTES_SENT%"),
@@ -106,21 +114,25 @@ pub(super) fn tcp(
                 "%BYTES_RECEIVED%",
             ),
         ];
+
         both.into_iter().filter_map(|(metric, name, value)| {
             Some((stat(enabled, metric, name, to, Outcome::None)?, value))
         })
     };
+
     let add = |stat, value: &str| Counter {
         stat: Some(stat),
         value_format: value.to_owned(),
         value_fixed: None,
     };
+
     let set = |mut stat: Stat, value: &str, log_type: AccessLogType| {
         stat.name += "_open";
         stat.tags.push(Tag {
             name: "_connection".to_owned(),
             value_format: "%CONNECTION_ID%".to_owned(),
         });
+
         Gauge {
             stat: Some(stat),
             value_format: value.to_owned(),
@@ -129,6 +141,7 @@ pub(super) fn tcp(
             }),
         }
     };
+
     let log = |filter, counters, gauges| {
         non_empty(
             filter,
@@ -140,8 +153,10 @@ pub(super) fn tcp(
             },
         )
     };
+
     let opened = connections(Metric::TcpOpenedConnections, "tcp_connections_opened_total");
     let closed = connections(Metric::TcpClosedConnections, "tcp_connections_closed_total");
+
     [
         log(
             at(&[TcpUpstreamConnected]),
@@ -192,17 +207,20 @@ fn stat(
             value_format: format!("%CEL({}):{MAX_VALUE}%", printable(expression.as_ref()?)),
         })
     });
+
     let key = Tag {
         name: "_key".to_owned(),
         value_format: key(overrides, to, outcome),
     };
+
     Some(Stat {
         name: name.to_owned(),
         tags: [key].into_iter().chain(custom).collect(),
     })
 }
 
-/// A command operator has one line, and prints any type. Envoy's CEL lacks `string()`, which Istio's examples put around a number.
+/// A command operator has one line, and prints any type. Envoy's CEL lacks `string()`, which
+/// Istio's examples put around a number.
 fn printable(expression: &str) -> String {
     let inner = expression
         .strip_prefix("string(")
@@ -213,8 +231,9 @@ fn printable(expression: &str) -> String {
         .replace(['\r', '\n'], " ")
 }
 
-/// The format that `labels.lua` and `envoy_stats/standard.rs` parse: reporter, overridden labels, flags, status, gRPC status, service, and the peer's identity and
-/// subject. It has nothing that a client without a valid certificate can choose.
+/// The format that `labels.lua` and `envoy_stats/standard.rs` parse: reporter, overridden labels,
+/// flags, status, gRPC status, service, and the peer's identity and subject. It has nothing that a
+/// client without a valid certificate can choose.
 fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
     let overridden: String = overrides.keys().flat_map(|name| [name, ","]).collect();
     let unless_overridden = |label, value| {
@@ -224,6 +243,7 @@ fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
             value
         }
     };
+
     let flags = unless_overridden(
         "response_flags",
         if outcome == Outcome::None {
@@ -232,6 +252,7 @@ fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
             "%RESPONSE_FLAGS%"
         },
     );
+
     let (status, grpc) = match outcome {
         Outcome::Response => (
             unless_overridden("response_code", "%RESPONSE_CODE%"),
@@ -239,6 +260,7 @@ fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
         ),
         Outcome::Connection | Outcome::None => ("", ""),
     };
+
     let (reporter, peer) = match to {
         Destination::Upstream => {
             let service = concat!(
@@ -256,6 +278,7 @@ fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
                 .join(";"),
         ),
     };
+
     format!("{reporter};{overridden};{flags};{status};{grpc};{peer}$")
 }
 
@@ -282,7 +305,11 @@ fn scope(name: &str, counters: u32) -> Scope {
 fn non_empty(filter: AccessLogFilter, config: &Config) -> Option<AccessLog> {
     let is_empty =
         config.counters.is_empty() && config.histograms.is_empty() && config.gauges.is_empty();
-    (!is_empty).then(|| logger("metrics", filter, config))
+    if is_empty {
+        return None;
+    }
+
+    Some(logger("metrics", filter, config))
 }
 
 fn lasted(at_least: Duration) -> AccessLogFilter {
@@ -293,6 +320,7 @@ fn lasted(at_least: Duration) -> AccessLogFilter {
         op: Op::Ge.into(),
         value: Some(value),
     };
+
     only(FilterSpecifier::DurationFilter(DurationFilter {
         comparison: Some(comparison),
     }))

@@ -1,4 +1,5 @@
-//! Adds telemetry to the resources of one sidecar or ingress gateway. [`crate::telemetry`] encodes it.
+//! Adds telemetry to the resources of one sidecar or ingress gateway. [`crate::telemetry`] encodes
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -17,16 +18,19 @@ use crate::resource::{Resource, ResourceSet, ResourceType, Resources, Snapshot, 
 /// The version of some listeners, and that of the telemetry to add.
 type Key = (Version, Arc<str>);
 
-/// Instrumented listeners, while an Envoy has them. Envoys with the same settings and history share them.
+/// Instrumented listeners, while an Envoy has them. Envoys with the same settings and history share
+/// them.
 #[derive(Debug, Default)]
 pub(crate) struct InstrumentedListeners(Mutex<BTreeMap<Key, Weak<Resources>>>);
 
 impl InstrumentedListeners {
     fn get(&self, listeners: &Resources, history: &History) -> Arc<Resources> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+
         let key = (listeners.version(), history.id());
         all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let (versions, suffix) = (history.versions(), history.version_suffix());
+            let versions = history.versions();
+            let suffix = history.version_suffix();
             let instrumented = listeners.iter().map(|(name, listener)| {
                 let Resource { version, body } = instrument(listener, &versions);
                 (
@@ -37,6 +41,7 @@ impl InstrumentedListeners {
                     },
                 )
             });
+
             let instrumented = Arc::new(Resources::shared(instrumented.collect()));
             all.retain(|_, listeners| listeners.strong_count() > 0);
             all.insert(key, Arc::downgrade(&instrumented));
@@ -69,7 +74,8 @@ impl ProxyTelemetry {
         let (Some([client, server]), Some(namespace)) = (proxy.signals(), proxy.namespace) else {
             return;
         };
-        let (trust, workload) = (proxy.ir.trust(), proxy.info().unwrap_or_default());
+        let trust = proxy.ir.trust();
+        let workload = proxy.info().unwrap_or_default();
         self.history
             .propose(Settings::new(client, server, &workload, &trust.cluster));
         self.listeners = self
@@ -112,6 +118,7 @@ impl ProxyTelemetry {
             .into_iter()
             .flat_map(Settings::collectors)
             .collect();
+
         let backend = |collector: &Collector| {
             ir.provider_backend(&ir.catalog.provider(&collector.service)?)
                 .cloned()
@@ -119,10 +126,12 @@ impl ProxyTelemetry {
         let collectors = collectors
             .into_iter()
             .map(|collector| (collector.clone(), backend(collector)));
+
         for (to, resources) in self.collectors.update(collectors, |to, backend| {
             collector::cluster(to, backend.as_ref())
         }) {
-            let (name, (cluster, endpoints)) = (collector::name(to), resources.as_ref().clone());
+            let name = collector::name(to);
+            let (cluster, endpoints) = resources.as_ref().clone();
             snapshot.add(
                 ResourceType::Endpoint,
                 endpoints
@@ -130,6 +139,7 @@ impl ProxyTelemetry {
                     .into_iter()
                     .collect(),
             );
+
             snapshot.add(ResourceType::Cluster, [(name, cluster)].into());
         }
     }

@@ -1,4 +1,5 @@
-//! Makes a listener select its filter chains by name, so that it can have chains that nothing selects.
+//! Makes a listener select its filter chains by name, so that it can have chains that nothing
+//! selects.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ pub(crate) fn use_matcher(listener: &mut Listener) {
         .filter_chain_matcher
         .take()
         .unwrap_or_else(|| take_conditions(listener));
+
     if let Some(default) = listener.default_filter_chain.take() {
         visit(
             &mut matcher,
@@ -29,8 +31,10 @@ pub(crate) fn use_matcher(listener: &mut Listener) {
             },
             &|_| {},
         );
+
         listener.filter_chains.push(default);
     }
+
     listener.filter_chain_matcher = Some(matcher);
 }
 
@@ -54,13 +58,16 @@ struct Hosts {
 
 /// A chain has no condition, or it requires TLS, and possibly a port and server names.
 fn take_conditions(listener: &mut Listener) -> Matcher {
-    let (mut ports, mut unconditional) = (BTreeMap::<Option<u32>, Hosts>::new(), None);
+    let mut ports = BTreeMap::<Option<u32>, Hosts>::new();
+
+    let mut unconditional = None;
     for filter_chain in &mut listener.filter_chains {
         let on_match = Some(chain(&filter_chain.name));
         let Some(condition) = filter_chain.filter_chain_match.take() else {
             unconditional = on_match;
             continue;
         };
+
         let hosts = ports.entry(condition.destination_port).or_default();
         if condition.server_names.is_empty() {
             hosts.others = on_match;
@@ -71,11 +78,13 @@ fn take_conditions(listener: &mut Listener) -> Matcher {
             });
         }
     }
+
     let any_port = ports.remove(&None).and_then(Hosts::select);
     let ports: Vec<_> = ports
         .into_iter()
         .filter_map(|(port, hosts)| Some((port?.to_string(), hosts.select()?)))
         .collect();
+
     let with_tls = if ports.is_empty() {
         any_port
     } else {
@@ -85,6 +94,7 @@ fn take_conditions(listener: &mut Listener) -> Matcher {
             any_port,
         )))
     };
+
     match with_tls {
         Some(tls) => tree(
             &TransportProtocolInput {},
@@ -103,12 +113,14 @@ impl Hosts {
         if self.named.is_empty() {
             return self.others;
         }
+
         let names = extension(
             "names",
             &ServerNameMatcher {
                 domain_matchers: self.named,
             },
         );
+
         Some(nested(tree(
             &ServerNameInput {},
             TreeType::CustomMatch(names),
@@ -124,14 +136,17 @@ fn visit(matcher: &mut Matcher, on_matcher: &dyn Fn(&mut Matcher), on_leaf: &dyn
         Some(on_match::OnMatch::Matcher(nested)) => visit(nested, on_matcher, on_leaf),
         _ => on_leaf(selection),
     };
+
     matcher
         .on_no_match
         .as_deref_mut()
         .into_iter()
         .for_each(child);
+
     let Some(MatcherType::MatcherTree(tree)) = &mut matcher.matcher_type else {
         return;
     };
+
     match &mut tree.tree_type {
         Some(TreeType::ExactMatchMap(entries) | TreeType::PrefixMatchMap(entries)) => {
             entries.map.values_mut().for_each(child)
@@ -140,6 +155,7 @@ fn visit(matcher: &mut Matcher, on_matcher: &dyn Fn(&mut Matcher), on_leaf: &dyn
             let Some(custom) = &mut custom.typed_config else {
                 return;
             };
+
             edit(custom, |ranges: &mut IpMatcher| {
                 ranges
                     .range_matchers
@@ -147,6 +163,7 @@ fn visit(matcher: &mut Matcher, on_matcher: &dyn Fn(&mut Matcher), on_leaf: &dyn
                     .flat_map(|range| &mut range.on_match)
                     .for_each(child);
             });
+
             edit(custom, |names: &mut ServerNameMatcher| {
                 names
                     .domain_matchers

@@ -22,13 +22,16 @@ pub(super) fn config(tracing: &Tracing, settings: &Settings) -> hcm::Tracing {
     let standard = settings.tags().filter(|(_, value)| !value.is_empty());
     let standard =
         standard.map(|(name, value)| (name.to_owned(), SpanTag::Literal(value.to_owned())));
-    // Envoy drops an OpenTelemetry span that its own sampling did not select, even if the parent is sampled. So the tracer decides alone.
+
+    // Envoy drops an OpenTelemetry span that its own sampling did not select, even if the parent is
+    // sampled. So the tracer decides alone.
     let (sampling, provider) = match tracing.collector.protocol {
         CollectorProtocol::Zipkin => (tracing.sampling, zipkin(&tracing.collector)),
         CollectorProtocol::OtlpGrpc | CollectorProtocol::OtlpHttp => {
             (Share::ALL, otlp(tracing, settings))
         }
     };
+
     hcm::Tracing {
         random_sampling: Some(Percent {
             value: f64::from(sampling.millionths) / 10_000.0,
@@ -47,6 +50,7 @@ fn zipkin(to: &Collector) -> Http {
         shared_span_context: Some(false),
         trace_context_option: TraceContextOption::UseB3WithW3cPropagation.into(),
     };
+
     Http {
         name: "envoy.tracers.zipkin".to_owned(),
         typed_config: Some(any(&config)),
@@ -61,17 +65,20 @@ fn otlp(tracing: &Tracing, settings: &Settings) -> Http {
         "envoy.tracers.opentelemetry.samplers.trace_id_ratio_based",
         &ratio,
     ));
+
     let sampler = extension(
         "envoy.tracers.opentelemetry.samplers.parent_based",
         &ParentBasedSamplerConfig { wrapped_sampler },
     );
     let (grpc_service, http_service) = collector::services(&tracing.collector, "/v1/traces");
+
     let config = OpenTelemetryConfig {
         grpc_service,
         http_service,
         service_name: settings.service_name(),
         sampler: Some(sampler),
     };
+
     Http {
         name: "envoy.tracers.opentelemetry".to_owned(),
         typed_config: Some(any(&config)),
@@ -94,6 +101,7 @@ fn tag((tag, value): (String, SpanTag)) -> CustomTag {
             })
         }
     };
+
     CustomTag {
         tag,
         r#type: Some(value),

@@ -11,24 +11,27 @@ use cds::{
 
 use crate::common::messages::duration;
 
-/// Maximum number of entries of a hash ring. Each client needs 24 bytes for an entry, and Envoy's own limit is 8 million.
+/// Maximum number of entries of a hash ring. Each client needs 24 bytes for an entry, and Envoy's
+/// own limit is 8 million.
 const MAX_RING_SIZE: u64 = 8_192;
 
-/// Selects the algorithm. Across clusters, both semantics use round robin and Maglev, which keep the weights of the clusters.
+/// Selects the algorithm. Across clusters, the defaults are round robin and Maglev, which keep the
+/// weights of the clusters.
 pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
-    let (policy, is_as_in_istio) = (
-        &backend.policy,
-        backend.semantics.is_istio() && !backend.spans_clusters,
-    );
+    let policy = &backend.policy;
+    let uses_ring_hash = backend.behavior.uses_ring_hash && !backend.spans_clusters;
+    let defaults_to_least_request =
+        backend.behavior.defaults_to_least_request && !backend.spans_clusters;
+
     let algorithm = match &policy.balancing {
         Some(Balancing::RoundRobin | Balancing::Passthrough) => LbPolicy::RoundRobin,
         Some(Balancing::LeastRequest) => LbPolicy::LeastRequest,
         Some(Balancing::Random) => LbPolicy::Random,
-        Some(Balancing::Hash(_)) if is_as_in_istio && policy.ring_size.is_some() => {
+        Some(Balancing::Hash(_)) if uses_ring_hash && policy.ring_size.is_some() => {
             LbPolicy::RingHash
         }
         Some(Balancing::Hash(_)) => LbPolicy::Maglev,
-        None if is_as_in_istio && !backend.port.sticky && !has_fixed_shares(backend) => {
+        None if defaults_to_least_request && !backend.port.sticky && !has_fixed_shares(backend) => {
             LbPolicy::LeastRequest
         }
         None => cluster.lb_policy(),
@@ -53,7 +56,8 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
     };
 }
 
-/// Whether the weights of the endpoints stand for a TCP route or for `distribute`. `LEAST_REQUEST` would reduce those of busy endpoints.
+/// Whether the weights of the endpoints stand for a TCP route or for `distribute`. `LEAST_REQUEST`
+/// would reduce those of busy endpoints.
 fn has_fixed_shares(
     Backend {
         id, port, policy, ..

@@ -1,5 +1,5 @@
-//! CDS: the cluster of a service port. Each has an EDS resource of its own, because clusters that share one can hang while warming
-//! (envoy#47302).
+//! CDS: the cluster of a service port. Each has an EDS resource of its own, because clusters that
+//! share one can hang while warming (envoy#47302).
 
 mod liveness;
 mod path;
@@ -37,18 +37,19 @@ use crate::http::{MAX_HEADERS, MAX_HEADERS_KB, http1_options, http2_options};
 pub(crate) use self::liveness::Liveness;
 pub(crate) use self::path::Path;
 
-/// Minimum connect timeout, except where a short one speeds up a failover. A busy server needs a retransmitted SYN, which takes 1 s,
-/// or some seconds for many TLS handshakes.
+/// Minimum connect timeout, except where a short one speeds up a failover. A busy server needs a
+/// retransmitted SYN, which takes 1 s, or some seconds for many TLS handshakes.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The window of an HTTP/2 stream from a distant cluster, in bytes. Linux has at most as much in flight on a TCP connection by default.
+/// The window of an HTTP/2 stream from a distant cluster, in bytes. Linux has at most as much in
+/// flight on a TCP connection by default.
 const DISTANT_STREAM_WINDOW: u32 = 4 * 1024 * 1024;
-/// Requests per HTTP/2 connection to a gateway, which selects one endpoint per connection. A new connection can reach
-/// another endpoint, also a new one.
+/// Requests per HTTP/2 connection to a gateway, which selects one endpoint per connection. A new
+/// connection can reach another endpoint, also a new one.
 const MAX_HTTP2_REQUESTS: u32 = 50;
 /// The same for HTTP/1.1, where parallel requests use several connections anyway.
 const MAX_HTTP1_REQUESTS: u32 = 1_000;
-/// With this ratio, Envoy opens the next HTTP/2 connection two requests before it is needed, so that no request waits for
-/// the handshake.
+/// With this ratio, Envoy opens the next HTTP/2 connection two requests before it is needed, so
+/// that no request waits for the handshake.
 const HTTP2_PRECONNECT_RATIO: f64 = 3.0;
 
 /// The cluster `name` for a service port. `alpn` is offered with mTLS.
@@ -64,27 +65,33 @@ pub(crate) fn service(
         .copied()
         .chain(path.announces_pool().then_some(HTTP_POOL_ALPN))
         .collect();
+
     let mtls = |mode| tls::upstream(mode, &alpn);
     let can_fail_over = path != Path::Direct && has_alternative(port);
     let liveness = Liveness::new(port.app, path, can_fail_over);
+
     let connect_timeout = if can_fail_over {
         port.connect_timeout
     } else {
         port.connect_timeout.max(MIN_CONNECT_TIMEOUT)
     };
+
     let socket_match = |name: &str, socket| cds::cluster::TransportSocketMatch {
         name: name.to_owned(),
         r#match: Some(struct_of(tls::MATCH_KEY, name)),
         transport_socket: Some(socket),
     };
     let mut matches = vec![socket_match(tls::PLAIN, tls::plain())];
-    // The first mode is the default socket. Envoy needs about 30 KB for each TLS socket, also for a copy.
+
+    // The first mode is the default socket. Envoy needs about 30 KB for each TLS socket, also for a
+    // copy.
     matches.extend(
         modes
             .iter()
             .skip(1)
             .map(|(name, mode)| socket_match(name, mtls(mode))),
     );
+
     cds::Cluster {
         eds_cluster_config: Some(cds::cluster::EdsClusterConfig {
             eds_config: Some(ads()),
@@ -111,8 +118,8 @@ pub(crate) fn service(
         outlier_detection: Some(default_outlier_detection()),
         circuit_breakers: Some(disabled_circuit_breakers()),
         common_lb_config: Some(cds::cluster::CommonLbConfig {
-            // Ejected targets are used only if no priority has healthy ones. With the default of 50%, Envoy would send
-            // requests to failed targets while healthy ones remain.
+            // Ejected targets are used only if no priority has healthy ones. With the default of
+            // 50%, Envoy would send requests to failed targets while healthy ones remain.
             healthy_panic_threshold: Some(Percent { value: 1.0 }),
             // By default, Envoy delays a second change of weights by one second.
             update_merge_window: Some(duration(Duration::ZERO)),
@@ -124,8 +131,8 @@ pub(crate) fn service(
     }
 }
 
-/// Whether a target has another address or gateway than the first. The listed endpoints of a cluster share their gateways, so their number
-/// does not count, and does not change the cluster.
+/// Whether a target has another address or gateway than the first. The listed endpoints of a
+/// cluster share their gateways, so their number does not count, and does not change the cluster.
 fn has_alternative(port: &PortEndpoints) -> bool {
     let mut addresses = port.endpoints().flat_map(|endpoint| {
         endpoint
@@ -133,6 +140,7 @@ fn has_alternative(port: &PortEndpoints) -> bool {
             .iter()
             .map(|address| (&endpoint.cluster, address))
     });
+
     addresses
         .next()
         .is_some_and(|first| addresses.any(|other| other != first))
@@ -160,8 +168,9 @@ pub(crate) fn single_endpoint(name: String, to: SocketAddr) -> cds::Cluster {
     }
 }
 
-/// Removes Envoy's default limits of 3 parallel retries and 1,024 pending requests. When a gateway fails, all of its
-/// requests are retried at once; with the limits, some would fail although another target has capacity.
+/// Removes Envoy's default limits of 3 parallel retries and 1,024 pending requests. When a gateway
+/// fails, all of its requests are retried at once; with the limits, some would fail although
+/// another target has capacity.
 pub(crate) fn disabled_circuit_breakers() -> cds::CircuitBreakers {
     circuit_breakers(&ConnectionLimits::default())
 }
@@ -175,6 +184,7 @@ pub(crate) fn circuit_breakers(limits: &ConnectionLimits) -> cds::CircuitBreaker
         max_retries: or_unlimited(limits.retries),
         ..cds::circuit_breakers::Thresholds::default()
     };
+
     cds::CircuitBreakers {
         thresholds: vec![thresholds],
         ..cds::CircuitBreakers::default()
@@ -208,6 +218,7 @@ pub(crate) fn bind_option(description: &str, (level, name): (i64, i64), value: i
         name,
         value,
     };
+
     BindConfig {
         socket_options: vec![option],
     }
@@ -219,22 +230,27 @@ pub(crate) fn protocol(
     path: Path,
     limits: &ConnectionLimits,
 ) -> BTreeMap<String, prost_types::Any> {
-    let (http1, mut http2) = (http1_options(), http2_options());
+    let http1 = http1_options();
+    let mut http2 = http2_options();
     http2.max_concurrent_streams = limits.concurrent_streams;
+
     if app == AppProtocol::Http2 {
         http2.connection_keepalive = limits.pings.map(|pings| KeepaliveSettings {
             interval: Some(duration(pings.interval)),
             timeout: Some(duration(pings.timeout)),
         });
     }
+
     if path.is_distant() {
         http2.initial_stream_window_size = Some(DISTANT_STREAM_WINDOW);
     }
+
     let explicit = |protocol| {
         ExplicitHttpConfig(http_protocol_options::ExplicitHttpConfig {
             protocol_config: Some(protocol),
         })
     };
+
     let protocol = match app {
         AppProtocol::Tcp => return BTreeMap::new(),
         AppProtocol::Http => explicit(ProtocolConfig::HttpProtocolOptions(http1)),
@@ -246,12 +262,24 @@ pub(crate) fn protocol(
             })
         }
     };
+
     let max_requests = match app {
         AppProtocol::Http2 => MAX_HTTP2_REQUESTS,
         _ => MAX_HTTP1_REQUESTS,
     };
-    let max_requests = path.has_gateway_target().then_some(max_requests);
-    let idle_timeout = (app != AppProtocol::Http2).then_some(path.http1_idle_timeout());
+
+    let max_requests = if path.has_gateway_target() {
+        Some(max_requests)
+    } else {
+        None
+    };
+
+    let idle_timeout = if app == AppProtocol::Http2 {
+        None
+    } else {
+        Some(path.http1_idle_timeout())
+    };
+
     let options = HttpProtocolOptions {
         common_http_protocol_options: Some(CommonHttpProtocolOptions {
             idle_timeout: limits.idle_timeout.or(idle_timeout).map(duration),
@@ -269,6 +297,7 @@ pub(crate) fn protocol(
         upstream_protocol_options: Some(protocol),
         ..HttpProtocolOptions::default()
     };
+
     [(
         "envoy.extensions.upstreams.http.v3.HttpProtocolOptions".to_owned(),
         any(&options),

@@ -19,7 +19,7 @@ use crate::common::tls;
 
 pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
     if let Some(TlsMode::Server(tls)) = &backend.policy.tls
-        && (backend.semantics.is_istio() || backend.id.host().starts_with('*'))
+        && (backend.behavior.takes_sni_from_request || backend.id.host().starts_with('*'))
         && tls.sni.is_none()
         && backend.tls.is_none()
     {
@@ -31,6 +31,7 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
         }
         name_requested_host(cluster, !tls.is_unverified && tls.names.is_empty());
     }
+
     let discovery = match &backend.discovery {
         Discovery::Static => return,
         Discovery::Socket(path) => {
@@ -56,11 +57,13 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
             // Most pods have only IPv4.
             cluster.dns_lookup_family = DnsLookupFamily::V4Preferred.into();
             cluster.respect_dns_ttl = true;
+
             let lb_endpoints = hosts
                 .iter()
                 .zip(backend.port.endpoints())
                 .map(resolved)
                 .collect();
+
             cluster.load_assignment = Some(endpoint::inline(cluster.name.clone(), lb_endpoints));
             if *first_only {
                 DiscoveryType::LogicalDns
@@ -69,6 +72,7 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
             }
         }
     };
+
     cluster.cluster_discovery_type = Some(cluster::ClusterDiscoveryType::Type(discovery.into()));
     cluster.eds_cluster_config = None;
     let sockets = std::mem::take(&mut cluster.transport_socket_matches).into_iter();

@@ -16,13 +16,15 @@ use crate::common::tls;
 use crate::common::tls::Mtls;
 use crate::telemetry;
 
-/// Largest weight of one endpoint. Envoy rejects an assignment if the sum of the weights exceeds 32 bits.
+/// Largest weight of one endpoint. Envoy rejects an assignment if the sum of the weights exceeds 32
+/// bits.
 const MAX_WEIGHT: u32 = 1 << 20;
 /// Envoy rejects an assignment with a lower priority.
 const MAX_PRIORITY: u32 = 128;
 
-/// The load assignment of a cluster, with one priority per group. Empty priorities are skipped, because Envoy rejects gaps between
-/// priorities. Each address appears once, because Envoy ignores duplicates and their weights.
+/// The load assignment of a cluster, with one priority per group. Empty priorities are skipped,
+/// because Envoy rejects gaps between priorities. Each address appears once, because Envoy ignores
+/// duplicates and their weights.
 pub(crate) fn assignment(cluster_name: String, port: &PortEndpoints) -> eds::ClusterLoadAssignment {
     reordered(cluster_name, port, &port.priorities, false)
 }
@@ -42,7 +44,8 @@ pub(crate) fn of_backend(
     )
 }
 
-/// `priorities` can differ from the priorities of the port, from which the transport sockets of the cluster have their names.
+/// `priorities` can differ from the priorities of the port, from which the transport sockets of the
+/// cluster have their names.
 fn reordered(
     cluster_name: String,
     port: &PortEndpoints,
@@ -55,6 +58,7 @@ fn reordered(
         .iter()
         .map(|group| by_cluster(group, &mut seen))
         .filter(|group| !group.is_empty());
+
     let endpoints = priorities
         .zip(0..=MAX_PRIORITY)
         .flat_map(|(group, priority)| {
@@ -64,6 +68,7 @@ fn reordered(
             })
         })
         .collect();
+
     eds::ClusterLoadAssignment {
         cluster_name,
         endpoints,
@@ -73,7 +78,8 @@ fn reordered(
 
 type Weighted<'a> = BTreeMap<SocketAddr, (&'a Endpoint, u32)>;
 
-/// The targets of a group by cluster, without addresses of earlier priorities. Adds up the weights of equal addresses.
+/// The targets of a group by cluster, without addresses of earlier priorities. Adds up the weights
+/// of equal addresses.
 fn by_cluster<'a>(
     group: &'a Priority,
     seen: &mut BTreeSet<SocketAddr>,
@@ -83,10 +89,12 @@ fn by_cluster<'a>(
         .endpoints
         .iter()
         .map(|target| (target.unique_address(), target));
+
     for (address, target) in targets.filter(|(address, _)| !seen.contains(address)) {
         let (_, weight) = all.entry(address).or_insert((target, 0));
         *weight = weight.saturating_add(target.weight).clamp(1, MAX_WEIGHT);
     }
+
     seen.extend(all.keys());
     let mut clusters: BTreeMap<&ClusterId, Weighted<'a>> = BTreeMap::new();
     for (address, (target, weight)) in all {
@@ -95,10 +103,12 @@ fn by_cluster<'a>(
             .or_default()
             .insert(address, (target, weight));
     }
+
     clusters
 }
 
-/// The targets in one cluster. The cluster is the zone of the locality, so that Envoy has statistics per cluster.
+/// The targets in one cluster. The cluster is the zone of the locality, so that Envoy has
+/// statistics per cluster.
 fn locality(
     modes: &BTreeMap<String, Mtls<'_>>,
     cluster: &ClusterId,
@@ -116,11 +126,13 @@ fn locality(
             }),
             ..at(address(socket_address))
         };
+
         if names_workloads {
             let workload = target
                 .workload
                 .as_ref()
                 .map(|workload| workload.info.as_ref());
+
             let metadata = telemetry::peer_metadata(workload, cluster).filter_metadata;
             endpoint
                 .metadata
@@ -128,14 +140,18 @@ fn locality(
                 .filter_metadata
                 .extend(metadata);
         }
+
         if target.remote.is_some() || socket_address != target.address {
             remote::set_gateways(target.addresses(), &mut endpoint);
         }
+
         if let Some(remote) = &target.remote {
             remote::apply(remote, cluster, &mut endpoint);
         }
+
         endpoint
     };
+
     eds::LocalityLbEndpoints {
         locality: Some(Locality {
             zone: cluster.to_string(),
@@ -169,6 +185,7 @@ pub(crate) fn inline(
         lb_endpoints,
         ..Default::default()
     }];
+
     eds::ClusterLoadAssignment {
         cluster_name,
         endpoints,

@@ -1,4 +1,5 @@
-//! The clusters of external hosts. The hosts of a ServiceEntry have the same endpoints, which are encoded once.
+//! The clusters of external hosts. The hosts of a ServiceEntry have the same endpoints, which are
+//! encoded once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use crate::resource::{Resource, Tail};
 /// A list of endpoints by its address in memory, and whether it is part of the cluster.
 type ListKey = (*const Vec<Priority>, bool);
 
-/// The encoded lists of endpoints. Each one keeps its source, so that no other list gets the same address.
+/// The encoded lists of endpoints. Each one keeps its source, so that no other list gets the same
+/// address.
 #[derive(Default)]
 pub(crate) struct SharedEndpoints(BTreeMap<ListKey, (Arc<Vec<Priority>>, Tail)>);
 
@@ -44,6 +46,7 @@ impl SharedEndpoints {
                     ..Default::default()
                 };
                 let cluster = Resource::new(&of_backend(name.clone(), backend, proxy));
+
                 Upstream {
                     name,
                     cluster,
@@ -58,10 +61,12 @@ impl SharedEndpoints {
                         ..Cluster::default()
                     })
                 });
+
                 let discovery = Discovery::Dns {
                     hosts: Arc::default(),
                     first_only: *first_only,
                 };
+
                 let mut head = of_backend(
                     name.clone(),
                     &Backend {
@@ -70,9 +75,11 @@ impl SharedEndpoints {
                     },
                     proxy,
                 );
+
                 head.load_assignment
                     .iter_mut()
                     .for_each(|assignment| assignment.endpoints.clear());
+
                 Upstream {
                     name,
                     cluster: Resource::with_tail(&head, tail),
@@ -94,6 +101,7 @@ impl SharedEndpoints {
             Arc::as_ptr(&port.priorities),
             *discovery != Discovery::Static,
         );
+
         &self
             .0
             .entry(key)
@@ -120,8 +128,10 @@ mod tests {
                 Via::Plain,
             )
         };
+
         let port = PortEndpoints::new(AppProtocol::Http, (1..=3).map(endpoint).collect());
         let hosts = ["a.test", "b.test", "c.test"].map(str::to_owned).into();
+
         for discovery in [
             Discovery::Static,
             Discovery::Dns {
@@ -131,7 +141,8 @@ mod tests {
         ] {
             let mut shared = SharedEndpoints::default();
             for host in ["com/a:80", "com/b:80"] {
-                let (domain, service) = (Domain::External, host.parse().unwrap());
+                let domain = Domain::External;
+                let service = host.parse().unwrap();
                 let id = BackendId {
                     domain,
                     port: service,
@@ -139,11 +150,13 @@ mod tests {
                     address: None,
                     entry_namespace: None,
                 };
+
                 let backend = Backend::new(id, port.clone(), TrafficPolicy::default());
                 let backend = Backend {
                     discovery: discovery.clone(),
                     ..backend
                 };
+
                 let decode = |Upstream {
                                   cluster, endpoints, ..
                               }: Upstream| {
@@ -151,6 +164,7 @@ mod tests {
                         endpoints.map(|it| it.body.to_msg::<ClusterLoadAssignment>().unwrap());
                     (cluster.body.to_msg::<Cluster>().unwrap(), endpoints)
                 };
+
                 assert_eq!(
                     decode(shared.upstream(host.to_owned(), &backend, ClientKind::Sidecar)),
                     decode(Upstream::new(
@@ -160,6 +174,7 @@ mod tests {
                     ))
                 );
             }
+
             assert_eq!(shared.0.len(), 1);
         }
     }

@@ -19,10 +19,12 @@ pub(super) fn socket(tls: &ServerTls, backend: &Backend) -> TransportSocket {
     } else {
         &tls.names
     };
+
     let Credentials {
         certificate,
         authorities,
     } = backend.credentials.clone().unwrap_or_default();
+
     let validation = CertificateValidationContext {
         trusted_ca: Some(
             authorities
@@ -34,17 +36,20 @@ pub(super) fn socket(tls: &ServerTls, backend: &Backend) -> TransportSocket {
         match_typed_subject_alt_names: names.iter().map(|name| expected(&name.into())).collect(),
         ..CertificateValidationContext::default()
     };
+
     let of_secret = certificate.map(|it| (inline(it.chain.clone()), inline(it.key.clone())));
     let of_files = tls
         .files
         .certificate
         .as_ref()
         .map(|(chain, key)| (file(chain), file(key)));
+
     let mut context = client_context(
         &[],
         (!tls.is_unverified).then_some(validation),
         backend.port.app,
     );
+
     context
         .tls_certificates
         .extend(of_secret.or(of_files).map(|(chain, key)| TlsCertificate {

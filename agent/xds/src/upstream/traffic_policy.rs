@@ -22,6 +22,7 @@ pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
     if let Some(limits) = &policy.limits {
         apply_limits(limits, backend.port.app, path, cluster);
     }
+
     for thresholds in cluster
         .circuit_breakers
         .iter_mut()
@@ -33,6 +34,7 @@ pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
             budget_interval: budget.interval.map(duration),
         });
     }
+
     if let Some(outliers) = &policy.outliers {
         cluster.outlier_detection = Some(outlier_detection(outliers, backend, path));
         if let (Some(percent), Some(common)) =
@@ -56,17 +58,20 @@ pub(crate) fn apply_limits(
 ) {
     /// The limit of Linux.
     const MAX_SECONDS: u64 = 32_767;
+
     let app = if limits.http_version == Some(HttpVersion::OfClient) {
         AppProtocol::Undeclared
     } else {
         app
     };
+
     cluster.circuit_breakers = Some(circuit_breakers(limits));
     cluster.connect_timeout = limits
         .connect_timeout
         .map(duration)
         .or(cluster.connect_timeout);
     cluster.typed_extension_protocol_options = protocol(app, path, limits);
+
     if let Some(Keepalive {
         time,
         interval,
@@ -83,20 +88,24 @@ pub(crate) fn apply_limits(
             keepalive_interval,
             keepalive_probes: probes,
         });
+
         if path != Path::Direct {
-            // `TCP_USER_TIMEOUT` would override the number of probes, and close the connection after one lost probe.
+            // `TCP_USER_TIMEOUT` would override the number of probes, and close the connection
+            // after one lost probe.
             cluster.upstream_bind_config = None;
         }
     }
 }
 
-/// Begins each connection with a PROXY header. It precedes TLS, which east-west gateways would not accept.
+/// Begins each connection with a PROXY header. It precedes TLS, which east-west gateways would not
+/// accept.
 pub(super) fn send_proxy_header(version: ProxyProtocolVersion, path: Path, cluster: &mut Cluster) {
     let is_direct = path == Path::Direct;
     let matches = cluster.transport_socket_matches.iter_mut();
     let sockets = matches
         .filter(|it| is_direct || it.name == tls::PLAIN)
         .map(|it| &mut it.transport_socket);
+
     for socket in sockets.chain(is_direct.then_some(&mut cluster.transport_socket)) {
         *socket = socket
             .take()
@@ -104,8 +113,8 @@ pub(super) fn send_proxy_header(version: ProxyProtocolVersion, path: Path, clust
     }
 }
 
-/// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway that is a target, because they come from
-/// one workload behind it.
+/// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway that is
+/// a target, because they come from one workload behind it.
 fn outlier_detection(
     outliers: &agent_policy::OutlierDetection,
     backend: &Backend,
@@ -113,8 +122,10 @@ fn outlier_detection(
 ) -> OutlierDetection {
     let default = default_outlier_detection();
     // A failover between clusters depends on the ejection of unreachable endpoints.
-    let is_as_in_istio = backend.semantics.is_istio() && !backend.spans_clusters;
-    let deprecated_errors = if backend.semantics.is_istio() {
+    let combines_local_errors = backend.behavior.combines_local_errors && !backend.spans_clusters;
+    let keeps_ejection_limit = backend.behavior.keeps_ejection_limit && !backend.spans_clusters;
+
+    let deprecated_errors = if backend.behavior.ignores_consecutive_errors {
         None
     } else {
         outliers.deprecated_errors
@@ -144,8 +155,9 @@ fn outlier_detection(
         consecutive_local_origin_failure: outliers
             .local_errors
             .or(default.consecutive_local_origin_failure),
-        split_external_local_origin_errors: !is_as_in_istio || outliers.local_errors.is_some(),
-        always_eject_one_host: Some(!is_as_in_istio),
+        split_external_local_origin_errors: !combines_local_errors
+            || outliers.local_errors.is_some(),
+        always_eject_one_host: Some(!keeps_ejection_limit),
         ..default
     }
 }

@@ -1,6 +1,8 @@
-//! Enforces the policies of one pod. Its node proxy sends each HTTP connection here, and gets the allowed requests back.
+//! Enforces the policies of one pod. Its node proxy sends each HTTP connection here, and gets the
+//! allowed requests back.
 //!
-//! The PROXY header that names the client is inside mTLS. Envoy reads such a header only before TLS, so a tunnel leads to a second listener.
+//! The PROXY header that names the client is inside mTLS. Envoy reads such a header only before
+//! TLS, so a tunnel leads to a second listener.
 
 use crate::common::listener::listener_filter;
 use crate::upstream::Upstream;
@@ -23,6 +25,7 @@ use crate::common::listener::after_gate;
 use crate::common::listener::chain;
 use crate::common::listener::filter;
 use crate::common::listener::forward_to;
+use crate::common::listener::tls_chain;
 use crate::common::messages::duration;
 use crate::common::tls;
 use crate::http::mutation;
@@ -49,7 +52,8 @@ const RECORDS: [(Record, &str); 5] = [
     (Record::Service, SERVICE),
     (Record::Workloads, SUBJECT),
 ];
-/// The first pause between attempts to reach the second listener. That of a new pod starts only when it has its policies.
+/// The first pause between attempts to reach the second listener. That of a new pod starts only
+/// when it has its policies.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// They do not change while the pod exists, so its connections stay open.
@@ -68,6 +72,7 @@ impl PodResources {
                 path: format!("@{name}"),
             })),
         };
+
         let proxy = TcpProxy {
             stat_prefix: TUNNEL.to_owned(),
             backoff_options: Some(BackoffStrategy {
@@ -75,9 +80,11 @@ impl PodResources {
             }),
             ..after_gate(Stage::Handshake, forward_to(&tunnel, false))
         };
+
         let filters = peers::network_filters()
             .into_iter()
             .chain([filter("envoy.filters.network.tcp_proxy", &proxy)]);
+
         let to_listener = Cluster {
             alt_stat_name: TUNNEL.to_owned(),
             load_assignment: Some(endpoint::inline(
@@ -87,6 +94,7 @@ impl PodResources {
             circuit_breakers: Some(cluster::disabled_circuit_breakers()),
             ..cluster::base(tunnel.clone(), DiscoveryType::Static)
         };
+
         let listener = Listener {
             name: name.clone(),
             address: Some(socket),
@@ -95,6 +103,7 @@ impl PodResources {
             traffic_direction: TrafficDirection::Inbound.into(),
             ..Listener::default()
         };
+
         let [original_destination, _] = capture::clusters();
         let to_pod = Cluster {
             name: name.clone(),
@@ -103,11 +112,9 @@ impl PodResources {
             metadata: None,
             ..original_destination
         };
+
         Self {
-            tunnel: FilterChain {
-                transport_socket: Some(tls::from_only(id)),
-                ..chain(&tunnel, filters.collect())
-            },
+            tunnel: tls_chain(&tunnel, tls::from_only(id), filters.collect()),
             listener: (
                 name,
                 Resource::new(&crate::http::settings::apply(listener, settings)),
@@ -125,6 +132,7 @@ fn read_header() -> ProxyProtocol {
             key: key.to_owned(),
         }),
     });
+
     ProxyProtocol {
         rules: rules.into(),
     }
@@ -135,11 +143,13 @@ fn describe_client() -> Filter {
     let records = RECORDS.map(|(_, key)| {
         filter_state::non_empty_string(key, &format!("%DYNAMIC_METADATA({POD}:{key})%"))
     });
+
     let address = filter_state::value(
         forwarded::ADDRESS,
         "envoy.network.ip",
         "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
     );
+
     filter_state::set(&Config {
         on_new_connection: records.into_iter().chain([address]).collect(),
         ..Config::default()
@@ -148,6 +158,7 @@ fn describe_client() -> Filter {
 
 fn http_proxy(uid: &str, cluster: &str) -> Filter {
     let mut manager = http_manager(cluster, false, forwarded::http_filters(uid).collect());
+
     let headers = [CERTIFICATE, forwarded::SERVER_NAME].map(|name| {
         [
             mutation::remove(name),
@@ -158,16 +169,19 @@ fn http_proxy(uid: &str, cluster: &str) -> Filter {
             ),
         ]
     });
+
     manager
         .early_header_mutation_extensions
         .push(mutation::early(headers.concat()));
     manager.set_forward_client_cert_details(ForwardClientCertDetails::AlwaysForwardOnly);
     manager.access_log.push(audit_log(forwarded::CLIENT));
+
     if let Some(RouteSpecifier::RouteConfig(routes)) = &mut manager.route_specifier {
         routes
             .request_headers_to_remove
             .push(forwarded::SERVER_NAME.to_owned());
         routes.validate_clusters = Some(false);
     }
+
     filter("envoy.filters.network.http_connection_manager", &manager)
 }

@@ -1,7 +1,8 @@
-//! Routes the requests of ambient clients. The node proxy of the selected pod learns the client, and treats the connection as one from
-//! that client.
+//! Routes the requests of ambient clients. The node proxy of the selected pod learns the client,
+//! and treats the connection as one from that client.
 //!
-//! The routes of Istio's waypoints also lead to other pods. So the policies that are attached to the Service precede them.
+//! The routes of Istio's waypoints also lead to other pods. So the policies that are attached to
+//! the Service precede them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,12 +30,14 @@ pub(super) const NAME: &str = "routing";
 
 /// The filter chains, each with the beginning of its SNIs.
 pub(super) fn chains(waypoint: &Waypoint) -> impl Iterator<Item = (String, FilterChain)> {
-    // A listener needs a chain. This SNI selects no virtual host, so that no client avoids the policies.
+    // A listener needs a chain. This SNI selects no virtual host, so that no client avoids the
+    // policies.
     let common = if waypoint.follows_istio {
         "unrouted."
     } else {
         SNI_PREFIX
     };
+
     let ports = waypoint
         .routed
         .keys()
@@ -50,6 +53,7 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
     } else {
         String::new()
     };
+
     // Envoy has a connection pool for each list of protocols, and TLS authenticates the list.
     let protocols = format!(
         "{HTTP_ALPN},{further}{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}"
@@ -58,15 +62,18 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
         on_downstream_tls_handshake: vec![filter_state::value(ALPN, ALPN, &protocols)],
         ..Config::default()
     };
+
     let service = mutation::set(
         capture::DESTINATION_HEADER,
         "%REQUESTED_SERVER_NAME%",
         HeaderAppendAction::OverwriteIfExistsOrAdd,
     );
+
     let scheme = mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent);
     let checks = [peers::http_filter()]
         .into_iter()
         .chain(port.into_iter().flat_map(forwarded::http_filters));
+
     let mut manager = HttpConnectionManager {
         route_specifier: Some(http::rds(NAME)),
         ..http::manager(
@@ -75,27 +82,33 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
             checks.chain(rules::filters()).collect(),
         )
     };
+
     if port.is_some() {
         manager.access_log.push(audit_log(PEER));
     }
+
     let name = port.map_or_else(|| NAME.to_owned(), |port| format!("{NAME}/{port}"));
-    let own = [
+    let own = vec![
         filter_state::client_address(),
         filter_state::set(&client),
         listener::filter("envoy.filters.network.http_connection_manager", &manager),
     ];
-    FilterChain {
-        transport_socket: Some(tls::sidecar()),
-        ..listener::chain(&name, [peers::network_filters(), own].concat())
-    }
+
+    listener::tls_chain(
+        &name,
+        tls::sidecar(),
+        [peers::network_filters(), own].concat(),
+    )
 }
 
-/// A virtual host for each service port of the namespace, so that it exists before a client begins to use the waypoint.
+/// A virtual host for each service port of the namespace, so that it exists before a client begins
+/// to use the waypoint.
 pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> RouteConfiguration {
     let view = ir.for_waypoints();
     let ports = of_namespace(ir, namespace)
         .map(|backend| &backend.id)
         .filter(|id| id.subset.is_none());
+
     let hosts = ports
         .filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(*id))
         .map(|id| {
@@ -103,13 +116,16 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> Rou
                 hash: Some(HashKey::Client),
                 ..Routes::default()
             };
+
             let routes = if waypoint.follows_istio {
                 ir.own_routes(id)
             } else {
                 view.routes().get(id).cloned()
             };
+
             let routes = routes.filter(|routes| !routes.are_for_others(id, view.client));
             let routes = routes.as_deref().unwrap_or(&default);
+
             let host = VirtualHost {
                 name: cluster_name(id),
                 domains: vec![service_name(id)],
@@ -123,8 +139,10 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> Rou
                 metadata: Some(telemetry::service_metadata(&id.host())),
                 ..VirtualHost::default()
             };
-            route::with_defaults(host, ir.semantics())
+
+            route::with_defaults(host, ir.route_behavior())
         });
+
     RouteConfiguration {
         name: NAME.to_owned(),
         vhds: None,
@@ -133,13 +151,15 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> Rou
     }
 }
 
-/// The backends of these routes by the names of their clusters, with only the endpoints that the waypoint may use.
+/// The backends of these routes by the names of their clusters, with only the endpoints that the
+/// waypoint may use.
 pub(super) fn backends(
     ir: &Ir,
     namespace: &Namespace,
     waypoint: &Waypoint,
 ) -> impl Iterator<Item = (String, Backend)> {
     let view = ir.for_waypoints();
+
     let mut foreign = BTreeSet::new();
     for routes in waypoint.routed.keys().filter_map(|id| ir.own_routes(id)) {
         let destinations = routes.backends_of(view.client).into_iter().flatten();
@@ -149,11 +169,13 @@ pub(super) fn backends(
                 .cloned(),
         );
     }
+
     foreign.retain(|to| to.port.service.namespace != *namespace);
     let foreign = foreign
         .into_iter()
         .filter_map(move |id| view.backend(&id))
         .map(Arc::as_ref);
+
     let all = of_namespace(ir, namespace).chain(foreign);
     all.map(move |backend| {
         (

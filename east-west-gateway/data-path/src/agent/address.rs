@@ -7,8 +7,9 @@ use federation_kit::grpc::{AddressError, LocalAddr};
 use rustls_pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 
-/// `unix:/path` or a loopback address, protected by file permissions or the host; or `https://host:port`, where the agent
-/// presents a certificate and the gateway a service-account token.
+/// `unix:/path` or a loopback address, protected by file permissions or the host; or
+/// `https://host:port`, where the agent presents a certificate and the gateway a service-account
+/// token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum AgentAddress {
@@ -23,7 +24,6 @@ pub enum AgentAddress {
 pub struct HttpsAddress {
     /// DNS name or IP address. It is resolved for each connection and sent as SNI.
     pub host: ServerName<'static>,
-    /// The port.
     pub port: u16,
 }
 
@@ -65,6 +65,7 @@ impl FromStr for AgentAddress {
         let Some(rest) = text.strip_prefix("https://") else {
             return Ok(Self::Local(text.parse()?));
         };
+
         https(rest.strip_suffix('/').unwrap_or(rest))
             .map(Self::Https)
             .ok_or_else(|| InvalidAgentAddress::Https(text.to_owned()))
@@ -80,6 +81,7 @@ fn https(authority: &str) -> Option<HttpsAddress> {
         None if host.contains(':') => return None,
         None => host,
     };
+
     let port = port.parse().ok().filter(|port| *port != 0)?;
     Some(HttpsAddress {
         host: ServerName::try_from(host.to_owned()).ok()?,
@@ -125,6 +127,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<AgentAddress>().unwrap().to_string(), text);
         }
+
         for wrong in [
             "https://agent",
             "https://agent:0",
@@ -141,6 +144,7 @@ mod tests {
                 "{wrong}: {error}"
             );
         }
+
         assert!(matches!(
             "http://agent:1".parse::<AgentAddress>(),
             Err(InvalidAgentAddress::Http(_))

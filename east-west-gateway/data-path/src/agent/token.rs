@@ -13,7 +13,8 @@ use zeroize::Zeroizing;
 /// Maximum size of a token file, in bytes. Kubernetes tokens have about 1 KiB.
 const MAX_TOKEN_BYTES: u64 = 16 * 1024;
 
-/// Adds the token from a file to each call. The file is read each time, because the kubelet replaces it.
+/// Adds the token from a file to each call. The file is read each time, because the kubelet
+/// replaces it.
 #[derive(Debug, Clone)]
 pub struct TokenInterceptor(Option<Arc<PathBuf>>);
 
@@ -51,11 +52,13 @@ fn read(path: &Path) -> Result<MetadataValue<Ascii>, String> {
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(format!("token: {file} contains no valid token"));
     }
+
     let header = Zeroizing::new(format!("Bearer {text}"));
     let mut value: MetadataValue<Ascii> = header
         .as_str()
         .try_into()
         .map_err(|_| format!("token: {file} contains no valid token"))?;
+
     // Hides the value in debug output of the request.
     value.set_sensitive(true);
     Ok(value)
@@ -72,6 +75,7 @@ mod tests {
         let mut bearer = TokenInterceptor::file(path.clone());
         let missing = bearer.call(Request::new(())).unwrap_err();
         assert!(missing.message().contains("token"), "{missing}");
+
         for token in ["first", "second"] {
             std::fs::write(&path, format!("{token}\n")).unwrap();
             let request = bearer.call(Request::new(())).unwrap();
@@ -82,6 +86,7 @@ mod tests {
                 "the token is in the debug output"
             );
         }
+
         for bad in ["", " \n", "two secret parts", "sécret"] {
             std::fs::write(&path, bad).unwrap();
             let refused = bearer.call(Request::new(())).unwrap_err();
@@ -91,6 +96,7 @@ mod tests {
             );
             assert!(!refused.message().contains("secret"), "{refused}");
         }
+
         let plain = TokenInterceptor::none().call(Request::new(())).unwrap();
         assert!(plain.metadata().is_empty());
     }

@@ -1,5 +1,5 @@
-//! Repeats a slow handshake in parallel, to the same address. A lost SYN then costs no second, and a load balancer can select another
-//! gateway than a hung one.
+//! Repeats a slow handshake in parallel, to the same address. A lost SYN then costs no second, and
+//! a load balancer can select another gateway than a hung one.
 
 use std::future::ready;
 use std::time::Duration;
@@ -30,7 +30,8 @@ impl Hedger {
         Self(Semaphore::new(0))
     }
 
-    /// Starts another attempt after each `delay`. Returns the first success, or the error of the first attempt.
+    /// Starts another attempt after each `delay`. Returns the first success, or the error of the
+    /// first attempt.
     pub async fn run<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         delay: Duration,
@@ -42,6 +43,7 @@ impl Hedger {
             let _permit = self.0.try_acquire().ok()?;
             Box::pin(dial()).await.ok()
         };
+
         let hedges = async {
             sleep(delay).await;
             (0..MAX_HEDGES)
@@ -51,6 +53,7 @@ impl Hedger {
                 .next()
                 .await
         };
+
         tokio::select! {
             biased;
             result = Box::pin(dial()) => result,
@@ -76,6 +79,7 @@ mod tests {
                     .await;
             attempt
         };
+
         (
             hedger.run(Duration::from_secs(2), dial).await,
             started.get(),

@@ -6,12 +6,11 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn failed_handshake_is_repeated_only_if_its_hello_can_have_been_late() {
-    let (domain, key) = ("east.lab".parse().unwrap(), PrivateKey::generate().unwrap());
+    let domain = "east.lab".parse().unwrap();
+    let key = PrivateKey::generate().unwrap();
     let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
-    let (ca, request) = (
-        DomainCa::create(&domain, lifetime).unwrap(),
-        csr::verify_csr(&key.csr().unwrap().0).unwrap(),
-    );
+    let ca = DomainCa::create(&domain, lifetime).unwrap();
+    let request = csr::verify_csr(&key.csr().unwrap().0).unwrap();
     let credentials = Credentials {
         identity: &SharedIdentity::empty(),
         bundles: &SharedBundles::default(),
@@ -22,7 +21,8 @@ async fn failed_handshake_is_repeated_only_if_its_hello_can_have_been_late() {
     credentials
         .identity
         .set(Identity::new(chain, &key).unwrap());
-    let (address, expect) = (([127, 0, 0, 1], 1).into(), &ExpectedPeer::OneOf([].into()));
+    let address = ([127, 0, 0, 1], 1).into();
+    let expect = &ExpectedPeer::OneOf([].into());
     let target = MtlsTarget {
         address,
         sni: "web",
@@ -40,6 +40,7 @@ async fn failed_handshake_is_repeated_only_if_its_hello_can_have_been_late() {
                 tokio::io::sink(),
             ))
         };
+
         let result =
             handshake_with_workload(connect, target, credentials, Duration::MAX, false, &[]).await;
         assert!(matches!(result, Err(DialError::Handshake(_))));

@@ -21,7 +21,6 @@ pub struct TcpCounters {
     pub received_bytes: Counter,
     /// Segments with data, including retransmissions.
     pub sent_segments: Counter,
-    /// Retransmitted segments.
     pub retransmitted_segments: Counter,
 }
 
@@ -77,13 +76,16 @@ impl Meter {
         let Ok(now) = getsockopt(stream, TcpInfoOption) else {
             return;
         };
-        let (before, counters) = (std::mem::replace(&mut self.counted, now), &self.counters);
+
+        let before = std::mem::replace(&mut self.counted, now);
+        let counters = &self.counters;
         counters
             .sent_bytes
             .inc_by(now.bytes_acked.saturating_sub(before.bytes_acked));
         counters
             .received_bytes
             .inc_by(now.bytes_received.saturating_sub(before.bytes_received));
+
         counters
             .sent_segments
             .inc_by(now.data_segs_out.wrapping_sub(before.data_segs_out).into());
@@ -109,6 +111,7 @@ mod tests {
             offset_of!(TcpInfo, bytes_acked),
             offset_of!(libc::tcp_info, tcpi_bytes_acked)
         );
+
         assert_eq!(
             offset_of!(TcpInfo, bytes_received),
             offset_of!(libc::tcp_info, tcpi_bytes_received)

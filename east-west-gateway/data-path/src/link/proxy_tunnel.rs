@@ -1,7 +1,8 @@
-//! TLS in the tunnel of an HTTP proxy. Squid closes both directions at the first FIN, so neither end sends one before both have finished.
+//! TLS in the tunnel of an HTTP proxy. Squid closes both directions at the first FIN, so neither
+//! end sends one before both have finished.
 //!
-//! A gateway that forwards the TLS sends [`END_MARK`] instead. One that terminates it sends only `close_notify`, because its peer can be
-//! of an earlier release.
+//! A gateway that forwards the TLS sends [`END_MARK`] instead. One that terminates it sends only
+//! `close_notify`, because its peer can be of an earlier release.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -49,6 +50,7 @@ impl ProxyTunnel {
                 .advance(buf.filled().get(before..).unwrap_or_default());
             buf.set_filled(before + records);
         }
+
         Poll::Ready(Ok(()))
     }
 
@@ -64,7 +66,8 @@ impl ProxyTunnel {
         Poll::Ready(Ok(written))
     }
 
-    /// Ends the forwarded TLS. After a truncated record, the peer would take the mark for data, so it gets a FIN.
+    /// Ends the forwarded TLS. After a truncated record, the peer would take the mark for data, so
+    /// it gets a FIN.
     pub fn poll_shutdown(
         &mut self,
         stream: &mut TcpStream,
@@ -82,11 +85,13 @@ impl ProxyTunnel {
         self.sent = RecordPosition::End;
     }
 
-    /// Keeps a finished connection open until the mark arrives. It would otherwise cause a reset, which discards unsent data.
+    /// Keeps a finished connection open until the mark arrives. It would otherwise cause a reset,
+    /// which discards unsent data.
     pub(super) fn linger(self, stream: &TcpStream) {
         if (self.sent, self.received) != (RecordPosition::End, RecordPosition::Boundary) {
             return;
         }
+
         if let (Ok(runtime), Ok(socket)) =
             (Handle::try_current(), stream.as_fd().try_clone_to_owned())
         {
@@ -113,6 +118,7 @@ mod tests {
             .unwrap();
         let stream = listener.accept().await.unwrap().0;
         stream.writable().await.unwrap();
+
         let sent: usize = std::iter::from_fn(|| stream.try_write(&[1; 4096]).ok()).sum();
         let mut socket = LinkSocket::new(stream, Some(ProxyTunnel::default()));
         socket.shutdown().await.unwrap();

@@ -1,4 +1,5 @@
-//! A TCP connection that reports its progress. It is below TLS, because one record can take seconds on a slow link.
+//! A TCP connection that reports its progress. It is below TLS, because one record can take seconds
+//! on a slow link.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -13,7 +14,8 @@ use tokio::time::Instant;
 use super::counters::Meter;
 use super::{LastEvent, PeerPath, ProxyTunnel, TcpCounters};
 
-/// Maximum number of unsent bytes of a session in the kernel. Above that queue, its connections and PINGs take turns.
+/// Maximum number of unsent bytes of a session in the kernel. Above that queue, its connections and
+/// PINGs take turns.
 const UNSENT_BYTES: u32 = 64 * 1024;
 
 /// The last traffic of a connection.
@@ -59,7 +61,8 @@ impl LinkSocket {
         self.meter = Some(Box::new(Meter::new(counters)));
     }
 
-    /// Closes like a connection without an HTTP proxy. A rejected client must not hold a socket after the drop, outside of all limits.
+    /// Closes like a connection without an HTTP proxy. A rejected client must not hold a socket
+    /// after the drop, outside of all limits.
     pub fn forget_tunnel(&mut self) {
         self.tunnel = None;
     }
@@ -94,11 +97,14 @@ impl LinkSocket {
 
     fn record_write(&mut self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         let was_blocked = std::mem::replace(&mut self.is_blocked, result.is_pending());
-        let (written, now) = (ready!(result)?, Instant::now());
+        let written = ready!(result)?;
+        let now = Instant::now();
+
         // Only acknowledgments make room in a full socket.
         if was_blocked {
             self.record_contact(now);
         }
+
         self.activity
             .iter()
             .for_each(|activity| activity.sent.record(now));
@@ -130,11 +136,13 @@ impl AsyncRead for LinkSocket {
             Some(tunnel) => tunnel.poll_read(stream, cx, buf),
             None => Pin::new(stream).poll_read(cx, buf),
         })?;
+
         if buf.filled().len() > before {
             let now = Instant::now();
             self.record_contact(now);
             self.count(now);
         }
+
         Poll::Ready(Ok(()))
     }
 }

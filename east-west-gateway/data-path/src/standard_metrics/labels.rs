@@ -78,6 +78,7 @@ impl SeriesKey {
             RefusalReason::PolicyDenied => "DENY",
             _ => "UF",
         };
+
         Self {
             failure: Some(flag),
             ..self
@@ -92,6 +93,7 @@ impl SeriesKey {
     ) -> Vec<(String, String)> {
         let (workload, cluster) =
             WorkloadInfo::identify(self.description.as_deref(), self.peer.as_ref(), clusters);
+
         let is_local = self.peer.is_none() && self.failure.is_none() && self.service.is_some();
         let peer = (
             workload,
@@ -102,21 +104,25 @@ impl SeriesKey {
             },
             self.peer.as_ref(),
         );
+
         let (workload, id) = self
             .pod
             .as_ref()
             .map(|(workload, id)| (workload.as_ref().clone(), id))
             .unzip();
+
         let local = (workload.unwrap_or_default(), Some(local.clone()), id);
         let (reporter, security, source, mut destination) = match self.reporter {
             Reporter::Source => ("source", "", local, peer),
             Reporter::Destination if self.peer.is_none() => ("destination", "none", peer, local),
             Reporter::Destination => ("destination", "mutual_tls", peer, local),
         };
+
         let service = self.service.as_ref();
         if let Some(service) = service {
             destination.0.namespace = service.namespace.to_string();
         }
+
         let mut labels = Vec::new();
         let mut add = |side: &str, name: &str, value: &str| {
             labels.push((
@@ -124,7 +130,9 @@ impl SeriesKey {
                 if value.is_empty() { "unknown" } else { value }.to_owned(),
             ));
         };
+
         add("", "reporter", reporter);
+
         for (side, (workload, cluster, principal)) in
             [("source_", source), ("destination_", destination)]
         {
@@ -134,33 +142,39 @@ impl SeriesKey {
             add(side, "version", &workload.version);
             add(side, "canonical_service", &workload.canonical_service);
             add(side, "canonical_revision", &workload.canonical_revision);
+
             add(
                 side,
                 "cluster",
                 cluster.as_ref().map_or("", |cluster| cluster.as_str()),
             );
+
             add(
                 side,
                 "principal",
                 &principal.map(ToString::to_string).unwrap_or_default(),
             );
         }
+
         let imported = service.map(ServiceId::host).unwrap_or_default();
         add(
             "destination_",
             "service",
             self.host.as_deref().unwrap_or(&imported),
         );
+
         add(
             "destination_",
             "service_name",
             service.map_or("", |service| service.name.as_str()),
         );
+
         add(
             "destination_",
             "service_namespace",
             service.map_or("", |service| service.namespace.as_str()),
         );
+
         add("", "request_protocol", "tcp");
         add("", "response_flags", self.failure.unwrap_or("-"));
         add("", "connection_security_policy", security);

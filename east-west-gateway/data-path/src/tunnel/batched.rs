@@ -1,4 +1,5 @@
-//! The transport of a session. It sends the frames of all connections that are ready with one system call.
+//! The transport of a session. It sends the frames of all connections that are ready with one
+//! system call.
 
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
@@ -17,7 +18,8 @@ const BATCH: usize = 16 * 1024;
 /// How long a shutdown waits for that of the peer.
 const LINGER: Duration = Duration::from_secs(60);
 
-/// Delays a flush until the other ready tasks have run, and then wakes the caller. It must flush again, as h2 does in each poll.
+/// Delays a flush until the other ready tasks have run, and then wakes the caller. It must flush
+/// again, as h2 does in each poll.
 #[derive(Debug)]
 pub struct BatchedIo<S> {
     inner: BufWriter<S>,
@@ -107,14 +109,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
             ready!(Pin::new(&mut self.inner).poll_flush(cx))?;
             self.flush = None;
         }
+
         Poll::Ready(Ok(()))
     }
 
-    /// Reads until the peer has closed. A closed socket would answer its window updates with a reset, and lose the unsent data.
+    /// Reads until the peer has closed. A closed socket would answer its window updates with a
+    /// reset, and lose the unsent data.
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.linger.is_none() {
             ready!(Pin::new(&mut self.inner).poll_shutdown(cx))?;
         }
+
         let mut discarded = [0; 1_024];
         while self
             .linger
@@ -128,6 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
                 break;
             }
         }
+
         Poll::Ready(Ok(()))
     }
 }

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use h2::{FlowControl, StreamId};
 use tokio::sync::OwnedSemaphorePermit;
 
-/// After this many bytes, a connection has shaped the congestion state of its session, and the next one would miss its slow start.
+/// After this many bytes, a connection has shaped the congestion state of its session, and the next
+/// one would miss its slow start.
 const SPENT_BYTES: u64 = 1024 * 1024;
 
 /// The load of one session.
@@ -46,7 +47,8 @@ impl SessionLoad {
         self.connections.load(Ordering::Acquire)
     }
 
-    /// Keeps the session for its only connection. After a large transfer it stays reserved, and should end.
+    /// Keeps the session for its only connection. After a large transfer it stays reserved, and
+    /// should end.
     pub fn reserve(&self) {
         self.is_reserved.store(true, Ordering::Relaxed);
     }

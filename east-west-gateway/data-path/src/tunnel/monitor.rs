@@ -1,4 +1,5 @@
-//! Watches one side of a session between gateways: sends its PINGs, judges its liveness and adjusts its window.
+//! Watches one side of a session between gateways: sends its PINGs, judges its liveness and adjusts
+//! its window.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -44,8 +45,12 @@ impl Monitor {
     ) -> Self {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (timing, window) = (path.timing(), ReceiveWindow::new(Arc::clone(&load), budget));
-        let (_pinger, pinged_at) = (path.add_pinger(), Instant::now());
+
+        let timing = path.timing();
+        let window = ReceiveWindow::new(Arc::clone(&load), budget);
+        let _pinger = path.add_pinger();
+        let pinged_at = Instant::now();
+
         let mut monitor = Self {
             pings,
             _pinger,
@@ -58,6 +63,7 @@ impl Monitor {
             window,
             ticks,
         };
+
         monitor.ping();
         monitor
     }
@@ -72,14 +78,17 @@ impl Monitor {
             && let Poll::Ready(Ok(_pong)) = self.pings.poll_pong(cx)
         {
             self.path.record_round_trip(self.pinged_at.elapsed());
-            (self.pending, self.timing) = (None, self.path.timing());
+            self.pending = None;
+            self.timing = self.path.timing();
         }
+
         // The session sends its new settings in its next poll.
         self.window.adjust(self.timing, |size| {
             set_window(size)
                 .inspect(|()| cx.waker().wake_by_ref())
                 .is_ok()
         });
+
         ready!(self.ticks.poll_tick(cx));
         self.timing = self.path.timing();
         self.window.release();
@@ -92,21 +101,26 @@ impl Monitor {
             received: self.activity.received.elapsed(now),
             sent: self.activity.sent.elapsed(now),
             pinged: now - self.pinged_at,
-            // The margin keeps the last data of this session from counting as that of another connection.
+            // The margin keeps the last data of this session from counting as that of another
+            // connection.
             contact: self.path.silence() + Duration::from_millis(1),
         };
+
         if let Some(pending) = &mut self.pending {
             return pending.judge(elapsed, self.timing);
         }
+
         if elapsed.needs_ping(self.load.is_awaited.load(Ordering::Relaxed)) {
             self.ping();
         }
+
         Liveness::Responsive
     }
 
     fn ping(&mut self) {
         let _ended = self.pings.send_ping(Ping::opaque());
-        (self.pinged_at, self.pending) = (Instant::now(), Some(PendingPing::default()));
+        self.pinged_at = Instant::now();
+        self.pending = Some(PendingPing::default());
         self.load.is_awaited.store(false, Ordering::Relaxed);
     }
 }

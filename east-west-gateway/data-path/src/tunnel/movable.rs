@@ -1,7 +1,8 @@
 //! A connection that can move to another session once, without a pause.
 //!
-//! When a side has the new stream, it ends the old one with trailers, and sends on the new one. It reads the old one up to the trailers of
-//! its peer. A direction that was already closed has no trailers, and is closed on both streams.
+//! When a side has the new stream, it ends the old one with trailers, and sends on the new one. It
+//! reads the old one up to the trailers of its peer. A direction that was already closed has no
+//! trailers, and is closed on both streams.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -13,12 +14,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::TunnelStream;
 
-/// Maximum number of bytes that wait in a shared session. They must arrive before any data of the new stream is read.
+/// Maximum number of bytes that wait in a shared session. They must arrive before any data of the
+/// new stream is read.
 const SHARED_QUEUE: usize = 16 * 1024;
 
 /// Provides the stream in another session.
 pub trait Mover: Send {
-    /// `None` if the connection stays. `bytes` were transferred since the last poll. Not polled again after it was ready.
+    /// `None` if the connection stays. `bytes` were transferred since the last poll. Not polled
+    /// again after it was ready.
     fn poll_move(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<Option<TunnelStream>>;
 }
 
@@ -75,13 +78,17 @@ impl Moving {
         else {
             return;
         };
-        (self.mover, self.sent) = (None, None);
+
+        self.mover = None;
+        self.sent = None;
+
         if let Some(next) = next {
             let mut previous = std::mem::replace(stream, next);
             previous.continue_in(stream);
             self.previous = (!self.has_peer_moved && !self.has_peer_closed).then_some(previous);
             self.has_moved = true;
         }
+
         // The other direction may wait for the old stream.
         cx.waker().wake_by_ref();
     }
@@ -97,20 +104,24 @@ impl AsyncRead for MovableStream {
         let Some(moving) = moving else {
             return Pin::new(stream).poll_read(cx, buf);
         };
+
         moving.advance(cx, stream);
+
         if !moving.has_peer_moved && !moving.has_peer_closed {
-            let (old, room) = (
-                moving.previous.as_mut().unwrap_or(&mut *stream),
-                buf.remaining(),
-            );
+            let old = moving.previous.as_mut().unwrap_or(&mut *stream);
+            let room = buf.remaining();
             ready!(Pin::new(&mut *old).poll_read(cx, buf))?;
+
             if buf.remaining() < room || room == 0 {
                 moving.unreported_bytes += room - buf.remaining();
                 return Poll::Ready(Ok(()));
             }
+
             moving.has_peer_moved = ready!(old.poll_is_continued(cx))?;
-            (moving.has_peer_closed, moving.previous) = (!moving.has_peer_moved, None);
+            moving.has_peer_closed = !moving.has_peer_moved;
+            moving.previous = None;
         }
+
         if moving.has_peer_closed {
             Poll::Ready(Ok(()))
         } else if moving.has_moved {
@@ -136,22 +147,26 @@ impl AsyncWrite for MovableStream {
         let Some(moving) = moving else {
             return Pin::new(stream).poll_write(cx, data);
         };
+
         moving.advance(cx, stream);
         if let Some(sent) = &mut moving.sent {
             ready!(sent.as_mut().poll(cx));
             moving.sent = None;
         }
+
         let is_limited = moving.mover.is_some() && stream.is_shared();
         let data = if is_limited {
             data.get(..SHARED_QUEUE).unwrap_or(data)
         } else {
             data
         };
+
         let written = ready!(Pin::new(&mut *stream).poll_write(cx, data))?;
         moving.unreported_bytes += written;
         if is_limited {
             moving.sent = Some(Box::pin(stream.sent()));
         }
+
         Poll::Ready(Ok(written))
     }
 

@@ -16,11 +16,12 @@ use super::Lease;
 /// The trailer of a stream whose connection continues in another session.
 const MOVED: HeaderName = HeaderName::from_static("isthmus-moved");
 
-/// Unused bytes before a [`Chunk`]. Without them, rustls copies it to an address just 14 bytes further into a page, which is several times
-/// slower on AMD Zen 3.
+/// Unused bytes before a [`Chunk`]. Without them, rustls copies it to an address just 14 bytes
+/// further into a page, which is several times slower on AMD Zen 3.
 const PADDING: usize = 128;
 
-/// One connection. Dropping it before both sides have closed resets it, after the data that it has accepted.
+/// One connection. Dropping it before both sides have closed resets it, after the data that it has
+/// accepted.
 #[derive(Debug)]
 pub struct TunnelStream {
     to: SendStream<Bytes>,
@@ -87,7 +88,8 @@ impl TunnelStream {
         async move { unsent.closed().await }
     }
 
-    /// Ends the sending side in favor of `next`. If a stream has been reset, the next read or write fails.
+    /// Ends the sending side in favor of `next`. If a stream has been reset, the next read or write
+    /// fails.
     pub(super) fn continue_in(&mut self, next: &mut Self) {
         next.is_continuation = true;
         let _reset = if self.is_shut_down {
@@ -110,7 +112,9 @@ impl TunnelStream {
         if std::mem::replace(&mut self.is_shut_down, true) {
             return Ok(());
         }
-        // The peer can have closed on the old stream, and not yet on this one. The drop then resets it, which must not discard its end.
+
+        // The peer can have closed on the old stream, and not yet on this one. The drop then resets
+        // it, which must not discard its end.
         let end = if self.is_continuation {
             self.chunk(&[])
         } else {
@@ -138,12 +142,14 @@ impl TunnelStream {
 }
 
 impl Drop for TunnelStream {
-    /// With the last handle, h2 would discard the queued data. That is often the error message of a server.
+    /// With the last handle, h2 would discard the queued data. That is often the error message of a
+    /// server.
     fn drop(&mut self) {
         if !self.unsent.is_closed()
             && let Ok(runtime) = Handle::try_current()
         {
-            let (sent, handle) = (self.sent(), self.from.flow_control().clone());
+            let sent = self.sent();
+            let handle = self.from.flow_control().clone();
             runtime.spawn(async move {
                 sent.await;
                 drop(handle);
@@ -158,7 +164,9 @@ impl AsyncRead for TunnelStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (this, mut read) = (&mut *self, 0);
+        let this = &mut *self;
+        let mut read = 0;
+
         // Takes all frames that have arrived, so that one system call forwards them.
         while buf.remaining() > 0 {
             if this.unread.is_empty() {
@@ -169,13 +177,16 @@ impl AsyncRead for TunnelStream {
                     end => return end.map(|end| end.transpose().map(drop).map_err(failed)),
                 }
             }
+
             let data = this.unread.split_to(this.unread.len().min(buf.remaining()));
             buf.put_slice(&data);
             read += data.len();
         }
+
         this.lease
             .iter_mut()
             .for_each(|lease| lease.record_read(read));
+
         // The sender may send as much again.
         this.from
             .flow_control()
@@ -192,6 +203,7 @@ impl AsyncWrite for TunnelStream {
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.to.reserve_capacity(data.len());
+
         // `poll_capacity` waits for a change, even if there is capacity.
         while self.to.capacity() == 0 && !data.is_empty() {
             match ready!(self.to.poll_capacity(cx)) {
@@ -199,6 +211,7 @@ impl AsyncWrite for TunnelStream {
                 None => return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
             }
         }
+
         let (accepted, _) = data.split_at(data.len().min(self.to.capacity()));
         let chunk = self.chunk(accepted);
         self.to.send_data(chunk, false).map_err(failed)?;

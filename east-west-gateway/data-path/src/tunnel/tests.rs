@@ -23,6 +23,7 @@ fn serve(client: tokio::io::DuplexStream) -> mpsc::UnboundedReceiver<TunnelStrea
             .handshake(BatchedIo::new(client))
             .await
             .unwrap();
+
         while let Some(Ok((request, mut respond))) = session.accept().await {
             let to_client = respond.send_response(Response::new(()), false).unwrap();
             streams
@@ -30,6 +31,7 @@ fn serve(client: tokio::io::DuplexStream) -> mpsc::UnboundedReceiver<TunnelStrea
                 .unwrap();
         }
     });
+
     accepted
 }
 
@@ -41,6 +43,7 @@ impl Session {
             .await
             .unwrap();
         tokio::spawn(session);
+
         Self {
             requests,
             accepted: serve(far),
@@ -62,6 +65,7 @@ async fn data_arrives_before_the_reset() {
     let (mut client, mut server) = Session::start().await.connect().await;
     server.write_all(b"too many clients").await.unwrap();
     drop(server);
+
     let mut received = Vec::new();
     assert_eq!(
         client.read_to_end(&mut received).await.unwrap_err().kind(),
@@ -78,6 +82,7 @@ async fn resets_do_not_end_the_session() {
         server.write_all(b"late").await.unwrap();
         drop(client);
     }
+
     let (mut client, mut server) = session.connect().await;
     server.write_u8(7).await.unwrap();
     assert_eq!(client.read_u8().await.unwrap(), 7);
@@ -87,11 +92,13 @@ async fn resets_do_not_end_the_session() {
 async fn session_ends_after_the_data_of_its_last_connection() {
     let (mut client, mut server) = Session::start().await.connect().await;
     server.shutdown().await.unwrap();
+
     tokio::spawn(async move {
         assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
         client.write_all(&vec![7; 2_000_000]).await.unwrap();
         client.shutdown().await.unwrap();
     });
+
     assert_eq!(
         server.read_to_end(&mut Vec::new()).await.unwrap(),
         2_000_000

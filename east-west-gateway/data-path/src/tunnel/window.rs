@@ -1,6 +1,7 @@
 //! Adjusts the receive window of a session within a memory budget.
 //!
-//! h2 has one window size for all streams of a session, so only a session with one connection gets a large one.
+//! h2 has one window size for all streams of a session, so only a session with one connection gets
+//! a large one.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +19,8 @@ const BUDGET_BYTES: u32 = 128 * 1024 * 1024;
 /// For how long data of the previous window can still arrive.
 const IN_FLIGHT: Duration = Duration::from_secs(3);
 
-/// The memory for all windows above [`MIN_WINDOW`], with one permit for each multiple of it. Clones share it.
+/// The memory for all windows above [`MIN_WINDOW`], with one permit for each multiple of it. Clones
+/// share it.
 #[derive(Debug, Clone)]
 pub struct WindowBudget(Arc<Semaphore>);
 
@@ -50,7 +52,8 @@ pub(super) struct ReceiveWindow {
 
 impl ReceiveWindow {
     pub(super) fn new(load: Arc<SessionLoad>, budget: WindowBudget) -> Self {
-        let (estimator, sampled_at) = (WindowEstimator::default(), Instant::now());
+        let estimator = WindowEstimator::default();
+        let sampled_at = Instant::now();
         Self {
             load,
             budget,
@@ -62,7 +65,8 @@ impl ReceiveWindow {
         }
     }
 
-    /// Passes a changed size to `announce`. That fails while the peer has not acknowledged the previous one.
+    /// Passes a changed size to `announce`. That fails while the peer has not acknowledged the
+    /// previous one.
     pub(super) fn adjust(&mut self, timing: Timing, announce: impl FnOnce(u32) -> bool) {
         if !timing.is_long() || self.load.connections() != 1 {
             self.wanted = MIN_WINDOW;
@@ -74,6 +78,7 @@ impl ReceiveWindow {
                 .next(self.size, bytes, elapsed, timing.round_trip);
             self.wanted = self.acquire(needed);
         }
+
         if self.wanted != self.size && announce(self.wanted) {
             if self.wanted < self.size {
                 self.shrunk_at = Some(Instant::now());
@@ -82,7 +87,8 @@ impl ReceiveWindow {
         }
     }
 
-    /// Returns the part of `needed` that the budget allows. A window takes at most a quarter of what remains, so later ones get some too.
+    /// Returns the part of `needed` that the budget allows. A window takes at most a quarter of
+    /// what remains, so later ones get some too.
     fn acquire(&self, needed: u32) -> u32 {
         let memory = &mut self.load.receivers().memory;
         while memory.len() < permits(needed).min(self.budget.0.available_permits() / 4)
@@ -95,17 +101,22 @@ impl ReceiveWindow {
 
     /// Returns the memory of an earlier window when its data has been read. Call it periodically.
     pub(super) fn release(&self) {
-        let (mut receivers, mut unread) = (self.load.receivers(), 0);
+        let mut receivers = self.load.receivers();
+
+        let mut unread = 0;
         if let Some(shrunk_at) = self.shrunk_at {
             for stream in receivers.streams.values_mut() {
-                // h2 does not notice by itself that a smaller window needs an update, and the sender would wait forever.
+                // h2 does not notice by itself that a smaller window needs an update, and the
+                // sender would wait forever.
                 let _closed = stream.release_capacity(0);
                 unread += stream.used_capacity().saturating_sub(1) / MIN_WINDOW as usize;
             }
+
             if shrunk_at.elapsed() < IN_FLIGHT {
                 return;
             }
         }
+
         receivers
             .memory
             .truncate(permits(self.size.max(self.wanted)).max(unread));

@@ -38,6 +38,7 @@ fn describe(status: &tonic::Status) -> String {
     while let Some(cause) = root_cause.and_then(Error::source) {
         root_cause = Some(cause);
     }
+
     let message = status.message();
     match root_cause
         .map(ToString::to_string)

@@ -16,6 +16,7 @@ impl ConfigSource {
         let next = |base: Option<ValidConfig>, message| {
             validate(message, base.as_ref().map(|base| &*base.applied)).map(Some)
         };
+
         let restored = match self.store.load_configuration() {
             Ok(messages) => messages
                 .into_iter()
@@ -23,6 +24,7 @@ impl ConfigSource {
                 .map_err(|error| chain(&error).to_string()),
             Err(error) => Err(chain(&error).to_string()),
         };
+
         match restored {
             Ok(Some(valid)) => self.apply(valid),
             Ok(None) => {}
@@ -30,13 +32,19 @@ impl ConfigSource {
         }
     }
 
-    /// Fails for a patch of a rejected configuration, because only a new stream begins with a whole one.
+    /// Fails for a patch of a rejected configuration, because only a new stream begins with a whole
+    /// one.
     pub(super) async fn handle_message(
         &mut self,
         message: wire::GatewayConfig,
     ) -> Result<(), SessionError> {
         let version = message.version.clone();
-        let patch = (!message.base_version.is_empty()).then(|| message.clone());
+        let patch = if message.base_version.is_empty() {
+            None
+        } else {
+            Some(message.clone())
+        };
+
         match validate(message, self.proxy.current().as_deref()) {
             Ok(mut valid) => {
                 if let Err(error) = self
@@ -49,6 +57,7 @@ impl ConfigSource {
                     ));
                     tracing::error!(error = %chain(&error), "cannot write the configuration to disk");
                 }
+
                 self.apply(valid);
             }
             Err(InvalidConfig::Base) => return Err(SessionError::UnknownBase),
@@ -60,6 +69,7 @@ impl ConfigSource {
                     error = problem,
                     "configuration rejected, keeping the last one"
                 );
+
                 self.last_result = Some(ApplyResult {
                     version,
                     applied: false,
@@ -67,6 +77,7 @@ impl ConfigSource {
                 });
             }
         }
+
         Ok(())
     }
 
@@ -91,23 +102,28 @@ impl ConfigSource {
             bundles,
             problems,
         } = valid;
+
         for problem in &problems {
             tracing::warn!(problem, "ignoring invalid part of the configuration");
         }
+
         self.last_result = Some(ApplyResult {
             version: applied.version.clone(),
             applied: true,
             problems,
         });
+
         let has_same_drains = applied
             .config
             .drains
             .keys()
             .eq(self.drained_connections.keys());
+
         self.proxy.apply(applied, bundles);
         if !has_same_drains {
             self.count_drained_connections();
         }
+
         self.proxy.metrics.record_configuration(true);
         self.gates.configuration = None;
     }

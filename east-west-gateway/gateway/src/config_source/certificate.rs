@@ -12,7 +12,8 @@ use federation_trust::infra::gateway_id;
 use super::{AgentClient, ConfigSource};
 
 impl ConfigSource {
-    /// The current certificate, unless it must be replaced immediately because its CA no longer signs.
+    /// The current certificate, unless it must be replaced immediately because its CA no longer
+    /// signs.
     fn own_identity(&self) -> Option<Arc<Identity>> {
         self.proxy
             .identity
@@ -20,7 +21,8 @@ impl ConfigSource {
             .filter(|identity| renewal::is_current(identity, &self.proxy.bundles.load()))
     }
 
-    /// Id of the CA that signed the current certificate, for the report to the agent; empty if no known CA did.
+    /// Id of the CA that signed the current certificate, for the report to the agent; empty if no
+    /// known CA did.
     pub(super) fn signer(&self) -> Vec<u8> {
         let identity = self.proxy.identity.get();
         let by = identity
@@ -28,8 +30,8 @@ impl ConfigSource {
         by.map(|id| id.0.to_vec()).unwrap_or_default()
     }
 
-    /// Waits until the certificate is due for renewal. Waits forever before the first configuration, which names the
-    /// trust domain.
+    /// Waits until the certificate is due for renewal. Waits forever before the first
+    /// configuration, which names the trust domain.
     pub(super) fn renewal_due(
         &self,
         domain: Option<&TrustDomain>,
@@ -38,6 +40,7 @@ impl ConfigSource {
             self.schedule
                 .next(self.own_identity().as_deref(), &gateway_id(domain))
         });
+
         async move {
             match at {
                 Some(at) => tokio::time::sleep_until(at).await,
@@ -50,6 +53,7 @@ impl ConfigSource {
         let Some(applied) = self.proxy.current() else {
             return;
         };
+
         let domain = &applied.config.trust.trust_domain;
         if !self
             .schedule
@@ -57,6 +61,7 @@ impl ConfigSource {
         {
             return;
         }
+
         match self.renew(client, domain).await {
             Ok(()) => self.schedule.succeeded(),
             Err(error) => {

@@ -24,7 +24,8 @@ pub(super) struct ProbeReporter {
     last_report: Option<(Instant, Reachability)>,
 }
 
-/// For each cluster, whether it is reachable, which of its gateways are not, and the number of relays that replace them.
+/// For each cluster, whether it is reachable, which of its gateways are not, and the number of
+/// relays that replace them.
 type Reachability = BTreeMap<String, (bool, Vec<String>, usize)>;
 
 impl ProbeReporter {
@@ -48,7 +49,8 @@ impl ProbeReporter {
         }
     }
 
-    /// Sends a report if the reachability of a gateway has changed, or if the last report is too old.
+    /// Sends a report if the reachability of a gateway has changed, or if the last report is too
+    /// old.
     pub(super) async fn report(&mut self, agent: &mut AgentClient) {
         let clusters = summary(&self.links.borrow_and_update(), &self.traffic);
         let reachability: Reachability = clusters
@@ -60,20 +62,24 @@ impl ProbeReporter {
                 )
             })
             .collect();
+
         let is_current = |(at, last_report): &(Instant, Reachability)| {
             *last_report == reachability && at.elapsed() < REPORT_INTERVAL
         };
         if self.last_report.as_ref().is_some_and(is_current) {
             return;
         }
+
         let request = wire::ProbedRequest {
             gateway: self.gateway.clone(),
             clusters,
         };
+
         // An older agent does not support this call. That must not affect the session.
         if let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.probed(request)).await {
             tracing::debug!(%status, "the agent did not accept the probe results");
         }
+
         self.last_report = Some((Instant::now(), reachability));
     }
 }

@@ -1,14 +1,19 @@
-//! The gateway's files: the last good configuration, and the certificate with its key.
+//! The gateway's files: the last good configuration, the certificate with its key, and the
+//! addresses of pods and nodes.
 //!
-//! The agent can provide both again. An invalid file is therefore logged, ignored, and replaced later.
+//! The agent can provide them again. An invalid file is therefore logged, ignored, and replaced
+//! later.
 //!
-//! The configuration file has a header, a whole configuration, and its patches. Each message is prefixed with its length.
+//! The configuration file has a header, a whole configuration, and its patches. Each message is
+//! prefixed with its length.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use agent_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use federation_kit::files::{self, FileError};
 use federation_trust::{Identity, TrustError};
+use ipnet::IpNet;
 use prost::Message;
 
 use crate::applied_config::AppliedConfig;
@@ -23,6 +28,9 @@ const HEADER_1: &[u8] = b"isthmus-gateway configuration 1\n";
 const MAX_PATCHES: usize = 256 * 1024;
 /// The header without the format number.
 const HEADER_NAME: &[u8] = b"isthmus-gateway configuration ";
+/// First line of the address file. One range follows on each line. An empty file means that the
+/// agent has no list.
+const ADDRESSES_HEADER: &str = "isthmus-gateway addresses 1\n";
 /// Start of the private key in the identity file.
 const KEY_START: &str = "-----BEGIN PRIVATE KEY-----";
 /// Maximum size of the identity file, in bytes.
@@ -65,7 +73,9 @@ pub enum StoreError {
 pub struct Store {
     configuration: PathBuf,
     identity: PathBuf,
-    /// Bytes of patches that may still be appended. 0 unless the last write of this process succeeded.
+    local_addresses: PathBuf,
+    /// Bytes of patches that may still be appended. 0 unless the last write of this process
+    /// succeeded.
     room: usize,
 }
 
@@ -76,6 +86,7 @@ impl Store {
         Ok(Self {
             configuration: data_dir.join("configuration"),
             identity: data_dir.join("identity.pem"),
+            local_addresses: data_dir.join("local-addresses"),
             room: 0,
         })
     }
@@ -102,6 +113,7 @@ impl Store {
                 MAX_PATCHES
             }
         };
+
         Ok(())
     }
 
@@ -112,10 +124,12 @@ impl Store {
         let Some(bytes) = if_exists(files::read_bounded(path, max_bytes))? else {
             return Ok(Vec::new());
         };
+
         let damaged = |source| StoreError::Damaged {
             path: path.clone(),
             source,
         };
+
         if let Some(mut rest) = bytes.strip_prefix(HEADER) {
             let whole = wire::GatewayConfig::decode_length_delimited(&mut rest).map_err(damaged)?;
             // A crash can leave a part of the last patch, which was never applied.
@@ -132,6 +146,36 @@ impl Store {
         }
     }
 
+    /// Stores the addresses that may use imports, or that there is no such list.
+    pub fn save_local_addresses(&self, listed: Option<&BTreeSet<IpNet>>) -> Result<(), FileError> {
+        let mut text = String::new();
+        if let Some(listed) = listed {
+            text.push_str(ADDRESSES_HEADER);
+            text.extend(listed.iter().map(|range| format!("{range}\n")));
+        }
+        files::write_atomic(&self.local_addresses, text.as_bytes(), MODE)
+    }
+
+    /// Loads these addresses. A damaged line allows no address.
+    pub fn load_local_addresses(&self) -> Result<Option<BTreeSet<IpNet>>, FileError> {
+        let bytes = if_exists(files::read_bounded(
+            &self.local_addresses,
+            MAX_LOCAL_MESSAGE_BYTES as u64,
+        ))?
+        .unwrap_or_default();
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+
+        let text = String::from_utf8_lossy(&bytes);
+        Ok(Some(
+            text.lines()
+                .skip(1)
+                .filter_map(|line| line.parse().ok())
+                .collect(),
+        ))
+    }
+
     /// Stores an identity. The certificate and its key share one file, so they always match.
     pub fn save_identity(&self, identity: &Identity) -> Result<(), FileError> {
         let (chain, key) = identity.to_pem();
@@ -144,9 +188,11 @@ impl Store {
         let Some(bytes) = if_exists(files::read_bounded(&self.identity, MAX_IDENTITY))? else {
             return Ok(None);
         };
+
         let bytes = zeroize::Zeroizing::new(bytes);
         let text = String::from_utf8_lossy(&bytes);
         let (chain, key) = text.split_at(text.find(KEY_START).unwrap_or(text.len()));
+
         Identity::from_pem(chain, key)
             .map(Some)
             .map_err(|source| StoreError::Identity {

@@ -34,8 +34,8 @@ pub struct ValidConfig {
     pub applied: Arc<AppliedConfig>,
     /// The parsed bundles.
     pub bundles: BundleSet,
-    /// Problems with single bundles. They do not invalidate the rest, so that a cluster with a broken CA certificate
-    /// cannot block configurations for the others.
+    /// Problems with single bundles. They do not invalidate the rest, so that a cluster with a
+    /// broken CA certificate cannot block configurations for the others.
     pub problems: Vec<String>,
 }
 
@@ -48,16 +48,19 @@ pub fn validate(
     if version.is_empty() || version.len() > MAX_VERSION {
         return Err(InvalidConfig::Version(version.len()));
     }
+
     let config = match current {
         _ if message.base_version.is_empty() => GatewayConfig::try_from(message)?,
         Some(base) if base.version == message.base_version => patch::apply(&base.config, message)?,
         _ => return Err(InvalidConfig::Base),
     };
+
     let (bundles, invalid) = BundleSet::from_bundles(config.trust.bundles.values());
     let problems = invalid
         .into_iter()
         .map(|(domain, error)| format!("bundle of {domain}: {error}"))
         .collect();
+
     Ok(ValidConfig {
         applied: Arc::new(AppliedConfig { version, config }),
         bundles,

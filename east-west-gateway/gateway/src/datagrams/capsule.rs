@@ -39,16 +39,19 @@ impl Decoder for Capsules {
                 .min(from.len());
             from.advance(skipped);
             self.skip -= skipped as u64;
+
             let mut rest: &[u8] = from;
             let (Some(kind), Some(length)) = (number(&mut rest), number(&mut rest)) else {
                 return Ok(None);
             };
+
             let header = from.len() - rest.len();
             if kind != DATAGRAM {
                 from.advance(header);
                 self.skip = length;
                 continue;
             }
+
             let length = usize::try_from(length)
                 .ok()
                 .filter(|length| *length <= MAX_DATAGRAM + 8);
@@ -58,6 +61,7 @@ impl Decoder for Capsules {
                 from.reserve(header + length - from.len());
                 return Ok(None);
             }
+
             from.advance(header);
             let mut datagram = from.split_to(length).freeze();
             let mut content: &[u8] = &datagram;
@@ -69,7 +73,8 @@ impl Decoder for Capsules {
     }
 }
 
-/// Reads an integer of 1, 2, 4 or 8 bytes; the first two bits say which (RFC 9000, section 16). `None` if it is incomplete.
+/// Reads an integer of 1, 2, 4 or 8 bytes; the first two bits say which (RFC 9000, section 16).
+/// `None` if it is incomplete.
 fn number(from: &mut &[u8]) -> Option<u64> {
     let length = 1 << (from.first()? >> 6);
     let (bytes, rest) = from.split_at_checked(length)?;
@@ -83,26 +88,30 @@ fn number(from: &mut &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use federation_kit::testing::fixtures;
+    use federation_testkit::fixtures;
     use proptest::prelude::*;
 
     use super::*;
 
     /// All datagrams of a stream that arrives in parts of this size.
     fn decode(stream: &[u8], part: usize) -> io::Result<Vec<Bytes>> {
-        let (mut capsules, mut buffer, mut found) =
-            (Capsules::default(), BytesMut::new(), Vec::new());
+        let mut capsules = Capsules::default();
+        let mut buffer = BytesMut::new();
+        let mut found = Vec::new();
+
         for part in stream.chunks(part) {
             buffer.extend_from_slice(part);
             while let Some(datagram) = capsules.decode(&mut buffer)? {
                 found.push(datagram);
             }
+
             assert!(
                 buffer.len() <= MAX_DATAGRAM + 16,
                 "{} bytes are buffered",
                 buffer.len()
             );
         }
+
         Ok(found)
     }
 
@@ -126,6 +135,7 @@ mod tests {
             decode(&[0, 0x80, 0x10, 0, 0], 9).is_err(),
             "longer than a datagram can be"
         );
+
         // A capsule of the greatest length, of which little arrives.
         let endless = [&[0x17, 0xff][..], &[0xff; 200_000]].concat();
         assert_eq!(decode(&endless, 50_000).unwrap(), Vec::<Bytes>::new());
@@ -134,7 +144,8 @@ mod tests {
     proptest! {
         #[test]
         fn any_stream_is_read_without_a_panic(stream in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let (whole, parts) = (decode(&stream, 200), decode(&stream, 1));
+            let whole = decode(&stream, 200);
+            let parts = decode(&stream, 1);
             prop_assert_eq!(whole.ok(), parts.ok());
         }
     }

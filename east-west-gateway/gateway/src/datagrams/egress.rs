@@ -21,12 +21,12 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::Instant;
 
 use super::link::Link;
+use crate::egress::clients;
 use crate::egress::peer_watchdog::watch_peer;
 use crate::egress::upstream::{connect_first, peer_of};
 use crate::listen::ACCEPT_PAUSE;
 use crate::listen::ingress::refusal;
 use crate::metrics::Direction;
-use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::tracker::{ConnectionKind, DatagramSession, TrackedConnection};
 use crate::transport::Transport;
@@ -35,6 +35,8 @@ use crate::tunnel::request::ConnectRequest;
 
 /// How many datagrams of a client can wait, for example while its session is opened.
 const MAX_WAITING: usize = 64;
+/// The same for a client that the agent has not listed. A resolver sends two queries at once.
+const MAX_WAITING_UNLISTED: usize = 2;
 /// The number of sessions at which ended ones are first removed.
 const MIN_SWEEP: usize = 64;
 
@@ -63,8 +65,12 @@ pub async fn serve(socket: DatagramSocket<UdpSocket>, proxy: Arc<ProxyState>, po
         sessions: HashMap::new(),
         sweep_at: MIN_SWEEP,
     };
+
     // Fails only while the runtime shuts down.
     while let Ok(()) = socket.socket.readable().await {
+        // New sessions count against a limit only when their tasks run.
+        tokio::task::consume_budget().await;
+
         let received = socket.socket.try_io(Interest::READABLE, || {
             BATCH.with_borrow_mut(|batch| {
                 let datagrams = socket.receive(batch)?;
@@ -72,6 +78,7 @@ pub async fn serve(socket: DatagramSocket<UdpSocket>, proxy: Arc<ProxyState>, po
                 Ok(())
             })
         });
+
         match received.map_err(|error| (error.kind(), error)) {
             // After `ConnectionRefused`, the client of an earlier answer is gone.
             Ok(()) | Err((io::ErrorKind::WouldBlock | io::ErrorKind::ConnectionRefused, _)) => {}
@@ -88,9 +95,13 @@ impl Listener {
     fn forward(&mut self, client: Client, datagram: &[u8]) {
         let datagram = Bytes::copy_from_slice(datagram);
         let queued = match self.sessions.get(&client) {
+            Some(session) if self.has_filled_unlisted_queue(client, session) => {
+                Err(TrySendError::Full(datagram))
+            }
             Some(session) => session.try_send(datagram),
             None => Err(TrySendError::Closed(datagram)),
         };
+
         let datagram = match queued {
             Ok(()) => return,
             Err(TrySendError::Full(_)) => {
@@ -99,45 +110,48 @@ impl Listener {
             }
             Err(TrySendError::Closed(datagram)) => datagram,
         };
+
         if self.sessions.len() >= self.sweep_at {
             self.sessions.retain(|_, session| !session.is_closed());
             self.sweep_at = MIN_SWEEP.max(self.sessions.len() * 2);
         }
-        let Some(permit) = self.proxy.udp_permits.try_acquire(client.address.ip()) else {
-            return self
-                .proxy
-                .metrics
-                .connection_refused(RefusalReason::TooManyConnections);
-        };
+
         let (session, received) = mpsc::channel(MAX_WAITING);
+
         // The queue is new, so it has room.
         let _queued = session.try_send(datagram);
         self.sessions.insert(client, session);
+
         let link = Link::Client {
             received,
             socket: Arc::clone(&self.socket),
             client,
         };
+
         let session = run(
             Arc::clone(&self.proxy),
             self.port.clone(),
             client.address,
             link,
-            permit,
         );
+
         self.proxy
             .connections
             .spawn("session of datagrams", session);
     }
+
+    fn has_filled_unlisted_queue(&self, client: Client, session: &mpsc::Sender<Bytes>) -> bool {
+        MAX_WAITING - session.capacity() >= MAX_WAITING_UNLISTED
+            && !self.proxy.local_clients.allows(client.address)
+    }
 }
 
-async fn run(
-    proxy: Arc<ProxyState>,
-    port: ServicePortId,
-    address: SocketAddr,
-    client: Link,
-    _permit: Permit,
-) {
+async fn run(proxy: Arc<ProxyState>, port: ServicePortId, address: SocketAddr, client: Link) {
+    let _permit = match clients::admit(&proxy, &proxy.udp_permits, address).await {
+        Ok(permit) => permit,
+        Err(reason) => return proxy.metrics.connection_refused(reason),
+    };
+
     match connect(&proxy, &port, address).await {
         Ok((server, tracked)) => {
             super::relay(&proxy, Direction::Egress, [client, server], tracked).await
@@ -168,34 +182,41 @@ async fn connect(
     if import.groups.is_empty() {
         return Err(RefusalReason::NoEndpoint);
     }
+
     let key = if import.sticky {
         ClientKey::of(client.ip())
     } else {
         ClientKey::of_port(client)
     };
+
     let health = |target: &Target| proxy.health.status(None, target);
     let mut order = pick::targets(import, Choice::Client(key), MAX_ATTEMPTS, health).into_iter();
     let dial = |target| open(proxy, target, client);
+
     while let Some((target, opened)) = connect_first(proxy, port, &mut order, dial).await {
         if let Via::Mtls { .. } = &target.via {
             proxy.health.record_success(None, target);
         }
+
         let Some((server, peer)) = opened else {
             proxy.traffic.attempt_failed(&port.service, &target.cluster);
             continue;
         };
+
         let session = DatagramSession {
             direction: Direction::Egress,
             port: port.clone(),
             peer,
             to: target.address,
         };
+
         let tracked = proxy
             .tracker
             .register(ConnectionKind::Datagrams(Box::new(session)))
             .map_err(refusal)?;
         let key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Udp);
         let traffic = proxy.traffic.connected(key, started, 0);
+
         return Ok((
             server,
             tracked
@@ -203,6 +224,7 @@ async fn connect(
                 .with_traffic(traffic),
         ));
     }
+
     Err(RefusalReason::Unreachable)
 }
 
@@ -223,20 +245,24 @@ async fn open(
             None,
         )));
     };
+
     let Some(request) = ConnectRequest::of_sni(sni, Transport::Udp, Some(client)) else {
         return Ok(None);
     };
+
     let mtls = MtlsTarget {
         address: target.address,
         sni,
         trust_domain,
         expect,
     };
+
     let opened = proxy
         .peers
         .pool(&peer_of(target))
         .open(mtls, &request)
         .await?;
+
     Ok(match opened {
         Opened::Stream(Ok(stream), server) => Some((Link::gateway(stream), Some(server))),
         // Gateways of older releases do not forward datagrams.

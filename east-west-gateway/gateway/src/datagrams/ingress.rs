@@ -26,8 +26,8 @@ pub(crate) struct Opened {
 }
 
 impl Opened {
-    /// Opens a session with an endpoint, if the caller may call the service. Each client keeps its endpoint as long as that exists,
-    /// also in later sessions.
+    /// Opens a session with an endpoint, if the caller may call the service. Each client keeps its
+    /// endpoint as long as that exists, also in later sessions.
     pub(crate) fn new(
         proxy: &ProxyState,
         request: &ConnectRequest,
@@ -41,31 +41,38 @@ impl Opened {
         let _admitted = proxy
             .admission
             .admit(&request.target, Some(route.cluster))?;
+
         let key = if route.service.sticky {
             ClientKey::of(client.ip())
         } else {
             ClientKey::of_port(client)
         };
-        // There is no handshake, so an endpoint that refused datagrams gets none until a retry is due.
+
+        // There is no handshake, so an endpoint that refused datagrams gets none until a retry is
+        // due.
         let is_usable = |endpoint: &SocketAddr| {
             proxy.health.status(None, *endpoint) <= TargetHealth::RetryDue
                 && proxy.health.may_dial(None, *endpoint)
         };
+
         let endpoint = order(route.service, &request.subset, Some(key))?
             .into_iter()
             .find(is_usable);
         let endpoint = endpoint.ok_or(RefusalReason::NoEndpoint)?;
+
         let session = DatagramSession {
             direction: Direction::Ingress,
             port: request.target.clone(),
             peer: Some(caller.clone()),
             to: endpoint,
         };
+
         let tracked = proxy
             .tracker
             .register(ConnectionKind::Datagrams(Box::new(session)))
             .map_err(refusal)?;
         let endpoint = Link::endpoint(endpoint).map_err(|_no_route| RefusalReason::Unreachable)?;
+
         Ok(Self {
             endpoint,
             tracked,
@@ -82,6 +89,7 @@ impl Opened {
             _admitted,
             _permit,
         } = self;
+
         super::relay(
             proxy,
             Direction::Ingress,

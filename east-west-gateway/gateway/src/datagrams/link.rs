@@ -31,7 +31,6 @@ pub(super) enum Link {
         socket: Arc<DatagramSocket<UdpSocket>>,
         client: Client,
     },
-    /// An endpoint.
     Endpoint(UdpSocket),
     /// A gateway of another cluster.
     Gateway(FramedRead<MovableStream, Capsules>),
@@ -44,6 +43,7 @@ impl Link {
         } else {
             Ipv6Addr::UNSPECIFIED.into()
         };
+
         let socket = std::net::UdpSocket::bind(SocketAddr::new(any, 0))?;
         socket.connect(address)?;
         socket.set_nonblocking(true)?;
@@ -74,6 +74,7 @@ impl Link {
                         ))
                     })
                 };
+
                 match received {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     received => return received.map(Some),

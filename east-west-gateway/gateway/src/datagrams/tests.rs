@@ -56,6 +56,7 @@ async fn session() -> Vec<u8> {
     let (mut requests, connection) = client::handshake(near).await.unwrap();
     let name = "outbound_.80_._.echo.demo.svc.clusterset.local";
     let mut streams = Vec::new();
+
     for transport in [Transport::Tcp, Transport::Udp] {
         let request =
             ConnectRequest::of_sni(name, transport, Some("10.0.0.1:4711".parse().unwrap()));
@@ -67,6 +68,7 @@ async fn session() -> Vec<u8> {
             .unwrap();
         streams.push(stream);
     }
+
     let sending = tokio::spawn(connection);
     tokio::task::yield_now().await;
     sending.abort();
@@ -77,21 +79,26 @@ async fn session() -> Vec<u8> {
 
 /// Serves a session. Returns the number of valid requests, and of received datagrams.
 fn serve(sent: Vec<u8>) -> (usize, usize) {
-    let (mut requests, mut datagrams) = (0, 0);
+    let mut requests = 0;
+    let mut datagrams = 0;
     let mut options = server::Builder::new();
     options.enable_connect_protocol();
+
     let handshake = options
         .handshake::<_, Bytes>(Sent(Cursor::new(sent)))
         .now_or_never();
     let Some(Ok(mut session)) = handshake else {
         return (0, 0);
     };
+
     let mut links = Vec::new();
     while let Some(Some(Ok((request, mut respond)))) = session.accept().now_or_never() {
         let Ok(parsed) = ConnectRequest::from_http(&request) else {
             continue;
         };
+
         requests += 1;
+
         let response = Response::builder().status(StatusCode::OK).body(()).unwrap();
         if let Ok(stream) = respond.send_response(response, false)
             && parsed.transport == Transport::Udp
@@ -102,11 +109,13 @@ fn serve(sent: Vec<u8>) -> (usize, usize) {
             )));
         }
     }
+
     for mut link in links {
         while let Some(Ok(Some(_))) = link.receive().now_or_never() {
             datagrams += 1;
         }
     }
+
     (requests, datagrams)
 }
 
@@ -117,23 +126,30 @@ async fn changed_sessions_are_handled() {
         option_env!("ISTHMUS_FUZZ_INPUTS").map_or(20_000, |count| count.parse().unwrap());
     let session = session().await;
     assert_eq!(serve(session.clone()), (2, 2));
-    let (mut random, mut found) = (StdRng::seed_from_u64(1), (0, 0));
+
+    let mut random = StdRng::seed_from_u64(1);
+
+    let mut found = (0, 0);
     for _ in 0..count {
         let mut changed = session.clone();
         for _ in 0..random.random_range(1..6) {
             // The fixed text at the beginning must be correct.
             let at = random.random_range(24..changed.len());
+
             match random.random_range(0..4) {
                 0 => changed.truncate(at),
                 1 => changed.insert(at, random.random()),
                 _ => changed[at] = random.random(),
             }
+
             if changed.len() <= 24 {
                 break;
             }
         }
+
         let (requests, datagrams) = serve(changed);
         found = (found.0 + requests, found.1 + datagrams);
     }
+
     assert!(found.0 > 0 && found.1 > 0, "some changes do not matter");
 }

@@ -15,8 +15,8 @@ use federation_model::edge::TrafficProtocol;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::peer_watchdog;
 use super::upstream::{Upstream, connect_first, dial_target};
+use super::{clients, peer_watchdog};
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
@@ -36,12 +36,20 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
     let Accepted {
         stream: mut client,
         client: address,
-        permit: _permit,
     } = accepted;
+    let _permit = match clients::admit(&proxy, &proxy.egress_permits, address).await {
+        Ok(permit) => permit,
+        Err(reason) => {
+            proxy.metrics.connection_refused(reason);
+            return relay::reset(&client);
+        }
+    };
+
     match connect(&proxy, &mut client, address, &port, accepted_at).await {
         Ok(upstream) => relay_data(&proxy, client, upstream).await,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
+
             if matches!(
                 reason,
                 RefusalReason::Unreachable | RefusalReason::NoEndpoint
@@ -52,15 +60,17 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
                 proxy
                     .count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
             }
+
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
+
             // A reset shows the client that the connection failed, instead of an empty response.
             relay::reset(&client);
         }
     }
 }
 
-/// Connects to an upstream, in the order of preference. After a failure the next target is tried, as long as no
-/// endpoint has received data from the client.
+/// Connects to an upstream, in the order of preference. After a failure the next target is tried,
+/// as long as no endpoint has received data from the client.
 async fn connect(
     proxy: &Arc<ProxyState>,
     client: &mut TcpStream,
@@ -77,8 +87,14 @@ async fn connect(
     if outbound.groups.is_empty() {
         return Err(RefusalReason::NoEndpoint);
     }
+
     let health = |target: &Target| proxy.health.status(Some(port), target);
-    let key = outbound.sticky.then(|| ClientKey::of(address.ip()));
+    let key = if outbound.sticky {
+        Some(ClientKey::of(address.ip()))
+    } else {
+        None
+    };
+
     let choice = Choice::new(rand::random(), key);
     let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
     let mut buffered = Vec::new();
@@ -86,34 +102,47 @@ async fn connect(
         && outbound
             .targets()
             .any(|target| target.via.reaches_workload());
+
     let is_http = needs_detection
         && detect_http(client, &mut buffered)
             .await
             .map_err(|_disconnected| RefusalReason::ClientClosed)?;
     let dial = |target| dial_target(proxy, target, address, is_http, key);
+
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target);
         let kind = ConnectionKind::Outbound {
             port: port.clone(),
             server: server.peer().cloned().map(Box::new),
         };
+
         let tracked = match proxy.tracker.register(kind) {
             Ok(tracked) => tracked,
             // The gateway was revoked during the handshake. Another one may still be trusted.
             Err(CloseReason::TrustWithdrawn) => continue,
             Err(_) => return Err(RefusalReason::UnknownName),
         };
+
         if target.cluster == applied.config.trust.cluster {
             tracked
                 .endpoint_recorder()
                 .record(Some(target.address.ip()));
         }
-        // Without another target, the client gains nothing from a reset, and its connection can outlast a short outage.
+
+        // Without another target, the client gains nothing from a reset, and its connection can
+        // outlast a short outage.
         let can_fail_over = outbound
             .targets()
             .any(|other| other.address != target.address || other.cluster != target.cluster);
-        let watched = can_fail_over.then(|| peer_watchdog::watch_peer(proxy, target));
-        let mut tracked = tracked.with_peer(watched.flatten());
+
+        let watched = if can_fail_over {
+            peer_watchdog::watch_peer(proxy, target)
+        } else {
+            None
+        };
+
+        let mut tracked = tracked.with_peer(watched);
+
         match send_buffered(client, key, &mut server, &mut buffered, &mut tracked).await {
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target);
@@ -122,18 +151,23 @@ async fn connect(
                     .bytes(Direction::Egress)
                     .from_client
                     .inc_by(buffered.len() as u64);
+
                 tracked.counted =
                     proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, server.peer()));
                 tracked
                     .counted
                     .iter()
                     .for_each(|counted| counted.moved(relay::Direction::ToServer, buffered.len()));
+
                 let mut key =
                     proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
-                // A sidecar with telemetry reports this connection for the graph, and knows its requests.
+
+                // A sidecar with telemetry reports this connection for the graph, and knows its
+                // requests.
                 if server.peer().is_some_and(|peer| peer.description.is_some()) {
                     key.edge = None;
                 }
+
                 let traffic = proxy.traffic.connected(key, accepted_at, buffered.len());
                 return Ok(ConnectedUpstream {
                     server,
@@ -156,10 +190,12 @@ async fn connect(
             ConnectReply::ClientClosed => return Err(RefusalReason::ClientClosed),
         }
     }
+
     Err(RefusalReason::Unreachable)
 }
 
-/// Sends the buffered client data to an upstream and waits for the connect result if the upstream is a gateway.
+/// Sends the buffered client data to an upstream and waits for the connect result if the upstream
+/// is a gateway.
 async fn send_buffered(
     client: &mut TcpStream,
     key: Option<ClientKey>,
@@ -171,6 +207,7 @@ async fn send_buffered(
     if let Some(peer_activity) = &peer_activity {
         peer_activity.data_sent();
     }
+
     let reply = async {
         match server {
             Upstream::Local(server) => preamble::connect_endpoint(server, buffered).await,
@@ -184,13 +221,16 @@ async fn send_buffered(
             Upstream::Tunnelled(Err(NotOpened::Unreachable), _) => ConnectReply::Unreachable,
         }
     };
+
     let reply = tokio::select! {
         reply = reply => reply,
         reason = tracked.closed() => ConnectReply::Failed(std::io::Error::other(reason.label())),
     };
+
     if let Some(peer_activity) = &peer_activity {
         peer_activity.data_received();
     }
+
     reply
 }
 
@@ -209,7 +249,9 @@ async fn relay_data(
     let bytes = proxy.metrics.bytes(Direction::Egress);
     let limits = &proxy.relay_limits;
     let _open = proxy.metrics.connection_opened(Direction::Egress, mode);
-    let (client, tracked) = (&mut client, &mut tracked);
+    let client = &mut client;
+    let tracked = &mut tracked;
+
     let outcome = match server {
         Upstream::Local(mut server) => {
             relay::relay(
@@ -237,5 +279,6 @@ async fn relay_data(
         // Such an upstream has not accepted the connection.
         Upstream::Tunnelled(Err(_), _) => return,
     };
+
     proxy.metrics.connection_closed(outcome.label());
 }

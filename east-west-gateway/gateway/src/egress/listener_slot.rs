@@ -93,8 +93,8 @@ impl ListenerSlot {
         }
     }
 
-    /// Binds the address if an attempt is due. If `has_capacity` is false, the listener fails with the error
-    /// `limit_error`.
+    /// Binds the address if an attempt is due. If `has_capacity` is false, the listener fails with
+    /// the error `limit_error`.
     pub(super) async fn advance(
         &mut self,
         (transport, address): Address,
@@ -108,11 +108,14 @@ impl ListenerSlot {
             SlotState::Failed { backoff, .. } => backoff.clone(),
             SlotState::New | SlotState::Listening(_) => Backoff::new(RETRY_DELAY.0, RETRY_DELAY.1),
         };
+
         if !has_capacity {
             self.failed(address, limit_error(), backoff, proxy);
             return;
         }
-        let (shared, target) = (Arc::clone(proxy), self.target.clone());
+
+        let shared = Arc::clone(proxy);
+        let target = self.target.clone();
         let serving = match transport {
             Transport::Tcp => self
                 .bind(address)
@@ -121,6 +124,7 @@ impl ListenerSlot {
             Transport::Udp => socket::bind_udp(address, self.mode != SHARED_PORT)
                 .map(|socket| tokio::spawn(datagrams::egress::serve(socket, shared, target))),
         };
+
         match serving {
             Ok(serving) => {
                 tracing::info!(%address, protocol = transport.as_str(), service = %self.target.service, "egress listener opened");
@@ -145,10 +149,12 @@ impl ListenerSlot {
         proxy: &ProxyState,
     ) {
         proxy.metrics.bind_failures.inc();
+
         // Logged once. The status page and reports show the current error.
         if matches!(self.state, SlotState::New) {
             tracing::warn!(%address, service = %self.target.service, error, "cannot open egress listener, retrying");
         }
+
         let retry_at = Instant::now() + backoff.next_delay();
         self.state = SlotState::Failed {
             error,
@@ -163,6 +169,7 @@ impl ListenerSlot {
             SlotState::New => ListenerState::Failed("not tried yet".to_owned()),
             SlotState::Failed { error, .. } => ListenerState::Failed(error.clone()),
         };
+
         ListenerStatus {
             transport,
             listen,
@@ -175,7 +182,7 @@ impl ListenerSlot {
 /// Accepts connections until aborted. Open connections have their own tasks and continue.
 async fn accept(listener: TcpListener, proxy: Arc<ProxyState>, target: ServicePortId) {
     loop {
-        let accepted = listen::accept(&listener, &proxy, &proxy.egress_permits).await;
+        let accepted = listen::accept(&listener, &proxy).await;
         let handled = connection::handle(Arc::clone(&proxy), accepted, target.clone());
         proxy.connections.spawn("egress connection", handled);
     }

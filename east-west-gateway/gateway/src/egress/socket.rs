@@ -12,7 +12,8 @@ use tokio::net::{TcpListener, UdpSocket};
 /// Maximum number of connections that wait to be accepted.
 pub(crate) const BACKLOG: i32 = 1_024;
 
-/// Default listen addresses: `::`, which also accepts IPv4, or `0.0.0.0` if the kernel does not support IPv6.
+/// Default listen addresses: `::`, which also accepts IPv4, or `0.0.0.0` if the kernel does not
+/// support IPv6.
 pub fn default_addresses() -> Vec<IpAddr> {
     let probe = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0));
     match socket(probe, false, false) {
@@ -21,7 +22,8 @@ pub fn default_addresses() -> Vec<IpAddr> {
     }
 }
 
-/// Binds an address. With `dual_stack`, `::` also accepts IPv4; otherwise IPv4 addresses can use the same port.
+/// Binds an address. With `dual_stack`, `::` also accepts IPv4; otherwise IPv4 addresses can use
+/// the same port.
 pub(super) fn bind(address: SocketAddr, dual_stack: bool) -> Result<TcpListener, BindError> {
     let bound = socket(address, !dual_stack, false).and_then(|socket| {
         socket.listen(BACKLOG)?;
@@ -41,13 +43,16 @@ pub(super) fn bind_udp(
             Type::DGRAM,
             Some(Protocol::UDP),
         )?;
+
         if address.is_ipv6() {
             socket.set_only_v6(!dual_stack)?;
         }
+
         socket.bind(&address.into())?;
         socket.set_nonblocking(true)?;
         DatagramSocket::new(UdpSocket::from_std(socket.into())?)
     };
+
     bind().map_err(|error| BindError::new(address, error))
 }
 
@@ -58,9 +63,11 @@ pub(crate) fn socket(address: SocketAddr, only_v6: bool, shared: bool) -> io::Re
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
+
     if address.is_ipv6() {
         socket.set_only_v6(only_v6)?;
     }
+
     // A restart does not have to wait for old connections.
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(shared)?;
@@ -79,14 +86,18 @@ mod tests {
         let [all] = default_addresses()[..] else {
             panic!("one address")
         };
+
         let listener = bind(SocketAddr::new(all, 0), true).unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port))
             .await
             .unwrap();
+
         let taken = bind(SocketAddr::new(all, port), true).unwrap_err();
         assert!(taken.to_string().contains("another process"), "{taken}");
+
         drop(listener);
+
         if all.is_ipv6() {
             // Another test can use the IPv4 port.
             let is_separate = (0..64).any(|_| {

@@ -49,7 +49,8 @@ impl EgressState {
             .count()
     }
 
-    /// The failed listeners for the report to the agent, one per line, at most [`MAX_PROBLEMS`] and a summary.
+    /// The failed listeners for the report to the agent, one per line, at most [`MAX_PROBLEMS`] and
+    /// a summary.
     pub fn problems(&self) -> Vec<String> {
         let failed = |listener: &ListenerStatus| match &listener.state {
             ListenerState::Listening => None,
@@ -62,14 +63,17 @@ impl EgressState {
                 Some(format!("egress {}{udp}: {error}", listener.target))
             }
         };
+
         let mut failures = self.listeners.iter().filter_map(failed);
         let mut problems: Vec<String> = failures.by_ref().take(MAX_PROBLEMS).collect();
         let more = failures.count();
+
         if more > 0 {
             problems.push(format!(
                 "egress: {more} more listeners failed, see /status of the gateway"
             ));
         }
+
         problems
     }
 }

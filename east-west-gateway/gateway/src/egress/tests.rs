@@ -1,8 +1,8 @@
 use std::num::NonZeroU16;
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, GatewayConfig};
 use federation_model::AppProtocol;
+use federation_testkit::addresses::unused_ports;
 use federation_trust::BundleSet;
 use prometheus_client::registry::Registry;
 
@@ -28,33 +28,26 @@ fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
             sticky: false,
             groups: Default::default(),
         };
+
         (port(service, 80), outbound)
     });
+
     let config = GatewayConfig {
         egress: egress.collect(),
         ..agent_data_plane::testing::gateway_config("east")
     };
+
     Arc::new(AppliedConfig {
         version: version.to_owned(),
         config,
     })
 }
 
-/// Finds `count` consecutive free ports on loopback and returns the first one. Each call returns other ports.
-fn free_ports(count: u16) -> u16 {
-    static USED: AtomicU16 = AtomicU16::new(0);
-    let free = |from: &u16| {
-        (*from..from + count).all(|p| std::net::TcpListener::bind(("127.0.0.1", p)).is_ok())
-    };
-    let own = 17_000 + u16::try_from(std::process::id() % 300).unwrap() * 10;
-    let begin = own + USED.fetch_add(count, Ordering::Relaxed);
-    (begin..).step_by(usize::from(count)).find(free).unwrap()
-}
-
 fn egress(max_listeners: usize) -> Egress {
     let metrics = Metrics::new(&mut Registry::default());
     let proxy = Arc::new(ProxyState::new(Limits::default(), metrics));
     let listen = vec!["127.0.0.1".parse().unwrap()];
+
     Egress::new(
         proxy,
         EgressOptions {
@@ -74,6 +67,7 @@ fn states(egress: &Egress) -> Vec<(String, Option<String>)> {
         ListenerState::Listening => None,
         ListenerState::Failed(error) => Some(error.clone()),
     };
+
     state
         .listeners
         .iter()
@@ -83,7 +77,7 @@ fn states(egress: &Egress) -> Vec<(String, Option<String>)> {
 
 #[tokio::test]
 async fn listener_above_limit_fails_until_another_closes() {
-    let first = free_ports(3);
+    let first = unused_ports(3);
     let mut egress = egress(2);
     let all = [
         ("demo/a", first),
@@ -116,11 +110,12 @@ async fn listener_above_limit_fails_until_another_closes() {
 
 #[tokio::test]
 async fn port_conflict_is_reported_and_port_can_be_reassigned() {
-    let first = free_ports(1);
+    let first = unused_ports(1);
     let mut egress = egress(100);
     egress
         .reconcile(&applied("v1", &[("demo/a", first), ("demo/b", first)]))
         .await;
+
     let seen = states(&egress);
     assert_eq!(seen[0], ("a".to_owned(), None));
     assert_eq!(
@@ -130,11 +125,14 @@ async fn port_conflict_is_reported_and_port_can_be_reassigned() {
             Some("the address is used by demo/a:80".to_owned())
         )
     );
+
     // The old listener must be closed first, or the address is still in use.
     egress.reconcile(&applied("v2", &[("demo/b", first)])).await;
     assert_eq!(states(&egress), [("b".to_owned(), None)]);
+
     egress.reconcile(&applied("v3", &[])).await;
     assert_eq!(states(&egress), []);
+
     std::net::TcpListener::bind(("127.0.0.1", first)).unwrap();
 }
 
@@ -146,10 +144,12 @@ fn problem_report_is_limited() {
         target: port("demo/a", n),
         state: ListenerState::Failed("no".to_owned()),
     };
+
     let state = EgressState {
         version: None,
         listeners: (1..=2_000).map(failed).collect(),
     };
+
     let problems = state.problems();
     assert_eq!(problems.len(), 49);
     assert_eq!(

@@ -56,15 +56,17 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
         };
         Some((target, delay))
     };
+
     let record = |target: &'a Target, outcome| match outcome {
         // The caller knows whether that is a success.
         DialOutcome::Connected => {}
         DialOutcome::Slow => record_failure(proxy, target, Failure::Slow),
         DialOutcome::Failed(error) => {
             proxy.metrics.dial_failures.inc();
+
             match (&error, error.failure()) {
-                // The gateway accepted the connection, so its other services can still work. The sidecar may only be busy, so the
-                // target stays the last resort.
+                // The gateway accepted the connection, so its other services can still work. The
+                // sidecar may only be busy, so the target stays the last resort.
                 (DialError::Handshake(_) | DialError::HandshakeTimedOut(_), _)
                     if target.via.reaches_workload() =>
                 {
@@ -75,11 +77,13 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
                 (_, Some(failure)) => record_failure(proxy, target, failure),
                 (_, None) => {}
             }
+
             proxy.traffic.attempt_failed(&port.service, &target.cluster);
             let error = chain(&error);
             tracing::debug!(address = %target.address, cluster = %target.cluster, %error, "target unreachable");
         }
     };
+
     race(next, dial, record).await
 }
 
@@ -129,13 +133,16 @@ pub(super) async fn dial_target(
             .await
             .map(Upstream::Local);
     };
+
     let mtls = MtlsTarget {
         address: target.address,
         sni,
         trust_domain,
         expect,
     };
-    // A session ends at the other gateway, so a sidecar behind it would not see the identity of this one.
+
+    // A session ends at the other gateway, so a sidecar behind it would not see the identity of
+    // this one.
     if !target.via.reaches_workload()
         && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, Some(client))
     {
@@ -151,7 +158,9 @@ pub(super) async fn dial_target(
             },
         );
     }
+
     let path = path_to(proxy, target);
+
     // A busy sidecar needs longer than a gateway. Other targets are tried in the meantime.
     let limit = path.timing().step_timeout(proxy.limits.dial() * 3);
     let (stream, server) =

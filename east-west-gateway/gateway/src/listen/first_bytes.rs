@@ -3,19 +3,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use east_west_gateway_route::RefusalReason;
 use east_west_gateway_route::decide::offers_proxied;
 use east_west_gateway_route::forward::Arrival;
+use east_west_gateway_route::{RefusalReason, proxy_header};
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use super::{hello, lingering_close};
-use crate::proxy_header;
 use crate::proxy_state::ProxyState;
 use crate::reverse::accept::ReverseConnection;
 use crate::reverse::wire::{Header, read_proxied};
 use crate::tls::InboundConnection;
+use crate::unverified::{Reservation, Step};
 
 /// What a client has opened.
 pub(super) enum Opening {
@@ -32,20 +33,24 @@ pub(super) async fn read(
     proxy: &ProxyState,
     arrival: Arrival,
     mut stream: TcpStream,
-    client: SocketAddr,
+    mut client: SocketAddr,
+    reservation: Reservation,
 ) -> Result<Opening, RefusalReason> {
     let limit = Duration::from_secs(proxy.limits.hello_seconds);
+
     let first = async {
-        let has_proxy_header = proxy.expects_proxy_header && arrival == Arrival::Public;
-        let client = if has_proxy_header {
-            proxy_header::read(&mut stream).await?
-        } else {
-            Some(client)
-        };
-        let Some(client) = client else {
-            return Ok(None);
-        };
         let mut bytes = Vec::with_capacity(hello::FIRST_READ);
+        if proxy.expects_proxy_header && arrival == Arrival::Public {
+            if let Some(named) = read_proxy_header(proxy, &mut stream, client, &mut bytes).await? {
+                client = named;
+                reservation.enter(&proxy.unverified, Step::FirstBytes, client);
+            } else if bytes.is_empty()
+                && matches!(stream.read_buf(&mut bytes).await, Ok(0) | Err(_))
+            {
+                return Ok(None);
+            }
+        }
+
         let is_proxied = read_proxied(&mut stream, &mut bytes).await?;
         let first = match Header::read(&mut stream, &mut bytes).await? {
             Some(header) => Either::Left((header, bytes)),
@@ -53,6 +58,7 @@ pub(super) async fn read(
         };
         Ok(Some((client, is_proxied, first)))
     };
+
     match timeout(limit, first)
         .await
         .map_err(|_elapsed| RefusalReason::SlowHello)?
@@ -65,6 +71,7 @@ pub(super) async fn read(
                 header,
                 bytes,
                 is_proxied,
+                reservation,
             }))
         }
         Ok(Some((client, is_proxied, Either::Right((hello, bytes))))) => {
@@ -75,6 +82,7 @@ pub(super) async fn read(
                 bytes,
                 hello,
                 is_proxied,
+                reservation,
             }))
         }
         Err(reason @ (RefusalReason::MalformedHello | RefusalReason::LongHello)) => {
@@ -86,4 +94,25 @@ pub(super) async fn read(
             Err(reason)
         }
     }
+}
+
+/// Returns the client that the load balancer names, or `None` if the load balancer itself connects.
+async fn read_proxy_header(
+    proxy: &ProxyState,
+    stream: &mut TcpStream,
+    peer: SocketAddr,
+    bytes: &mut Vec<u8>,
+) -> Result<Option<SocketAddr>, RefusalReason> {
+    let senders = &proxy.proxy_header_senders;
+    if !senders.is_empty()
+        && !senders
+            .iter()
+            .any(|range| range.contains(&peer.ip().to_canonical()))
+    {
+        return Err(RefusalReason::UntrustedProxy);
+    }
+
+    hello::read_prefix(stream, bytes, proxy_header::parse)
+        .await
+        .map_err(|_| RefusalReason::NoProxyHeader)
 }

@@ -1,13 +1,15 @@
 //! Reads the ClientHello of a connection and keeps all bytes.
 
 use east_west_gateway_route::client_hello::{HelloError, MAX_WIRE};
+use east_west_gateway_route::prefix::Parsed;
 use east_west_gateway_route::{ClientHello, HelloParser, Progress, RefusalReason};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Buffer size for the first read; fits a typical ClientHello.
 pub(super) const FIRST_READ: usize = 2 * 1024;
 
-/// Reads until the ClientHello is complete. Returns it with all bytes that were read, which may be more.
+/// Reads until the ClientHello is complete. Returns it with all bytes that were read, which may be
+/// more.
 ///
 /// # Errors
 /// The reason why there is no ClientHello. Memory use is limited to [`MAX_WIRE`] and one read.
@@ -22,7 +24,9 @@ pub(crate) async fn read_rest(
     stream: &mut (impl AsyncRead + Unpin),
     mut bytes: Vec<u8>,
 ) -> Result<(ClientHello, Vec<u8>), RefusalReason> {
-    let (mut parser, mut parsed) = (HelloParser::default(), 0);
+    let mut parser = HelloParser::default();
+
+    let mut parsed = 0;
     loop {
         if let Progress::Complete(hello) = parser
             .feed(bytes.get(parsed..).unwrap_or_default())
@@ -30,12 +34,34 @@ pub(crate) async fn read_rest(
         {
             return Ok((hello, bytes));
         }
+
         parsed = bytes.len();
-        // The parser usually reports `TooLong` earlier. This check enforces the limit independently.
+
+        // The parser usually reports `TooLong` earlier. This check enforces the limit
+        // independently.
         if parsed > MAX_WIRE {
             return Err(RefusalReason::LongHello);
         }
+
         if let Ok(0) | Err(_) = stream.read_buf(&mut bytes).await {
+            return Err(RefusalReason::NoHello);
+        }
+    }
+}
+
+/// Reads into `bytes` until `parse` has a result, and removes what it has parsed. `parse` limits
+/// the size.
+pub(crate) async fn read_prefix<T>(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes: &mut Vec<u8>,
+    parse: fn(&[u8]) -> Result<Parsed<T>, RefusalReason>,
+) -> Result<T, RefusalReason> {
+    loop {
+        if let Parsed::Complete { value, length } = parse(bytes)? {
+            bytes.drain(..length);
+            return Ok(value);
+        }
+        if let Ok(0) | Err(_) = stream.read_buf(bytes).await {
             return Err(RefusalReason::NoHello);
         }
     }
@@ -63,6 +89,7 @@ mod tests {
             (&[0x80, 0x2e, 1, 3, 1], RefusalReason::NotTls),
             (&[22, 3, 1, 0xff, 0xff], RefusalReason::LongHello),
         ];
+
         for (bytes, expected) in cases {
             let mut stream = bytes;
             assert_eq!(read(&mut stream).await.err(), Some(expected), "{bytes:?}");

@@ -1,5 +1,6 @@
 //! Handles ingress connections: TLS passthrough, mTLS termination, and probes from other gateways.
 
+mod handshake;
 mod http_upstream;
 mod relayed;
 
@@ -19,17 +20,18 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::handshake::{accept, verify};
 use self::http_upstream::HttpUpstream;
 pub(crate) use self::relayed::Relayed;
 use crate::admission::Admitted;
 use crate::applied_config::AppliedConfig;
+use crate::forwarded::{ForwardGuard, Purpose};
 use crate::metrics::{Direction, Mode};
-use crate::permits::Permit;
 use crate::probe::ping;
 use crate::proxy_state::ProxyState;
 use crate::relay::RelayOutcome;
 use crate::reverse::copy::Side;
-use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
+use crate::tls::{InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, EndpointRecorder, TrackedConnection};
 use crate::{proxy_header, relay, tunnel};
 
@@ -43,14 +45,19 @@ pub(crate) fn order(
         .for_plaintext(Choice::new(rand::random(), client), MAX_ATTEMPTS))
 }
 
-/// Connects to an endpoint. It first receives the ClientHello.
+/// Connects to an endpoint, and sends it the ClientHello of the client.
 pub(super) async fn relay(
-    proxy: &ProxyState,
+    proxy: &Arc<ProxyState>,
     target: ServicePortId,
     endpoints: &[SocketAddr],
     inbound: InboundConnection,
 ) -> Result<Box<Relayed>, RefusalReason> {
-    let admitted = proxy.admission.admit(&target, None)?;
+    let purpose = Purpose::Passthrough(target.clone());
+    purpose.check_limits(proxy, inbound.client)?;
+    inbound
+        .reservation
+        .enter(&proxy.unverified, purpose.handshake_step(), inbound.client);
+
     let tracked = proxy
         .tracker
         .register(ConnectionKind::Relayed { target })
@@ -66,11 +73,13 @@ pub(super) async fn relay(
         .bytes(Direction::Ingress)
         .from_client
         .inc_by(inbound.bytes.len() as u64);
+
+    let guard = ForwardGuard::new(proxy, purpose, inbound.client, &inbound.reservation);
     let client = Side::new(inbound.stream, inbound.is_proxied, &inbound.bytes, &[]);
     Ok(Relayed::to_endpoint(
         [client, Side::direct(server)],
         tracked,
-        admitted,
+        guard,
     ))
 }
 
@@ -99,38 +108,8 @@ pub(super) async fn respond_to_probe(
     Ok(())
 }
 
-/// Completes the handshake, and counts the traffic for the cluster of the client.
-pub(crate) async fn accept(
-    proxy: &ProxyState,
-    applied: Arc<AppliedConfig>,
-    access: RequestedAccess,
-    inbound: InboundConnection,
-) -> Result<(ClientTlsStream, VerifiedPeer), RefusalReason> {
-    let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-    let (mut client, caller) = tls::accept(
-        inbound,
-        Arc::clone(&applied),
-        access,
-        proxy.credentials(),
-        limit,
-    )
-    .await?;
-    if let Some(cluster) = applied
-        .config
-        .trust
-        .cluster_domains
-        .get(caller.id.trust_domain())
-    {
-        client
-            .get_mut()
-            .0
-            .get_mut()
-            .count_in(proxy.metrics.peer_traffic.counters(cluster));
-    }
-    Ok((client, caller))
-}
-
-/// Terminates mTLS and relays the connection to an endpoint of the subset if the client is authorized.
+/// Terminates mTLS and relays the connection to an endpoint of the subset if the client is
+/// authorized.
 pub(super) async fn terminate(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
@@ -143,6 +122,7 @@ pub(super) async fn terminate(
         .alpn
         .iter()
         .any(|offered| **offered == *HTTP_POOL_ALPN.as_bytes());
+
     let (mut client, caller) = accept(
         proxy,
         applied,
@@ -150,6 +130,7 @@ pub(super) async fn terminate(
         inbound,
     )
     .await?;
+
     let mut terminated = Terminated::register(proxy, target, caller)?;
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
     let client_key =
@@ -158,8 +139,10 @@ pub(super) async fn terminate(
         Err(reason) if reason.is_hidden() => return Err(reason),
         server => server,
     };
+
     let (mut client, mut server) = preamble::send_reply(client, server).await?;
     let Terminated { call, tracked, .. } = &mut terminated;
+
     let outcome = if is_http_pool {
         let count_refusal = |reason: &RefusalReason| proxy.metrics.connection_refused(*reason);
         let connect = || {
@@ -167,6 +150,7 @@ pub(super) async fn terminate(
                 .inspect_err(count_refusal)
                 .boxed()
         };
+
         let mut server = HttpUpstream::new(server, &connect, &call.endpoint);
         call.relay(proxy, tracked, &mut client, &mut server, |server| {
             server.reset()
@@ -176,10 +160,12 @@ pub(super) async fn terminate(
         call.relay(proxy, tracked, &mut client, &mut server, relay::reset)
             .await
     };
+
     // Some clients take a FIN without `close_notify` for the end of the response.
     if matches!(outcome, RelayOutcome::Closed(CloseReason::Drained)) {
         client.get_mut().0.get_mut().reset();
     }
+
     Ok(())
 }
 
@@ -189,15 +175,9 @@ pub(super) async fn serve_session(
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
     retired: &CancellationToken,
-    permit: &mut Permit,
 ) -> Result<(), RefusalReason> {
     let from = inbound.client;
     let (client, caller) = accept(proxy, applied, RequestedAccess::Session, inbound).await?;
-    if caller.id.is_gateway()
-        && let Some(session_permit) = proxy.session_permits.try_acquire(caller.id.trust_domain())
-    {
-        *permit = session_permit;
-    }
     Box::pin(tunnel::server::serve(proxy, client, caller, from, retired)).await
 }
 
@@ -220,6 +200,7 @@ impl Terminated {
             target: target.clone(),
             caller: caller.clone().into(),
         };
+
         let tracked = proxy
             .tracker
             .register(kind)
@@ -229,6 +210,7 @@ impl Terminated {
                 }
                 other => refusal(other),
             })?;
+
         let current = proxy.current();
         let cluster = current.as_ref().and_then(|it| {
             it.config
@@ -236,7 +218,9 @@ impl Terminated {
                 .cluster_domains
                 .get(caller.id.trust_domain())
         });
+
         let _admitted = proxy.admission.admit(&target, cluster)?;
+
         Ok(Self {
             call: Call {
                 target,
@@ -294,16 +278,19 @@ impl Call {
         client: SocketAddr,
         key: Option<ClientKey>,
     ) -> Result<TcpStream, RefusalReason> {
-        let now = proxy.current().ok_or(RefusalReason::NotReady)?;
-        let route = authorize(&now.config, &self.target, &self.caller.id)?.service;
+        let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
+        let route = authorize(&applied.config, &self.target, &self.caller.id)?.service;
         let order = order(route, subset, if route.sticky { key } else { None })?;
+
         let (endpoint, mut server) = proxy
             .dial_endpoint(&order, FirstData::Unknown)
             .await
             .inspect_err(|reason| {
                 proxy.count(|| self.series().failed(*reason));
             })?;
+
         self.endpoint.record(Some(endpoint.ip()));
+
         if route.proxy_protocol {
             let name_client = async {
                 let header = proxy_header::encode(client, server.peer_addr()?, &self.caller.id)?;
@@ -313,6 +300,7 @@ impl Call {
                 .await
                 .map_err(|_disconnected| RefusalReason::Unreachable)?;
         }
+
         Ok(server)
     }
 
@@ -337,17 +325,19 @@ impl Call {
             .metrics
             .connection_opened(Direction::Ingress, Mode::Terminate);
         tracked.counted = proxy.count(|| self.series());
+
         let reset = |_client: &_, server: &_| reset(server);
         let outcome =
             relay::relay(client, server, &bytes, &proxy.relay_limits, tracked, reset).await;
         proxy.metrics.connection_closed(outcome.label());
+
         let Self { target, caller, .. } = self;
         tracing::debug!(caller = %caller.id, service = %target.service, port = target.port, outcome = outcome.label(), "connection closed");
         outcome
     }
 }
 
-/// The same reason for a new connection.
+/// Converts the reason for closing a connection into the reason for refusing a new one.
 pub(crate) fn refusal(reason: CloseReason) -> RefusalReason {
     match reason {
         CloseReason::NoLongerAllowed(reason) => reason,

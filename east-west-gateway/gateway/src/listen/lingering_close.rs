@@ -28,14 +28,16 @@ pub async fn send_alert(mut stream: TcpStream, message: &[u8]) {
     lingering_close(stream).await;
 }
 
-/// Closes the write side and discards what the client still sends, within limits. Closing a socket with unread data
-/// would send a reset, which can discard an alert that is still in transit.
+/// Closes the write side and discards what the client still sends, within limits. Closing a socket
+/// with unread data would send a reset, which can discard an alert that is still in transit.
 pub async fn lingering_close(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     if stream.shutdown().await.is_err() {
         return;
     }
+
     let mut buf = [0; 1024];
     let mut discarded = 0_usize;
+
     // The connection is dropped in any case.
     let _closed = timeout(CLOSE_TIMEOUT, async {
         while discarded < MAX_DISCARDED {

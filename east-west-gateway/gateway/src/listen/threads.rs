@@ -1,7 +1,8 @@
 //! The threads that serve connections from other clusters, one for each core.
 //!
-//! Each thread has a listener and a runtime of its own, and the kernel distributes new connections. A connection never changes its
-//! thread: waking another one for each message would cost a fifth of the CPU time.
+//! Each thread has a listener and a runtime of its own, and the kernel distributes new connections.
+//! A connection never changes its thread: waking another one for each message would cost a fifth of
+//! the CPU time.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -44,11 +45,13 @@ impl Listeners {
                 .as_socket()
                 .ok_or(std::io::ErrorKind::InvalidInput)?;
             let count = thread::available_parallelism().map_or(1, std::num::NonZero::get);
+
             let listener = |_| {
                 let socket = socket(address, false, true)?;
                 socket.listen(BACKLOG)?;
                 Ok(socket.into())
             };
+
             let sockets = (0..count).map(listener).collect::<std::io::Result<_>>()?;
             Ok(Self {
                 address,
@@ -56,6 +59,7 @@ impl Listeners {
                 sockets,
             })
         };
+
         bind().map_err(|error| BindError::new(address, error))
     }
 
@@ -64,7 +68,8 @@ impl Listeners {
         self.address
     }
 
-    /// Accepts connections until the drain begins, and serves them until `finished`. Drops `open` when all listeners are closed.
+    /// Accepts connections until the drain begins, and serves them until `finished`. Drops `open`
+    /// when all listeners are closed.
     ///
     /// # Errors
     /// If a thread cannot start, or panics.
@@ -77,12 +82,17 @@ impl Listeners {
     ) -> Result<(), ThreadEnded> {
         let mut threads = Vec::new();
         for socket in self.sockets {
-            let (proxy, drain, finished) = (Arc::clone(&proxy), drain.clone(), finished.clone());
-            let (open, (ended, wait)) = (open.clone(), oneshot::channel());
+            let proxy = Arc::clone(&proxy);
+            let drain = drain.clone();
+            let finished = finished.clone();
+            let open = open.clone();
+            let (ended, wait) = oneshot::channel();
+
             let work = move || {
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .enable_all()
                     .build()?;
+
                 runtime.block_on(async {
                     // As a task, because waking the future of `block_on` needs a system call.
                     let _panic_is_logged = tokio::spawn(serve(
@@ -92,24 +102,29 @@ impl Listeners {
                         drain,
                     ))
                     .await;
+
                     drop(open);
                     finished.cancelled().await;
                     std::io::Result::Ok(())
                 })?;
+
                 // The receiver is dropped if the process stops at once.
                 let _ = ended.send(());
                 std::io::Result::Ok(())
             };
+
             thread::Builder::new()
                 .name("connections".to_owned())
                 .spawn(work)
                 .map_err(|_| ThreadEnded)?;
             threads.push(wait);
         }
+
         drop(open);
         for thread in threads {
             thread.await.map_err(|_| ThreadEnded)?;
         }
+
         Ok(())
     }
 }
@@ -128,6 +143,7 @@ mod tests {
                 .to_string()
                 .contains("another process")
         );
+
         let address = listeners.address();
         drop(listeners);
         assert_eq!(

@@ -1,7 +1,7 @@
 //! Limits and forwards the connections of virtual machines to the agent.
 //!
-//! The gateway cannot authenticate them. The agent closes a connection that does not authenticate, so the gateway counts an old
-//! connection as authenticated.
+//! The gateway cannot authenticate them. The agent closes a connection that does not authenticate,
+//! so the gateway counts an old connection as authenticated.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,9 +14,11 @@ use tokio::time::timeout;
 
 /// Maximum number of new connections.
 const MAX_CONNECTIONS: usize = 1_024;
-/// Maximum number of authenticated connections. It is eight times the limit of an agent, because only the agent has a share for each namespace.
+/// Maximum number of authenticated connections. It is eight times the limit of an agent, because
+/// only the agent has a share for each namespace.
 const MAX_AUTHENTICATED: usize = 16_384;
-/// The age of an authenticated connection. Exceeds the agent's timeouts for TLS and authentication plus [`WRITE_TIMEOUT`].
+/// The age of an authenticated connection. Exceeds the agent's timeouts for TLS and authentication
+/// plus [`WRITE_TIMEOUT`].
 const AUTHENTICATED_AGE: Duration = Duration::from_secs(60);
 /// How long a machine may block a write. The agent's HTTP/2 pings time out sooner.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,11 +39,13 @@ impl AgentConnections {
         }
     }
 
-    /// `None` if there is no room. The future holds the slot of the connection, and completes when the connection must end.
+    /// `None` if there is no room. The future holds the slot of the connection, and completes when
+    /// the connection must end.
     pub(super) fn admit(&self, client: SocketAddr) -> Option<impl Future<Output = ()>> {
         if self.authenticated.available_permits() == 0 {
             return None;
         }
+
         let slot = self.new.admit(client.into())?;
         let busy = slot.activity().begin();
         Some(async move {
@@ -59,14 +63,15 @@ pub(super) async fn forward(
     machine: impl AsyncRead + AsyncWrite,
     agent: impl AsyncRead + AsyncWrite,
 ) -> io::Result<()> {
-    let ((mut from_machine, mut to_machine), (mut from_agent, mut to_agent)) =
-        (split(machine), split(agent));
+    let (mut from_machine, mut to_machine) = split(machine);
+    let (mut from_agent, mut to_agent) = split(agent);
     let requests = async {
         // After an error, the agent also closes.
         let _ended = tokio::io::copy(&mut from_machine, &mut to_agent).await;
         let _ended = to_agent.shutdown().await;
         std::future::pending().await
     };
+
     let responses = async {
         let mut buffer = Vec::with_capacity(BUFFER_BYTES);
         while from_agent.read_buf(&mut buffer).await? > 0 {
@@ -75,6 +80,7 @@ pub(super) async fn forward(
         }
         Ok(())
     };
+
     tokio::select! {
         result = requests => result,
         result = responses => result,
@@ -116,8 +122,10 @@ mod tests {
     async fn connection_ends_with_the_agent_although_the_client_stays() {
         for (response, is_complete) in [("short", true), ("longer than the client's buffer", false)]
         {
-            let ((mut client, machine), (agent, mut server)) = (duplex(8), duplex(64));
+            let (mut client, machine) = duplex(8);
+            let (agent, mut server) = duplex(64);
             client.write_all(b"?").await.unwrap();
+
             let respond = async move {
                 assert_eq!(server.read_u8().await.unwrap(), b'?');
                 server.write_all(response.as_bytes()).await.unwrap();
@@ -125,6 +133,7 @@ mod tests {
             let (result, ()) =
                 tokio::join!(timeout(AUTHENTICATED_AGE, forward(machine, agent)), respond);
             assert_eq!(result.unwrap().is_ok(), is_complete);
+
             let mut received = String::new();
             client.read_to_string(&mut received).await.unwrap();
             assert_eq!(received == response, is_complete);

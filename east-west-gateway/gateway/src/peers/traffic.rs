@@ -1,4 +1,5 @@
-//! Throughput and retransmissions of the TCP connections with each other cluster, in both directions.
+//! Throughput and retransmissions of the TCP connections with each other cluster, in both
+//! directions.
 //!
 //! TLS that the gateway only forwards to a sidecar is not included, because its source is unknown.
 
@@ -66,6 +67,7 @@ impl PeerTraffic {
                 _ = periods.tick() => {}
                 () = drain.wait() => return,
             }
+
             for ClusterTraffic {
                 counters,
                 sent,
@@ -98,6 +100,7 @@ impl PeerTraffic {
                 "retransmitted_segments": counters.retransmitted_segments.get(),
             })
         };
+
         self.lock().iter().map(entry).collect()
     }
 
@@ -115,18 +118,22 @@ impl Collector for PeerTraffic {
                     .encode(family.encode_family(&[("peer", cluster.as_str())])?)
             })
         };
+
         let help = "Bytes sent to another cluster, with TLS overhead";
         encode("peer_sent_bytes", help, MetricType::Counter, |it| {
             &it.sent_bytes
         })?;
+
         let help = "Bytes received from another cluster, with TLS overhead";
         encode("peer_received_bytes", help, MetricType::Counter, |it| {
             &it.received_bytes
         })?;
+
         let help = "TCP segments with data sent to another cluster";
         encode("peer_sent_segments", help, MetricType::Counter, |it| {
             &it.sent_segments
         })?;
+
         let help = "TCP segments retransmitted to another cluster";
         encode(
             "peer_retransmitted_segments",

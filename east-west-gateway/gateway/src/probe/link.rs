@@ -77,6 +77,7 @@ impl Link {
         if self.is_reachable() != Some(answer.is_ok()) {
             self.since = Some(now);
         }
+
         self.probes = (self.probes + 1).min(WINDOW);
         let [probes, failed] = self.total;
         self.total = [
@@ -84,6 +85,7 @@ impl Link {
             failed.saturating_add(answer.is_err().into()),
         ];
         self.failed = self.failed << 1 | u32::from(answer.is_err());
+
         match answer {
             Err(problem) => self.problem = Some(problem),
             Ok(ProbeResult {
@@ -95,7 +97,9 @@ impl Link {
                 if self.recent.len() >= WINDOW as usize {
                     self.recent.pop_front();
                 }
+
                 self.recent.push_back(round_trip);
+
                 self.round_trip = Some(match self.round_trip {
                     None => [round_trip, round_trip / 2],
                     Some([smoothed, variation]) => {
@@ -128,8 +132,10 @@ mod tests {
 
     #[test]
     fn round_trip_time_is_smoothed() {
-        let (mut link, now) = (Link::default(), Instant::now());
+        let mut link = Link::default();
+        let now = Instant::now();
         assert_eq!((link.is_reachable(), link.loss_percent()), (None, 0));
+
         for (round_trip, smoothed, variation) in [(80, 80, 40), (80, 80, 30), (160, 90, 42)] {
             link.record(answer(round_trip), now);
             let found = link
@@ -137,29 +143,37 @@ mod tests {
                 .map(|found| found.map(|found| u64::try_from(found.as_millis()).unwrap()));
             assert_eq!(found, Some([smoothed, variation]));
         }
+
         assert_eq!(link.connected, Some(ms(480)));
     }
 
     #[test]
     fn link_is_unreachable_after_two_failures() {
-        let (mut link, now) = (Link::default(), Instant::now());
+        let mut link = Link::default();
+        let now = Instant::now();
         assert!(!link.is_down());
+
         link.record(Err("refused".to_owned()), now);
         assert!(link.is_down(), "no probe has succeeded yet");
+
         link.record(answer(5), now);
         link.record(Err("refused".to_owned()), now);
         assert!(!link.is_down());
+
         link.record(Err("refused".to_owned()), now);
         assert!(link.is_down());
     }
 
     #[test]
     fn link_reports_round_trip_percentiles() {
-        let (mut link, now) = (Link::default(), Instant::now());
+        let mut link = Link::default();
+        let now = Instant::now();
         assert_eq!(link.round_trip_percentile(50), None);
+
         for round_trip in 1..=40 {
             link.record(answer(round_trip), now);
         }
+
         // The last 32 values are 9 to 40.
         assert_eq!(
             [50, 90, 99].map(|at| link.round_trip_percentile(at)),
@@ -169,8 +183,10 @@ mod tests {
 
     #[test]
     fn link_records_failure_time_and_recovers() {
-        let (mut link, start) = (Link::default(), Instant::now());
+        let mut link = Link::default();
+        let start = Instant::now();
         link.record(answer(5), start);
+
         let later = start + ms(10);
         for now in [later, later + ms(10)] {
             link.record(Err("refused".to_owned()), now);
@@ -179,15 +195,18 @@ mod tests {
                 (Some(false), Some(later))
             );
         }
+
         assert_eq!(link.loss_percent(), 66);
         assert_eq!(
             link.round_trip.map(|[smoothed, _]| smoothed),
             Some(ms(5)),
             "measurements are kept"
         );
+
         for _ in 0..WINDOW {
             link.record(answer(5), later + ms(90));
         }
+
         assert_eq!(
             (link.is_reachable(), link.loss_percent(), link.since),
             (Some(true), 0, Some(later + ms(90)))

@@ -42,8 +42,8 @@ pub enum PingError {
     Broken(#[source] io::Error),
 }
 
-/// Whether a probe error shows that the gateway is unusable. An older gateway may not support probes, but still relay
-/// connections.
+/// Whether a probe error shows that the gateway is unusable. An older gateway may not support
+/// probes, but still relay connections.
 pub fn failure(error: &PingError) -> Option<Failure> {
     match error {
         // A TLS alert proves that the gateway runs. A disconnect during the handshake does not.
@@ -74,15 +74,19 @@ pub async fn connect(
         .current()
         .and_then(|applied| applied.config.paths.tag_at(&peer.cluster, peer.address));
     let sni = &ClusterTag::prepend(tag, PROBE_NAME);
+
     let target = MtlsTarget {
         address: peer.address,
         sni,
         trust_domain: domain,
         expect: &expect,
     };
+
     let limit = path.timing().step_timeout(proxy.limits.dial());
+
     if tag.is_some() {
-        // A forwarding gateway serves many clusters, whose repeated handshakes would keep it overloaded.
+        // A forwarding gateway serves many clusters, whose repeated handshakes would keep it
+        // overloaded.
         let stream = path.connect(peer.address, limit);
         return Ok(
             dial::handshake(stream, target, proxy.credentials(), limit, &["istio"])
@@ -90,6 +94,7 @@ pub async fn connect(
                 .0,
         );
     }
+
     Ok(dial::connect_mtls(path, target, proxy.credentials(), limit)
         .await?
         .0)
@@ -104,7 +109,9 @@ pub(super) async fn probe(
 ) -> Result<(ProbeResult, PeerStream), PingError> {
     let started = Instant::now();
     let mut stream = connect(proxy, path, peer, domain).await?;
-    let (connected, mut round_trip) = (started.elapsed(), Duration::MAX);
+    let connected = started.elapsed();
+    let mut round_trip = Duration::MAX;
+
     for _ in 0..MESSAGES {
         let limit = path.timing().silence_limit();
         let exchanged = timeout(limit, exchange(&mut stream))
@@ -114,6 +121,7 @@ pub(super) async fn probe(
         path.record_round_trip(sample);
         round_trip = round_trip.min(sample);
     }
+
     Ok((
         ProbeResult {
             connected,
@@ -123,7 +131,8 @@ pub(super) async fn probe(
     ))
 }
 
-/// Sends two messages per second until the gateway closes the connection, so that a working path is never silent.
+/// Sends two messages per second until the gateway closes the connection, so that a working path is
+/// never silent.
 pub(super) async fn hold(mut stream: PeerStream, path: Arc<PeerPath>) {
     let _pinger = path.add_pinger();
     // The gateway sends nothing by itself.
@@ -136,17 +145,20 @@ pub(super) async fn hold(mut stream: PeerStream, path: Arc<PeerPath>) {
 
 /// Sends one message and returns the time until its response.
 async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Duration> {
-    let (sent, mut received) = (rand::random::<[u8; 8]>(), [0; 8]);
+    let sent = rand::random::<[u8; 8]>();
+    let mut received = [0; 8];
     let started = Instant::now();
     stream.write_all(&sent).await?;
     stream.flush().await?;
     stream.read_exact(&mut received).await?;
+
     if received != sent {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
             "the response differs from the message",
         ));
     }
+
     Ok(started.elapsed())
 }
 
@@ -161,15 +173,17 @@ pub async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
             stream.write_all(&message).await?;
             stream.flush().await?;
         }
+
         stream.shutdown().await
     };
+
     // The other gateway evaluates the result.
     let _: Result<io::Result<()>, _> = timeout(RESPOND_TIMEOUT, responses).await;
 }
 
 #[cfg(test)]
 mod tests {
-    use federation_kit::testing::fixtures;
+    use federation_testkit::fixtures;
 
     use super::*;
 

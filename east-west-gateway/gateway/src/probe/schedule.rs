@@ -25,7 +25,8 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Interval for checking whether the gateway has a certificate yet.
 const CERTIFICATE_CHECK: Duration = Duration::from_millis(100);
 
-/// Probes one gateway periodically. The connection of a probe stays until that of the next one works, so lost SYNs cause no silence.
+/// Probes one gateway periodically. The connection of a probe stays until that of the next one
+/// works, so lost SYNs cause no silence.
 pub(super) async fn probe_periodically(
     proxy: &ProxyState,
     peer: &RemoteGateway,
@@ -35,15 +36,19 @@ pub(super) async fn probe_periodically(
     let mut retry = Backoff::new(MIN_RETRY_DELAY, interval);
     let mut probe_requests = proxy.links.probe_requests.subscribe();
     let mut held = Box::pin(Fuse::terminated());
+
     // Failures since the last success.
     let mut failures: Option<u32> = None;
+
     loop {
         let path = proxy.peers.path(peer);
         probe_requests.mark_unchanged();
+
         let result = tokio::select! {
             result = probe(proxy, &path, peer, domain, failures) => result,
             never = held.as_mut().then(|()| pending()) => never,
         };
+
         let pause = match result {
             // At startup the configuration arrives shortly before the certificate.
             Err(PingError::Dial(DialError::NoIdentity)) => {
@@ -66,6 +71,7 @@ pub(super) async fn probe_periodically(
                 if let Some(how) = ping::failure(&error) {
                     proxy.health.record_failure(HealthKey::all_ports(peer), how);
                 }
+
                 record_link(proxy, peer, Err(error));
                 if needs_confirmation {
                     Duration::ZERO
@@ -74,11 +80,13 @@ pub(super) async fn probe_periodically(
                 }
             }
         };
+
         let requested = async {
             while probe_requests.changed().await.is_ok()
                 && probe_requests.borrow_and_update().as_ref() != Some(peer)
             {}
         };
+
         tokio::select! {
             () = sleep(pause) => {}
             () = requested => {}
@@ -88,8 +96,8 @@ pub(super) async fn probe_periodically(
     }
 }
 
-/// Fails before the timeouts of its handshakes if all other connections to the address are silent too. That time doubles with each
-/// failure, because the link may only have become longer.
+/// Fails before the timeouts of its handshakes if all other connections to the address are silent
+/// too. That time doubles with each failure, because the link may only have become longer.
 async fn probe(
     proxy: &ProxyState,
     path: &Arc<PeerPath>,
@@ -107,6 +115,7 @@ async fn probe(
         path.wait_for_silence(HOLD_INTERVAL + delay * 2).await;
         limit
     };
+
     tokio::select! {
         biased;
         result = ping::probe(proxy, path, peer, domain) => result,
@@ -117,22 +126,26 @@ async fn probe(
 /// Records the measurement of a link.
 fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeResult, PingError>) {
     let answer = answer.map_err(|error| chain(&error).to_string());
-    let (RemoteGateway { cluster, address }, applied) = (peer, proxy.current());
+    let RemoteGateway { cluster, address } = peer;
+    let applied = proxy.current();
     let relay_at =
         |address: &SocketAddr| applied.as_ref()?.config.paths.relay_at(cluster, *address);
     let mut addresses = applied
         .iter()
         .filter_map(|applied| applied.config.peers.get(cluster))
         .flatten();
+
     // The metrics describe the link between the two clusters, if they have one.
     if relay_at(address).is_none() || addresses.all(|address| relay_at(address).is_some()) {
         proxy.metrics.record_probe(cluster, answer.as_ref().ok());
     }
+
     proxy.links.with(|links| {
         let link = links.entry(peer.clone()).or_default();
         let answered = link.is_reachable();
         link.relay = relay_at(address).cloned();
         link.record(answer, Instant::now());
+
         match (answered, &link.problem) {
             (Some(false), None) => {
                 tracing::info!(%cluster, %address, "remote gateway reachable again")

@@ -10,8 +10,8 @@ use federation_model::ClusterId;
 use super::{Link, RemoteGateway};
 use crate::peers::traffic::PeerTraffic;
 
-/// Returns the nearest reachable gateway of each cluster, and one without a relay if there is any. A cluster is reachable if any of its
-/// gateways is.
+/// Returns the nearest reachable gateway of each cluster, and one without a relay if there is any.
+/// A cluster is reachable if any of its gateways is.
 pub fn summary(
     links: &BTreeMap<RemoteGateway, Link>,
     traffic: &PeerTraffic,
@@ -35,23 +35,27 @@ fn of_cluster(
             link.round_trip_percentile(50).unwrap_or(Duration::MAX),
         )
     });
+
     let (RemoteGateway { cluster, .. }, nearest) = ranked.first()?;
     let is_only_relayed = links.iter().all(|(_, link)| link.relay.is_some());
     let counted = links
         .iter()
         .filter(|(_, link)| link.relay.is_none() || is_only_relayed);
+
     let total = counted.map(|(_, link)| link.total()).fold(
         [0, 0],
         |[probes, lost]: [u64; 2], [more, more_lost]| {
             [probes.saturating_add(more), lost.saturating_add(more_lost)]
         },
     );
+
     // One failure is enough, because Envoys then only try the gateway last.
     let failing = links
         .iter()
         .filter(|(_, link)| link.is_reachable() == Some(false));
     let unreachable = failing.map(|(peer, _)| peer.address.to_string()).collect();
     let mut relays = BTreeMap::new();
+
     for (relay, link) in ranked
         .iter()
         .map_while(|(_, link)| Some((link.relay.as_ref()?, link)))
@@ -63,6 +67,7 @@ fn of_cluster(
             });
         }
     }
+
     let relays = relays.into_values().collect();
     Some(wire::ProbedCluster {
         unreachable,
@@ -126,6 +131,7 @@ mod tests {
             });
             link.record(answer.ok_or_else(|| "refused".to_owned()), Instant::now());
         }
+
         link
     }
 
@@ -136,6 +142,7 @@ mod tests {
             link.relay = relay.parse().ok();
             link
         };
+
         for (direct, expected) in [
             (&[Some(9)][..], (9_000, vec![])),
             (&[Some(9), None, None], (4_000, vec!["south"])),
@@ -145,6 +152,7 @@ mod tests {
                 (peer("west", 2), relayed("south", &[Some(4)])),
                 (peer("west", 3), relayed("north", &[None])),
             ]);
+
             let found = summary(&links, &PeerTraffic::default()).remove(0);
             assert_eq!(
                 (
@@ -165,10 +173,12 @@ mod tests {
             (peer("west", 3), link(&[Some(7)])),
             (peer("south", 1), link(&[None, None])),
         ]);
+
         let found: Vec<_> = summary(&links, &PeerTraffic::default())
             .into_iter()
             .map(|line| (line.cluster, line.answers, line.p50_micros))
             .collect();
+
         assert_eq!(
             found,
             [

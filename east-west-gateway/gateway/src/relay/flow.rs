@@ -35,9 +35,14 @@ struct Statistics {
 impl Activity {
     /// Starts the idle timeout.
     pub fn new(connection: &mut TrackedConnection) -> Self {
-        let (traffic, counted) = (connection.traffic().cloned(), connection.counted.take());
-        let statistics = (traffic.is_some() || counted.is_some())
-            .then(|| Box::new(Statistics { traffic, counted }));
+        let traffic = connection.traffic().cloned();
+        let counted = connection.counted.take();
+        let statistics = if traffic.is_some() || counted.is_some() {
+            Some(Box::new(Statistics { traffic, counted }))
+        } else {
+            None
+        };
+
         let peer_activity = connection.peer_activity().cloned();
         Self {
             start: Instant::now(),
@@ -56,8 +61,10 @@ impl Activity {
                 .iter()
                 .for_each(|counted| counted.moved(direction, bytes));
         }
+
         let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.last.store(millis, Ordering::Relaxed);
+
         match (&self.peer_activity, direction) {
             (None, _) => {}
             (Some(peer_activity), Direction::ToServer) => peer_activity.data_sent(),
@@ -83,13 +90,16 @@ impl Activity {
     /// When a limit can be reached, or the outcome if one is.
     fn next_check(&self, limits: &RelayLimits) -> Result<Instant, RelayOutcome> {
         let end = limits.lifetime.map(|lifetime| self.start + lifetime);
-        let (idle, now) = (self.last() + limits.idle, Instant::now());
+        let idle = self.last() + limits.idle;
+        let now = Instant::now();
         if end.is_some_and(|end| end <= now) {
             return Err(RelayOutcome::Lifetime);
         }
+
         if idle <= now {
             return Err(RelayOutcome::Idle);
         }
+
         Ok(end.map_or(idle, |end| end.min(idle)))
     }
 }
@@ -101,7 +111,6 @@ pub struct Flow<'a> {
     pub activity: &'a Activity,
     /// Byte counter.
     pub bytes: &'a Counter,
-    /// The direction.
     pub direction: Direction,
 }
 

@@ -37,9 +37,11 @@ async fn pair() -> (TcpStream, TcpStream) {
 
 #[tokio::test]
 async fn relay_forwards_both_directions_and_half_close() {
-    let ((mut client, mut near), (mut server, mut far)) = (pair().await, pair().await);
+    let (mut client, mut near) = pair().await;
+    let (mut server, mut far) = pair().await;
     let bytes = bytes();
     let counted = bytes.clone();
+
     let relayed = tokio::spawn(async move {
         relay(
             &mut near,
@@ -51,9 +53,11 @@ async fn relay_forwards_both_directions_and_half_close() {
         )
         .await
     });
+
     // Larger than any socket buffer, so that the relay must buffer data.
     let sent: Vec<u8> = (0..8 * 1024 * 1024_u32).map(|n| (n % 251) as u8).collect();
     let expected = sent.clone();
+
     let writing = tokio::spawn(async move {
         client.write_all(&sent).await.unwrap();
         client.shutdown().await.unwrap();
@@ -61,9 +65,11 @@ async fn relay_forwards_both_directions_and_half_close() {
         client.read_to_string(&mut answer).await.unwrap();
         answer
     });
+
     let mut got = Vec::new();
     server.read_to_end(&mut got).await.unwrap();
     assert!(got == expected, "bytes were lost or changed");
+
     server.write_all(b"after the end").await.unwrap();
     server.shutdown().await.unwrap();
     assert_eq!(writing.await.unwrap(), "after the end");
@@ -74,7 +80,8 @@ async fn relay_forwards_both_directions_and_half_close() {
 
 #[tokio::test]
 async fn relay_forwards_reset() {
-    let ((client, mut near), (mut server, mut far)) = (pair().await, pair().await);
+    let (client, mut near) = pair().await;
+    let (mut server, mut far) = pair().await;
     let relayed = tokio::spawn(async move {
         relay(
             &mut near,
@@ -86,6 +93,7 @@ async fn relay_forwards_reset() {
         )
         .await
     });
+
     reset(&client);
     drop(client);
     let error = server.read(&mut [0; 8]).await.unwrap_err();
@@ -114,6 +122,7 @@ async fn duplex(
         )
         .await
     });
+
     (client, server, relayed)
 }
 
@@ -125,7 +134,9 @@ async fn idle_timeout_closes_only_idle_connection() {
         client.write_all(b"x").await.unwrap();
         server.read_exact(&mut [0]).await.unwrap();
     }
+
     assert!(!relayed.is_finished());
+
     // The paused clock advances when all tasks wait.
     assert!(matches!(relayed.await.unwrap(), RelayOutcome::Idle));
 }
@@ -137,11 +148,13 @@ async fn maximum_lifetime_closes_active_connection() {
         ..LIMITS
     };
     let (mut client, mut server, relayed) = duplex(limits).await;
+
     for _ in 0..2 {
         tokio::time::advance(Duration::from_secs(45)).await;
         client.write_all(b"x").await.unwrap();
         server.read_exact(&mut [0]).await.unwrap();
     }
+
     assert!(matches!(relayed.await.unwrap(), RelayOutcome::Lifetime));
 }
 
@@ -152,6 +165,7 @@ async fn relay_ends_when_tracker_closes_connection() {
     let (_server, mut far) = tokio::io::duplex(64);
     let mut tracked = tracked(&tracker);
     tracker.close_all(CloseReason::Draining);
+
     let outcome = relay(
         &mut near,
         &mut far,
@@ -161,6 +175,7 @@ async fn relay_ends_when_tracker_closes_connection() {
         |_, _| (),
     )
     .await;
+
     assert!(matches!(
         outcome,
         RelayOutcome::Closed(CloseReason::Draining)

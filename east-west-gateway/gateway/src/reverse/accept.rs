@@ -1,6 +1,8 @@
-//! Accepts reverse sessions and callbacks. A load balancer sends them to any replica, which hands them over to the one in their header.
+//! Accepts reverse sessions and callbacks. A load balancer sends them to any replica, which hands
+//! them over to the one in their header.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use east_west_gateway_data_path::dial::FirstData;
@@ -14,12 +16,13 @@ use super::copy::Side;
 use super::registry::Callback;
 use super::server;
 use super::wire::{Header, ReplicaId, with_proxied};
+use crate::forwarded::{ForwardGuard, Purpose};
 use crate::listen::hello;
 use crate::listen::ingress::{Relayed, refusal};
-use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::tls::InboundConnection;
 use crate::tracker::ConnectionKind;
+use crate::unverified::{Reservation, Step};
 
 /// A connection whose header has been read.
 #[derive(Debug)]
@@ -30,45 +33,52 @@ pub(crate) struct ReverseConnection {
     /// What was read after the header.
     pub(crate) bytes: Vec<u8>,
     pub(crate) is_proxied: bool,
+    pub(crate) reservation: Reservation,
 }
 
 /// Handles the connection. If it is the callback for another replica, it is only connected.
 pub(crate) async fn accept(
-    proxy: &ProxyState,
+    proxy: &Arc<ProxyState>,
     arrival: Arrival,
     connection: ReverseConnection,
-    permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let ReverseConnection {
         header: Header { replica, ticket },
         is_proxied,
         ..
     } = connection;
+
     if let Some(client) = ticket.and_then(|ticket| proxy.reverse_from.redeem(ticket)) {
         let stream = connection
             .stream
             .into_std()
             .map_err(|_| RefusalReason::ClientClosed)?;
+
         let callback = Callback {
             stream,
             response: connection.bytes,
             is_proxied,
         };
+
         return client
             .send(callback)
             .map(|()| None)
             .map_err(|_| RefusalReason::ClientClosed);
     }
+
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
     if applied.config.paths.reverse_from.is_empty() {
         return Err(RefusalReason::WrongCluster);
     }
-    // On Kubernetes, the address of a connection is that of the pod. Where it differs, the gateway hands over to itself.
+
+    // On Kubernetes, the address of a connection is that of the pod. Where it differs, the gateway
+    // hands over to itself.
     let own_ip = connection
         .stream
         .local_addr()
         .map(|address| address.ip().to_canonical())
         .ok();
+
     let own_address = own_ip.zip(proxy.internal_port).map(SocketAddr::from);
     let address = match (arrival, ticket) {
         (Arrival::Internal, _) => None,
@@ -82,6 +92,7 @@ pub(crate) async fn accept(
                     rand::random::<u32>(),
                 )
             };
+
             Some(
                 proxy
                     .replicas
@@ -93,14 +104,16 @@ pub(crate) async fn accept(
             )
         }
     };
+
     let replica = address.map_or(replica, ReplicaId::of);
+
     match (
         address.filter(|address| Some(*address) != own_address),
         ticket,
     ) {
         (Some(address), _) => {
             drop(applied);
-            hand_over(proxy, connection, address, permit).await
+            hand_over(proxy, connection, address).await
         }
         // Its client has given up, or another gateway was faster.
         (None, Some(_)) => Err(RefusalReason::ClientClosed),
@@ -109,12 +122,18 @@ pub(crate) async fn accept(
                 mut stream,
                 client,
                 bytes,
+                reservation,
                 ..
             } = connection;
+
+            // After a handover, the client is not local, although it is at the internal listener.
+            reservation.enter(&proxy.unverified, Step::FirstBytes, client);
+
             let hello = timeout(
                 Duration::from_secs(proxy.limits.hello_seconds),
                 hello::read_rest(&mut stream, bytes),
             );
+
             let (hello, bytes) = hello.await.map_err(|_| RefusalReason::SlowHello)??;
             let inbound = InboundConnection {
                 stream,
@@ -122,8 +141,10 @@ pub(crate) async fn accept(
                 bytes,
                 hello,
                 is_proxied,
+                reservation,
             };
-            Box::pin(server::serve(proxy, applied, inbound, replica, permit))
+
+            Box::pin(server::serve(proxy, applied, inbound, replica))
                 .await
                 .map(|()| None)
         }
@@ -132,10 +153,9 @@ pub(crate) async fn accept(
 
 /// Sends the connection to the internal listener of a replica, which hands over no further.
 async fn hand_over(
-    proxy: &ProxyState,
+    proxy: &Arc<ProxyState>,
     connection: ReverseConnection,
     address: SocketAddr,
-    permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let ReverseConnection {
         stream,
@@ -143,11 +163,15 @@ async fn hand_over(
         header,
         bytes,
         is_proxied,
+        reservation,
     } = connection;
-    *permit = proxy
-        .forward_permits
-        .try_acquire(client.ip())
-        .ok_or(RefusalReason::TooManyConnections)?;
+    let purpose = if header.ticket.is_some() {
+        Purpose::CallbackHandover
+    } else {
+        Purpose::SessionHandover
+    };
+    purpose.check_limits(proxy, client)?;
+
     let (_, mut replica) = proxy.dial_endpoint(&[address], FirstData::Ours).await?;
     let first = [
         Header {
@@ -166,8 +190,9 @@ async fn hand_over(
         .tracker
         .register(ConnectionKind::Forwarded(None))
         .map_err(refusal)?;
+    let guard = ForwardGuard::new(proxy, purpose, client, &reservation);
     // The replica is the end of a tunnel, so this gateway copies the mark like other data.
-    let mut relayed = Relayed::forwarded([stream, replica].map(Side::direct), tracked, None, None);
+    let mut relayed = Relayed::forwarded([stream, replica].map(Side::direct), tracked, guard, None);
     if header.ticket.is_some() {
         return Ok(Some(relayed));
     }

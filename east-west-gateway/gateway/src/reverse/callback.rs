@@ -1,6 +1,8 @@
-//! Opens a connection to the forwarding gateway for one of its clients, and serves it like an accepted one.
+//! Opens a connection to the forwarding gateway for one of its clients, and serves it like an
+//! accepted one.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,12 +21,13 @@ use tokio_util::sync::CancellationToken;
 use super::wire::{Header, ReplicaId, Ticket, with_proxied};
 use crate::listen::ingress::Relayed;
 use crate::listen::{self, hello};
-use crate::permits::Permit;
 use crate::probe::RemoteGateway;
 use crate::proxy_state::ProxyState;
 use crate::tls::InboundConnection;
+use crate::unverified::{Reservation, Step};
 
-/// Serves the client whose first bytes are `hello`. `peer` has the reverse session. A session of the client ends after `retired`.
+/// Serves the client whose first bytes are `hello`. `peer` has the reverse session. A session of
+/// the client ends after `retired`.
 pub(super) fn spawn(
     proxy: &Arc<ProxyState>,
     peer: RemoteGateway,
@@ -32,15 +35,22 @@ pub(super) fn spawn(
     hello: Bytes,
     retired: CancellationToken,
 ) {
-    let Some(mut permit) = proxy.ingress_permits.try_acquire(&peer.cluster) else {
-        return proxy
-            .metrics
-            .connection_refused(RefusalReason::TooManyConnections);
-    };
+    let reservation = Reservation::default();
+    reservation.enter(&proxy.unverified, Step::FirstBytes, peer.address);
+
     let shared = Arc::clone(proxy);
     let connecting = async move {
-        let result = call_back(&shared, &peer, client, hello, &retired, &mut permit).await;
-        listen::finish_connecting(&shared, peer.address, result, permit)
+        let connection = pin!(call_back(
+            &shared,
+            &peer,
+            client,
+            hello,
+            &retired,
+            reservation.clone()
+        ));
+
+        let result = reservation.run(connection).await;
+        listen::finish_connecting(&shared, peer.address, result)
     };
     proxy.connections.spawn(
         "callback",
@@ -54,43 +64,49 @@ async fn call_back(
     (replica, ticket): (ReplicaId, Ticket),
     hello: Bytes,
     retired: &CancellationToken,
-    permit: &mut Permit,
+    reservation: Reservation,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let (hello, bytes) = hello::read_rest(&mut tokio::io::empty(), hello.into()).await?;
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
+
     // It fails for all other destinations than this cluster.
     destination(&applied.config, &hello, Arrival::Callback)?;
+
     let dial = |path: Arc<PeerPath>, address, limit| async move {
         path.hedge(|| path.connect_tcp(address, limit)).await
     };
     let connected = Box::pin(connect_any(proxy, &peer.cluster, Some(peer.address), dial)).await;
     let (peer, mut stream) = connected.map_err(|_| RefusalReason::Unreachable)?;
-    let (header, is_proxied) = (
-        Header {
-            replica,
-            ticket: Some(ticket),
-        },
-        proxy.peers.path(&peer).is_proxied(),
-    );
+    let header = Header {
+        replica,
+        ticket: Some(ticket),
+    };
+
+    let is_proxied = proxy.peers.path(&peer).is_proxied();
     stream
         .write_all(&with_proxied(is_proxied, &header.encode()))
         .await
         .map_err(|_| RefusalReason::Unreachable)?;
-    // The forwarding gateway could name any client address, so this one is its own, as behind a load balancer with SNAT.
+
+    // The forwarding gateway could name any client address, so this one is its own, as behind a
+    // load balancer with SNAT.
     let inbound = InboundConnection {
         stream,
         client: peer.address,
         bytes,
         hello,
         is_proxied,
+        reservation,
     };
-    listen::route(proxy, applied, inbound, retired, permit).await
+
+    listen::route(proxy, applied, inbound, retired).await
 }
 
-/// Dials the gateways of a cluster in `reverse_to`, the healthy ones first. `dial` also gets the timeout of each step. Fails with the
-/// first error.
+/// Dials the gateways of a cluster in `reverse_to`, the healthy ones first. `dial` also gets the
+/// timeout of each step. Fails with the first error.
 ///
-/// A callback does not verify its server. So it prefers the address of its `session`, and otherwise dials only verified addresses.
+/// A callback does not verify its server. So it prefers the address of its `session`, and otherwise
+/// dials only verified addresses.
 pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
     proxy: &ProxyState,
     cluster: &ClusterId,
@@ -104,19 +120,24 @@ pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
     let addresses = proxy
         .current()
         .and_then(|applied| applied.config.paths.reverse_to.get(cluster).cloned());
+
     let mut order = Vec::from_iter(addresses.unwrap_or_default());
     order.retain(|address| {
         session
             .is_none_or(|session| session == *address || proxy.links.is_verified(&peer(*address)))
     });
     order.shuffle(&mut rand::rng());
+
     order.sort_by_cached_key(|address| {
         (
             proxy.health.status(None, &peer(*address)),
             Some(*address) != session,
         )
     });
-    let (mut order, first_error) = (order.into_iter().take(MAX_ATTEMPTS), OnceLock::new());
+
+    let mut order = order.into_iter().take(MAX_ATTEMPTS);
+    let first_error = OnceLock::new();
+
     let next = || {
         order.next().map(|address| {
             (
@@ -125,17 +146,20 @@ pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
             )
         })
     };
+
     let attempt = |address| {
         let path = proxy.peers.path(&peer(address));
         let limit = path.timing().step_timeout(proxy.limits.dial());
         dial(path, address, limit)
     };
+
     // The probes of these addresses record their health.
     let record = |_, outcome| {
         if let DialOutcome::Failed(error) = outcome {
             drop(first_error.set(error));
         }
     };
+
     let connected = race(next, attempt, record).await;
     connected
         .map(|(address, stream)| (peer(address), stream))

@@ -1,4 +1,5 @@
-//! The exporter's side of reverse sessions: it keeps one with each gateway replica of some other clusters.
+//! The exporter's side of reverse sessions: it keeps one with each gateway replica of some other
+//! clusters.
 
 mod forwarder;
 
@@ -30,16 +31,20 @@ impl OutboundSessions {
 /// Keeps the sessions that the configuration names, until the drain begins.
 pub(crate) async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
     let mut changes = proxy.subscribe();
-    let (mut handles, mut running) = (BTreeMap::<_, AbortHandle>::new(), FuturesUnordered::new());
+    let mut handles = BTreeMap::<_, AbortHandle>::new();
+    let mut running = FuturesUnordered::new();
+
     loop {
         let wanted = changes
             .borrow_and_update()
             .as_ref()
             .map(|applied| forwarders(&applied.config))
             .unwrap_or_default();
+
         handles
             .extract_if(.., |key, _| !wanted.contains(key))
             .for_each(|(_, handle)| handle.abort());
+
         for (cluster, domain) in wanted {
             handles
                 .entry((cluster.clone(), domain.clone()))
@@ -50,6 +55,7 @@ pub(crate) async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
                     handle
                 });
         }
+
         tokio::select! {
             Ok(()) = changes.changed() => {}
             Some(_aborted) = running.next() => {}

@@ -1,7 +1,9 @@
-//! Copies TLS that the gateway forwards. It sees neither whether the server has accepted the client, nor a `close_notify`.
+//! Copies TLS that the gateway forwards. It sees neither whether the server has accepted the
+//! client, nor a `close_notify`.
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -12,9 +14,10 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use crate::forwarded::ForwardGuard;
 use crate::metrics::Bytes;
 use crate::proxy_state::ProxyState;
-use crate::relay::{self, RelayOutcome};
+use crate::relay::{self, Direction, RelayOutcome};
 use crate::tracker::TrackedConnection;
 
 /// A half-closed connection counts as abandoned after one or two of these periods without data.
@@ -25,14 +28,17 @@ const HALF_CLOSED_IDLE: Duration = Duration::from_secs(300);
 pub(crate) struct Side {
     pub(crate) stream: TcpStream,
     tunnel: Option<ProxyTunnel>,
+    /// Sees what this side sends, which flows in `direction`.
+    guard: Option<Arc<ForwardGuard>>,
+    direction: Direction,
 }
 
 impl Side {
     /// After these first bytes of TLS.
     pub(crate) fn new(stream: TcpStream, is_proxied: bool, received: &[u8], sent: &[u8]) -> Self {
         Self {
-            stream,
             tunnel: is_proxied.then(|| ProxyTunnel::after(received, sent)),
+            ..Self::direct(stream)
         }
     }
 
@@ -41,11 +47,91 @@ impl Side {
         Self {
             stream,
             tunnel: None,
+            guard: None,
+            direction: Direction::ToServer,
+        }
+    }
+
+    pub(crate) fn guarded(self, guard: &Arc<ForwardGuard>, direction: Direction) -> Self {
+        Self {
+            guard: Some(Arc::clone(guard)),
+            direction,
+            ..self
         }
     }
 
     pub(crate) fn is_proxied(&self) -> bool {
         self.tunnel.is_some()
+    }
+}
+
+impl AsyncRead for Side {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
+        ready!(match &mut *self {
+            Self {
+                stream,
+                tunnel: Some(tunnel),
+                ..
+            } => tunnel.poll_read(stream, cx, buf),
+            Self {
+                stream,
+                tunnel: None,
+                ..
+            } => Pin::new(stream).poll_read(cx, buf),
+        })?;
+
+        if let Some(guard) = &self.guard {
+            let data = buf.filled().get(before..).unwrap_or_default();
+            guard
+                .observe(self.direction, data)
+                .map_err(|reason| io::Error::other(reason.label()))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Side {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        match &mut *self {
+            Self {
+                stream,
+                tunnel: Some(tunnel),
+                ..
+            } => tunnel.poll_write(stream, cx, data),
+            Self {
+                stream,
+                tunnel: None,
+                ..
+            } => Pin::new(stream).poll_write(cx, data),
+        }
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match &mut *self {
+            Self {
+                stream,
+                tunnel: Some(tunnel),
+                ..
+            } => tunnel.poll_shutdown(stream, cx),
+            Self {
+                stream,
+                tunnel: None,
+                ..
+            } => Pin::new(stream).poll_shutdown(cx),
+        }
     }
 }
 
@@ -56,25 +142,26 @@ pub(crate) async fn copy_tls(
     bytes: &Bytes,
     tracked: &mut TrackedConnection,
 ) -> RelayOutcome {
-    let (of_client, of_server) = (Received::default(), Received::default());
+    let of_client = Received::default();
+    let of_server = Received::default();
     let mut client = Watched {
         side: client,
         received: &of_client,
     };
+
     let mut server = Watched {
         side: server,
         received: &of_server,
     };
-    // A rejected client has sent nothing after its first bytes, and must not keep its connection by staying silent.
+
+    // A rejected client has sent nothing after its first bytes, and must not keep its connection by
+    // staying silent.
     let first_wait = Duration::from_secs(proxy.limits.handshake_seconds);
-    let outcome = tokio::select! {
+
+    tokio::select! {
         outcome = relay::relay(&mut client, &mut server, bytes, &proxy.relay_limits, tracked, |_, _| ()) => outcome,
         () = abandoned(&of_server, &of_client, first_wait) => RelayOutcome::Idle,
-    };
-    if !matches!(outcome, RelayOutcome::Finished) {
-        relay::reset_both(&client.side.stream, &server.side.stream);
     }
-    outcome
 }
 
 /// Waits until one side has closed, and the other sends no more.
@@ -105,16 +192,7 @@ impl AsyncRead for Watched<'_> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        ready!(match &mut *self.side {
-            Side {
-                stream,
-                tunnel: Some(tunnel),
-            } => tunnel.poll_read(stream, cx, buf),
-            Side {
-                stream,
-                tunnel: None,
-            } => Pin::new(stream).poll_read(cx, buf),
-        })?;
+        ready!(Pin::new(&mut *self.side).poll_read(cx, buf))?;
         if buf.filled().len() > before {
             self.received.has_data.store(true, Ordering::Relaxed);
         } else {
@@ -130,33 +208,15 @@ impl AsyncWrite for Watched<'_> {
         cx: &mut Context<'_>,
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match &mut *self.side {
-            Side {
-                stream,
-                tunnel: Some(tunnel),
-            } => tunnel.poll_write(stream, cx, data),
-            Side {
-                stream,
-                tunnel: None,
-            } => Pin::new(stream).poll_write(cx, data),
-        }
+        Pin::new(&mut *self.side).poll_write(cx, data)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.side.stream).poll_flush(cx)
+        Pin::new(&mut *self.side).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut *self.side {
-            Side {
-                stream,
-                tunnel: Some(tunnel),
-            } => tunnel.poll_shutdown(stream, cx),
-            Side {
-                stream,
-                tunnel: None,
-            } => Pin::new(stream).poll_shutdown(cx),
-        }
+        Pin::new(&mut *self.side).poll_shutdown(cx)
     }
 }
 
@@ -187,6 +247,7 @@ mod tests {
             .tracker
             .register(ConnectionKind::Forwarded(None))
             .unwrap();
+
         copy_tls(
             &proxy,
             [&mut client, &mut server],
@@ -199,23 +260,28 @@ mod tests {
 
     /// Like Squid, it closes both directions at the first FIN.
     async fn fake_proxy(left: TcpStream, right: TcpStream) {
-        let (mut left, mut right) = (left.into_split(), right.into_split());
+        let mut left = left.into_split();
+        let mut right = right.into_split();
         tokio::select! {
             _ = tokio::io::copy(&mut left.0, &mut right.1) => {}
             _ = tokio::io::copy(&mut right.0, &mut left.1) => {}
         }
     }
 
-    /// Sends `request` through two gateways and the proxy between them, and half-closes. Returns what the other end receives, the response
-    /// that it then sends, and the outcomes.
+    /// Sends `request` through two gateways and the proxy between them, and half-closes. Returns
+    /// what the other end receives, the response that it then sends, and the outcomes.
     async fn exchange(request: &[u8], is_server_first: bool) -> ([Vec<u8>; 2], [&'static str; 2]) {
-        let ((client, from_client), (to_server, server)) = (pair().await, pair().await);
-        let ((to_proxy, left), (right, from_proxy)) = (pair().await, pair().await);
+        let (client, from_client) = pair().await;
+        let (to_server, server) = pair().await;
+        let (to_proxy, left) = pair().await;
+        let (right, from_proxy) = pair().await;
+
         let [mut first, mut second] = if is_server_first {
             [server, client]
         } else {
             [client, server]
         };
+
         let ends = async {
             let mut received = [Vec::new(), Vec::new()];
             first.write_all(request).await.unwrap();
@@ -226,6 +292,7 @@ mod tests {
             first.read_to_end(&mut received[1]).await.unwrap();
             received
         };
+
         let proxied = |stream| Side::new(stream, true, &[], &[]);
         let (received, near, far, ()) = tokio::join!(
             ends,

@@ -18,7 +18,8 @@ pub(super) const MAX_SESSIONS: usize = 2 * MAX_GATEWAYS;
 const MAX_QUEUED: usize = 1_024;
 /// Without a callback in this time, a client is sent again, if possible in another session.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How long a client waits for the first session. The gateways of other clusters learn of a new replica with their next ping.
+/// How long a client waits for the first session. The gateways of other clusters learn of a new
+/// replica with their next ping.
 const SESSION_WAIT: Duration = Duration::from_secs(5);
 
 /// A connection that a gateway has opened for a client.
@@ -68,37 +69,47 @@ impl Registry {
     /// `None` if the cluster has too many sessions.
     pub(super) fn register(&self, cluster: &ClusterId) -> Option<Registered> {
         let (sender, clients) = mpsc::channel(MAX_QUEUED);
-        let (session, all) = (
-            Arc::new(Session {
-                clients: sender,
-                pinged_at: Instant::now().into(),
-            }),
-            self.sessions(cluster),
-        );
+        let session = Arc::new(Session {
+            clients: sender,
+            pinged_at: Instant::now().into(),
+        });
+        let all = self.sessions(cluster);
+
         let is_added = all.send_if_modified(|all| {
             let has_room = all.len() < MAX_SESSIONS;
-            all.extend(has_room.then(|| Arc::clone(&session)));
+            if has_room {
+                all.push(Arc::clone(&session));
+            }
             has_room
         });
-        is_added.then(|| Registered {
-            session,
-            all,
-            clients,
-        })
+
+        if is_added {
+            Some(Registered {
+                session,
+                all,
+                clients,
+            })
+        } else {
+            None
+        }
     }
 
-    /// Sends the first bytes of a client to the gateways of `cluster`, until one of them calls back. `None` if it has no session.
+    /// Sends the first bytes of a client to the gateways of `cluster`, until one of them calls
+    /// back. `None` if it has no session.
     pub(super) async fn request_callback(
         &self,
         cluster: &ClusterId,
         hello: Bytes,
     ) -> Option<Callback> {
-        let (ticket, (answer, answered)) = (Ticket(rand::random()), oneshot::channel());
+        let ticket = Ticket(rand::random());
+        let (answer, answered) = oneshot::channel();
         lock(&self.waiting).insert(ticket, answer);
+
         let _waiting = Waiting {
             registry: self,
             ticket,
         };
+
         let mut sessions = self.sessions(cluster).subscribe();
         let ask = async {
             let mut asked = Vec::new();
@@ -110,6 +121,7 @@ impl Registry {
                         .ok()?,
                     &asked,
                 )?;
+
                 let _busy = next.clients.try_send(Notice::client(ticket, hello.clone()));
                 tokio::select! {
                     () = sleep(RETRY_DELAY) => {}
@@ -117,9 +129,11 @@ impl Registry {
                     // A new session often replaces a dead one.
                     _ = sessions.changed(), if next.is_late() => {}
                 }
+
                 asked.push(next);
             }
         };
+
         tokio::select! {
             callback = answered => callback.ok(),
             none = ask => none,
@@ -204,8 +218,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn client_of_a_dead_session_is_sent_in_its_successor() {
-        let (registry, west) = (Registry::default(), "west".parse().unwrap());
+        let registry = Registry::default();
+        let west = "west".parse().unwrap();
         let mut dead = registry.register(&west).unwrap();
+
         let successor = async {
             let ticket = dead.clients.recv().await.unwrap().client_ticket();
             assert_eq!(
@@ -213,13 +229,16 @@ mod tests {
                 ticket,
                 "a callback can be lost"
             );
+
             let mut successor = registry.register(&west).unwrap();
             assert_eq!(
                 successor.clients.recv().await.unwrap().client_ticket(),
                 ticket
             );
+
             ticket.unwrap()
         };
+
         let ticket = tokio::select! {
             _ = registry.request_callback(&west, Bytes::new()) => panic!("the client has given up"),
             ticket = successor => ticket,
@@ -232,16 +251,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn silent_sessions_come_last() {
-        let (registry, west) = (Registry::default(), "west".parse().unwrap());
+        let registry = Registry::default();
+        let west = "west".parse().unwrap();
         let mut sessions = [(); 4].map(|()| registry.register(&west).unwrap());
         tokio::time::advance(PING_INTERVAL * 2).await;
         sessions[2].record_ping();
+
         assert!(
             registry
                 .request_callback(&west, Bytes::new())
                 .now_or_never()
                 .is_none()
         );
+
         assert_eq!(
             sessions.each_mut().map(|it| it.clients.try_recv().is_ok()),
             [false, false, true, false]
@@ -250,9 +272,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn sessions_are_limited_and_clients_without_one_give_up() {
-        let (registry, west) = (Registry::default(), "west".parse().unwrap());
+        let registry = Registry::default();
+        let west = "west".parse().unwrap();
         let all = Vec::from_iter(std::iter::from_fn(|| registry.register(&west)));
         assert_eq!(all.len(), MAX_SESSIONS);
+
         drop(all);
         assert!(
             registry

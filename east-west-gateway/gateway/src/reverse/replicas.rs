@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use super::registry::lock;
 use super::wire::ReplicaId;
 
-/// A terminating replica leaves the configuration at once, but a load balancer sends it clients for some more time.
+/// A terminating replica leaves the configuration at once, but a load balancer sends it clients for
+/// some more time.
 const RETENTION: Duration = Duration::from_secs(60);
 
 /// The replicas to which the gateway hands over connections.
@@ -37,6 +38,7 @@ impl Replicas {
             replica.removed_at.get_or_insert_with(Instant::now);
             replica.is_known()
         });
+
         all.extend(ready.iter().map(|&address| {
             (
                 ReplicaId::of(address),
@@ -72,10 +74,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn removed_replica_gets_callbacks_for_a_while() {
-        let (replicas, address) = (
-            Replicas::default(),
-            SocketAddr::from(([10, 0, 0, 1], 15_444)),
-        );
+        let replicas = Replicas::default();
+        let address = SocketAddr::from(([10, 0, 0, 1], 15_444));
         replicas.update(&[address].into());
         tokio::time::advance(RETENTION).await;
         replicas.update(&BTreeSet::new());
@@ -83,6 +83,7 @@ mod tests {
             (replicas.ready(), replicas.address(ReplicaId::of(address))),
             (vec![], Some(address))
         );
+
         tokio::time::advance(RETENTION).await;
         assert_eq!(replicas.address(ReplicaId::of(address)), None);
     }

@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout_at};
 use super::wire::{Notice, ReplicaId, framed};
 use crate::applied_config::AppliedConfig;
 use crate::listen::ingress;
-use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::tls::{InboundConnection, RequestedAccess};
 
@@ -27,7 +26,6 @@ pub(super) async fn serve(
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
     replica: ReplicaId,
-    permit: &mut Permit,
 ) -> Result<(), RefusalReason> {
     let (stream, client) = ingress::accept(
         proxy,
@@ -36,22 +34,26 @@ pub(super) async fn serve(
         inbound,
     )
     .await?;
+
     let cluster = authorize_reverse_session(&applied.config, &client.id)?.clone();
     drop(applied);
-    if let Some(session_permit) = proxy.session_permits.try_acquire(client.id.trust_domain()) {
-        *permit = session_permit;
-    }
-    let (mut stream, mut deadline) = (framed(stream), Instant::now() + SILENCE_LIMIT);
+
+    let mut stream = framed(stream);
+
+    let mut deadline = Instant::now() + SILENCE_LIMIT;
     let exchange = async {
         // A client can repeat its handshake, and pings only the connection that it keeps.
         timeout_at(deadline, stream.next()).await.ok()??.ok()?;
+
         let mut session = proxy.reverse_from.register(&cluster)?;
+
         let mut notice = respond(proxy, &client, replica)?;
         loop {
             timeout_at(deadline, stream.send(Bytes::from(notice.encode_to_vec())))
                 .await
                 .ok()?
                 .ok()?;
+
             notice = loop {
                 tokio::select! {
                     biased;
@@ -68,6 +70,7 @@ pub(super) async fn serve(
             };
         }
     };
+
     let _ended: Option<Option<()>> = proxy.draining.run_until_cancelled(exchange).await;
     tracing::debug!(%cluster, "reverse session ended");
     Ok(())
@@ -79,7 +82,11 @@ fn respond(proxy: &ProxyState, client: &VerifiedPeer, replica: ReplicaId) -> Opt
     let is_allowed = proxy.bundles.load().still_trusts(client)
         && authorize_reverse_session(&applied.config, &client.id).is_ok();
     let replicas = proxy.replicas.ready().into_iter().map(|(id, _)| id.0);
-    is_allowed.then(|| Notice {
+    if !is_allowed {
+        return None;
+    }
+
+    Some(Notice {
         replica: replica.0,
         replicas: replicas.collect(),
         ..Notice::default()

@@ -6,24 +6,25 @@ use std::time::Duration;
 use bytes::Bytes;
 use east_west_gateway_route::RefusalReason;
 use east_west_gateway_route::client_hello::MAX_WIRE;
+use east_west_gateway_route::prefix::{
+    PROXIED, ReverseHeader, parse_proxied, parse_reverse_header,
+};
 use federation_model::endpoint_list::stable_hash;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
+
+use crate::listen::hello::read_prefix;
 
 /// The server name of a reverse session.
 pub(super) const SERVER_NAME: &str = "reverse.isthmus.internal";
 /// Interval of the pings in a session.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The beginning of a [`Header`], with its version. No TLS record begins like this.
-const MAGIC: &str = "ISTHMUS1";
-const HEADER_LEN: usize = MAGIC.len() + 16 + 32;
-/// Precedes a [`Header`] or a forwarded ClientHello in the tunnel of an HTTP proxy.
-const PROXIED: &[u8] = b"ISTHMUSP";
 /// A ClientHello with what was read after it, and the other fields.
 const MAX_MESSAGE: usize = 4 * MAX_WIRE;
 
-/// One of the gateways behind an address. It is a hash, so a client cannot name an address that the gateway does not know.
+/// One of the gateways behind an address. It is a hash, so a client cannot name an address that the
+/// gateway does not know.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReplicaId(pub(super) u64);
 
@@ -37,8 +38,7 @@ impl ReplicaId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Ticket(pub(super) u128);
 
-/// The first bytes of a session or a callback. They are not encrypted, because another replica has to read them. The fields
-/// are in hexadecimal: another cluster chooses them and the address, and must not be able to compose a command for some server.
+/// The fields of a [`ReverseHeader`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     /// For a session, an unknown replica stands for any.
@@ -49,36 +49,24 @@ pub(crate) struct Header {
 
 impl Header {
     pub(super) fn encode(self) -> Vec<u8> {
-        let (replica, ticket) = (self.replica.0, self.ticket.map_or(0, |ticket| ticket.0));
-        format!("{MAGIC}{replica:016x}{ticket:032x}").into_bytes()
+        ReverseHeader {
+            replica: self.replica.0,
+            ticket: self.ticket.map_or(0, |ticket| ticket.0),
+        }
+        .encode()
     }
 
-    fn decode(fields: &[u8]) -> Option<Self> {
-        let (replica, ticket) = str::from_utf8(fields).ok()?.split_at_checked(16)?;
-        let (replica, ticket) = (
-            u64::from_str_radix(replica, 16).ok()?,
-            u128::from_str_radix(ticket, 16).ok()?,
-        );
-        Some(Self {
-            replica: ReplicaId(replica),
-            ticket: (ticket != 0).then_some(Ticket(ticket)),
-        })
-    }
-
-    /// Removes the header from the first `bytes` of a connection, and reads the rest of it. `None` if they are something else.
+    /// Removes the header from the first `bytes` of a connection, and reads the rest of it. `None`
+    /// if they are something else.
     pub(crate) async fn read(
         stream: &mut (impl AsyncRead + Unpin),
         bytes: &mut Vec<u8>,
     ) -> Result<Option<Self>, RefusalReason> {
-        if !read_if_prefixed(stream, bytes, MAGIC.as_bytes(), HEADER_LEN).await? {
-            return Ok(None);
-        }
-        let header = bytes
-            .get(MAGIC.len()..HEADER_LEN)
-            .and_then(Self::decode)
-            .ok_or(RefusalReason::NotTls)?;
-        bytes.drain(..HEADER_LEN);
-        Ok(Some(header))
+        let header = read_prefix(stream, bytes, parse_reverse_header).await?;
+        Ok(header.map(|ReverseHeader { replica, ticket }| Self {
+            replica: ReplicaId(replica),
+            ticket: (ticket != 0).then_some(Ticket(ticket)),
+        }))
     }
 }
 
@@ -92,36 +80,11 @@ pub(crate) async fn read_proxied(
     stream: &mut (impl AsyncRead + Unpin),
     bytes: &mut Vec<u8>,
 ) -> Result<bool, RefusalReason> {
-    let is_proxied = read_if_prefixed(stream, bytes, PROXIED, PROXIED.len()).await?;
-    if is_proxied {
-        bytes.drain(..PROXIED.len());
-    }
-    Ok(is_proxied)
+    read_prefix(stream, bytes, |bytes| Ok(parse_proxied(bytes))).await
 }
 
-/// Reads until there are `length` bytes. Returns `false` as soon as they differ from `prefix`.
-async fn read_if_prefixed(
-    stream: &mut (impl AsyncRead + Unpin),
-    bytes: &mut Vec<u8>,
-    prefix: &[u8],
-    length: usize,
-) -> Result<bool, RefusalReason> {
-    while bytes
-        .iter()
-        .zip(prefix)
-        .all(|(read, expected)| read == expected)
-    {
-        if bytes.len() >= length {
-            return Ok(true);
-        }
-        if let Ok(0) | Err(_) = stream.read_buf(bytes).await {
-            return Err(RefusalReason::NoHello);
-        }
-    }
-    Ok(false)
-}
-
-/// A message of the forwarding gateway: the response to a ping, or a client. A ping is any message in the other direction.
+/// A message of the forwarding gateway: the response to a ping, or a client. A ping is any message
+/// in the other direction.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Notice {
     /// In a response: the replica that sends it.
@@ -174,18 +137,22 @@ mod tests {
         };
         let sent = [header.encode(), b"hello".to_vec()].concat();
         assert_eq!(sent[..25], *b"ISTHMUS100000000000000070");
+
         for (first, is_proxied) in (0..sent.len()).flat_map(|first| [(first, false), (first, true)])
         {
             let sent = with_proxied(is_proxied, &sent);
-            let (mut bytes, mut rest) = (sent[..first].to_vec(), &sent[first..]);
+            let mut bytes = sent[..first].to_vec();
+            let mut rest = &sent[first..];
             assert_eq!(read_proxied(&mut rest, &mut bytes).await, Ok(is_proxied));
             assert_eq!(Header::read(&mut rest, &mut bytes).await, Ok(Some(header)));
             assert_eq!([&bytes[..], rest].concat(), b"hello");
         }
+
         assert_eq!(
             Header::read(&mut &sent[..20], &mut Vec::new()).await,
             Err(RefusalReason::NoHello)
         );
+
         let mut bytes = Vec::new();
         assert_eq!(
             Header::read(&mut &[22, 3, 1][..], &mut bytes).await,

@@ -26,8 +26,8 @@ pub enum RequestedAccess {
     Denied(RefusalReason),
 }
 
-/// Authorizes the client of one handshake. rustls calls it after the client's certificate has been verified against the
-/// bundle of its own trust domain.
+/// Authorizes the client of one handshake. rustls calls it after the client's certificate has been
+/// verified against the bundle of its own trust domain.
 #[derive(Debug)]
 pub struct ClientAuthorizer {
     applied: Arc<AppliedConfig>,
@@ -38,7 +38,8 @@ pub struct ClientAuthorizer {
 }
 
 impl ClientAuthorizer {
-    /// Authorizes with this configuration. The connection tracker checks the connection again with the current one.
+    /// Authorizes with this configuration. The connection tracker checks the connection again with
+    /// the current one.
     pub fn new(applied: Arc<AppliedConfig>, access: RequestedAccess) -> Self {
         Self {
             applied,

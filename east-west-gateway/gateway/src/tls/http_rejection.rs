@@ -1,7 +1,8 @@
 //! Refuses a connection with an HTTP response.
 //!
-//! In TLS 1.3 a proxy has sent its request before it learns that the connection failed. After a mere disconnect it may
-//! not retry, because a workload might have processed the request. An HTTP response states that none has.
+//! In TLS 1.3 a proxy has sent its request before it learns that the connection failed. After a
+//! mere disconnect it may not retry, because a workload might have processed the request. An HTTP
+//! response states that none has.
 
 use std::time::Duration;
 
@@ -16,8 +17,9 @@ use crate::listen::lingering_close;
 /// Maximum time to wait for the first request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An empty SETTINGS frame, which must come first, and a GOAWAY frame without error and with last stream 0. It means
-/// that no stream was processed and all can be retried (RFC 9113 sections 3.4 and 6.8).
+/// An empty SETTINGS frame, which must come first, and a GOAWAY frame without error and with last
+/// stream 0. It means that no stream was processed and all can be retried (RFC 9113 sections 3.4
+/// and 6.8).
 const GO_AWAY: [u8; 26] = [
     0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 ];
@@ -29,6 +31,7 @@ pub(super) async fn reject_http(mut client: ClientTlsStream, reason: RefusalReas
         Ok(ClientProtocol::Http2) => GO_AWAY.to_vec(),
         Ok(ClientProtocol::Other | ClientProtocol::NeedMore) | Err(_) => Vec::new(),
     };
+
     // The client may have disconnected, which needs no handling.
     let _disconnected = client.write_all(&response).await;
     let _disconnected = client.shutdown().await;

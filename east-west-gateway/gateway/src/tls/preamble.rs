@@ -1,4 +1,5 @@
-//! The beginning of a connection outside of a session: with the [`preamble`] if the peer supports it, as node proxies do.
+//! The beginning of a connection outside of a session: with the [`preamble`] if the peer supports
+//! it, as node proxies do.
 
 use std::io;
 use std::time::Duration;
@@ -18,7 +19,8 @@ const MAX_BUFFERED: usize = 64 * 1024;
 /// Size of one read from the client.
 const READ_SIZE: usize = 4 * 1024;
 
-/// Reports the connect result to the client: with the reply of the preamble, or else with an HTTP response on failure.
+/// Reports the connect result to the client: with the reply of the preamble, or else with an HTTP
+/// response on failure.
 pub async fn send_reply<S>(
     mut client: ClientTlsStream,
     server: Result<S, RefusalReason>,
@@ -32,6 +34,7 @@ pub async fn send_reply<S>(
             }
         };
     }
+
     match (
         preamble::send_reply(&mut client, server.is_ok()).await,
         server,
@@ -90,7 +93,8 @@ pub async fn connect_endpoint(
         .map_or_else(ConnectReply::Failed, |()| ConnectReply::Connected)
 }
 
-/// Sends the client key and the buffered data to a peer, and forwards new data until the reply arrives.
+/// Sends the client key and the buffered data to a peer, and forwards new data until the reply
+/// arrives.
 pub async fn connect_gateway(
     client: &mut TcpStream,
     key: Option<ClientKey>,
@@ -99,10 +103,13 @@ pub async fn connect_gateway(
 ) -> ConnectReply {
     let has_preamble = preamble::is_negotiated(server.get_ref().1);
     let (mut from_gateway, mut to_gateway) = tokio::io::split(server);
-    let (mut sent, mut client_open) = (0, true);
+    let mut sent = 0;
+    let mut client_open = true;
+
     if has_preamble && let Err(error) = preamble::send_key(&mut to_gateway, key).await {
         return ConnectReply::Failed(error);
     }
+
     loop {
         let unsent = buffered.get(sent..).unwrap_or_default();
         if !unsent.is_empty() {
@@ -111,10 +118,13 @@ pub async fn connect_gateway(
             }
             sent = buffered.len();
         }
+
         if !has_preamble {
             return ConnectReply::Connected;
         }
+
         buffered.reserve(READ_SIZE);
+
         tokio::select! {
             result = preamble::read_reply(&mut from_gateway) => return match result {
                 Ok(true) => ConnectReply::Connected,

@@ -27,7 +27,8 @@ pub enum ConnectionKind {
         /// The called service port.
         target: ServicePortId,
     },
-    /// TLS that the gateway forwards to another cluster or replica. It names the destination if this cluster is its relay.
+    /// TLS that the gateway forwards to another cluster or replica. It names the destination if
+    /// this cluster is its relay.
     Forwarded(Option<ClusterId>),
     /// A connection of a local client to an imported service.
     Outbound {
@@ -42,15 +43,15 @@ pub enum ConnectionKind {
     Datagrams(Box<DatagramSession>),
 }
 
-/// A session of datagrams. Clients do not notice when it is replaced, so it ends as soon as its address is no longer in use,
-/// unless the reason is a drain of the local cluster.
+/// A session of datagrams. Clients do not notice when it is replaced, so it ends as soon as its
+/// address is no longer in use, unless the reason is a drain of the local cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatagramSession {
-    /// The direction.
     pub direction: Direction,
     /// The called service port.
     pub port: ServicePortId,
-    /// The verified gateway or workload on the other side; `None` for a local endpoint of a local client.
+    /// The verified gateway or workload on the other side; `None` for a local endpoint of a local
+    /// client.
     pub peer: Option<VerifiedPeer>,
     /// The endpoint or target.
     pub to: SocketAddr,
@@ -61,8 +62,9 @@ pub struct DatagramSession {
 pub enum CloseReason {
     /// The new configuration does not allow it.
     NoLongerAllowed(RefusalReason),
-    /// The peer is no longer trusted: it was revoked, or its CA was removed without a rotation. Relayed connections are
-    /// also closed if another peer lost trust, because their peers are unknown.
+    /// The peer is no longer trusted: it was revoked, or its CA was removed without a rotation.
+    /// Relayed connections are also closed if another peer lost trust, because their peers are
+    /// unknown.
     TrustWithdrawn,
     /// The endpoint or target is no longer in use.
     TargetGone,
@@ -72,7 +74,8 @@ pub enum CloseReason {
     Silent,
     /// The gateway shuts down, and the drain deadline has passed.
     Draining,
-    /// An operator has drained the local endpoint, with the option to close the remaining connections.
+    /// An operator has drained the local endpoint, with the option to close the remaining
+    /// connections.
     Drained,
 }
 
@@ -108,8 +111,8 @@ impl ConnectionKind {
         }
     }
 
-    /// Checks whether the configuration still allows the connection. Connections to endpoints that are no longer
-    /// preferred or ready stay open.
+    /// Checks whether the configuration still allows the connection. Connections to endpoints that
+    /// are no longer preferred or ready stay open.
     pub fn check(&self, applied: &AppliedConfig, bundles: &BundleSet) -> Result<(), CloseReason> {
         let check_peer = |peer: &VerifiedPeer| {
             if bundles.still_trusts(peer) {
@@ -118,6 +121,7 @@ impl ConnectionKind {
                 Err(CloseReason::TrustWithdrawn)
             }
         };
+
         match self {
             Self::Terminated { target, caller } => {
                 check_peer(caller)?;
@@ -164,6 +168,7 @@ impl DatagramSession {
             .udp_ingress
             .get(&self.port)
             .is_some_and(|port| port.endpoints.contains(&self.to));
+
         config.withheld_endpoints.contains(&self.to.ip())
             || (is_ready
                 && config
@@ -184,9 +189,11 @@ impl DatagramSession {
                     .udp_egress
                     .get(&self.port)
                     .ok_or(CloseReason::NoLongerImported)?;
+
                 if self.peer.is_none() && self.is_withheld(config) {
                     return Ok(true);
                 }
+
                 // The address of a relay leads to several clusters.
                 let domain = self.peer.as_ref().map(|peer| peer.id.trust_domain());
                 let cluster = domain.and_then(|domain| config.trust.cluster_domains.get(domain));

@@ -58,6 +58,7 @@ impl Entry {
             | ConnectionKind::Forwarded(_)
             | ConnectionKind::Machine(_) => None,
         };
+
         export
             .map(|(port, endpoint)| config.drains_covering(&port.service, endpoint))
             .into_iter()
@@ -66,7 +67,8 @@ impl Entry {
 }
 
 impl ConnectionTracker {
-    /// The number of open connections for each completed drain. A connection counts for all drains that cover it.
+    /// The number of open connections for each completed drain. A connection counts for all drains
+    /// that cover it.
     pub fn count_drained(&self, config: &GatewayConfig) -> BTreeMap<DrainScope, u32> {
         let mut counts: BTreeMap<_, _> = config
             .drains
@@ -76,6 +78,7 @@ impl ConnectionTracker {
         if counts.is_empty() {
             return counts;
         }
+
         let inner = self.lock();
         let open = inner.tracked.values().filter(|entry| entry.close.is_some());
         for scope in open.flat_map(|entry| entry.drains(config)) {
@@ -83,15 +86,18 @@ impl ConnectionTracker {
                 *count = count.saturating_add(1);
             }
         }
+
         counts
     }
 
-    /// Closes the connections of the drains that close in `config`, and did not in `previous`. Later connections have no other target,
-    /// or their client has not seen the drain, so they stay open.
+    /// Closes the connections of the drains that close in `config`, and did not in `previous`.
+    /// Later connections have no other target, or their client has not seen the drain, so they stay
+    /// open.
     pub fn close_drained(&self, previous: &GatewayConfig, config: &GatewayConfig) {
         let closes = |config: &GatewayConfig, scope| {
             config.drains.get(scope).is_some_and(|drain| drain.closes)
         };
+
         let due: BTreeSet<_> = config
             .drains
             .keys()
@@ -100,12 +106,14 @@ impl ConnectionTracker {
         if due.is_empty() {
             return;
         }
+
         let mut closed = 0_usize;
         for entry in self.lock().tracked.values_mut() {
             if entry.drains(config).any(|scope| due.contains(scope)) {
                 closed += usize::from(entry.close(CloseReason::Drained));
             }
         }
+
         let scopes: Vec<_> = due.iter().map(ToString::to_string).collect();
         tracing::info!(
             ?scopes,

@@ -1,7 +1,7 @@
 //! Detects unresponsive gateways by the traffic of all connections to them.
 //!
-//! A single silent connection may belong to a slow workload. If no connection to a gateway receives data, the gateway
-//! is probed.
+//! A single silent connection may belong to a slow workload. If no connection to a gateway receives
+//! data, the gateway is probed.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,8 +18,8 @@ use crate::probe::RemoteGateway;
 #[derive(Debug)]
 pub struct PeerActivity {
     start: Instant,
-    /// When data was first sent after the last data was received, in milliseconds after `start` plus one; 0 if none
-    /// was.
+    /// When data was first sent after the last data was received, in milliseconds after `start`
+    /// plus one; 0 if none was.
     unanswered_since: AtomicU64,
     sent: Notify,
     /// Cancelled when the gateway is found to be unreachable.
@@ -30,7 +30,8 @@ pub struct PeerActivity {
 
 impl PeerActivity {
     fn new() -> Self {
-        let (unreachable, unused) = (CancellationToken::new(), CancellationToken::new());
+        let unreachable = CancellationToken::new();
+        let unused = CancellationToken::new();
         Self {
             start: Instant::now(),
             unanswered_since: AtomicU64::new(0),
@@ -97,17 +98,21 @@ pub struct PeerActivities(Arc<Mutex<Connections>>);
 type Connections = HashMap<RemoteGateway, (Arc<PeerActivity>, usize)>;
 
 impl PeerActivities {
-    /// Adds a connection to a gateway until the returned value is dropped. The first connection calls `watch`.
+    /// Adds a connection to a gateway until the returned value is dropped. The first connection
+    /// calls `watch`.
     pub fn add_connection(
         &self,
         peer: RemoteGateway,
         watch: impl FnOnce(Arc<PeerActivity>),
     ) -> PeerConnection {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // Connections to an unreachable gateway may still be closing. New ones are tracked separately.
+
+        // Connections to an unreachable gateway may still be closing. New ones are tracked
+        // separately.
         let known = all
             .get_mut(&peer)
             .filter(|(peer_activity, _)| !peer_activity.unreachable.is_cancelled());
+
         let peer_activity = match known {
             Some((peer_activity, count)) => {
                 *count += 1;
@@ -124,6 +129,7 @@ impl PeerActivities {
                 peer_activity
             }
         };
+
         PeerConnection {
             peer_activity,
             peer,
@@ -147,9 +153,11 @@ impl Drop for PeerConnection {
         let Some((peer_activity, count)) = all.get_mut(&self.peer) else {
             return;
         };
+
         if !Arc::ptr_eq(peer_activity, &self.peer_activity) {
             return;
         }
+
         *count -= 1;
         if *count == 0 {
             peer_activity.unused.cancel();
@@ -173,6 +181,7 @@ mod tests {
                 .is_err(),
             "no data was sent"
         );
+
         // The paused clock advances when all tasks wait.
         for _ in 0..10 {
             peer_activity.data_sent();
@@ -183,6 +192,7 @@ mod tests {
             );
             peer_activity.data_received();
         }
+
         peer_activity.data_sent();
         let sent_at = Instant::now();
         peer_activity.wait_for_silence(LIMIT).await;
@@ -191,8 +201,10 @@ mod tests {
 
     #[tokio::test]
     async fn gateway_is_watched_while_it_has_connections() {
-        let (peer_activities, address) = (PeerActivities::default(), ([127, 0, 0, 1], 1).into());
+        let peer_activities = PeerActivities::default();
+        let address = ([127, 0, 0, 1], 1).into();
         let watched = Mutex::new(Vec::new());
+
         let connect = || {
             peer_activities.add_connection(
                 RemoteGateway {
@@ -202,16 +214,22 @@ mod tests {
                 |peer_activity| watched.lock().unwrap().push(peer_activity),
             )
         };
-        let (one, other) = (connect(), connect());
+
+        let one = connect();
+        let other = connect();
         assert_eq!(watched.lock().unwrap().len(), 1);
+
         one.peer_activity.close_connections();
         other.peer_activity.unreachable().await;
+
         // A new connection is independent of those that are being closed.
         let new = connect();
         assert!(!new.peer_activity.unreachable.is_cancelled());
+
         one.peer_activity.unused().await;
         drop((one, other));
         assert!(!new.peer_activity.unused.is_cancelled());
+
         let peer_activity = Arc::clone(&new.peer_activity);
         drop(new);
         peer_activity.unused().await;

@@ -73,6 +73,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         proxy_protocol: false,
         traits: Default::default(),
     };
+
     let outbound = EgressListener {
         vip: vec![],
         listen_port: None,
@@ -81,6 +82,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         sticky: false,
         groups: Default::default(),
     };
+
     let mut config = GatewayConfig {
         trust: Trust {
             bundles: ["east.lab", "west.lab"]
@@ -96,6 +98,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         egress: BTreeMap::from([(target(), outbound)]),
         ..gateway_config("west")
     };
+
     change(&mut config);
     Arc::new(AppliedConfig {
         version: "v".to_owned(),
@@ -121,6 +124,7 @@ fn outbound() -> ConnectionKind {
 async fn configuration_change_closes_only_forbidden_connections() {
     let tracker = ConnectionTracker::default();
     apply(&tracker, |_| ());
+
     let mut caller = tracker.register(caller()).unwrap();
     let mut outbound_connection = tracker.register(outbound()).unwrap();
     assert_eq!(apply(&tracker, |_| ()), 0);
@@ -129,6 +133,7 @@ async fn configuration_change_closes_only_forbidden_connections() {
         caller.closed().await,
         CloseReason::NoLongerAllowed(RefusalReason::UnknownName)
     );
+
     // A connection is closed and counted once.
     assert_eq!(apply(&tracker, |config| config.ingress.clear()), 0);
     assert_eq!(apply(&tracker, |config| config.egress.clear()), 1);
@@ -146,10 +151,12 @@ async fn new_connection_is_checked_against_current_configuration() {
         tracker.register(caller()).err(),
         Some(CloseReason::TrustWithdrawn)
     );
+
     assert_eq!(
         tracker.register(outbound()).err(),
         Some(CloseReason::TrustWithdrawn)
     );
+
     apply(&tracker, |config| {
         config
             .trust
@@ -157,6 +164,7 @@ async fn new_connection_is_checked_against_current_configuration() {
             .values_mut()
             .for_each(|b| b.authorities.clear())
     });
+
     assert_eq!(
         tracker.register(outbound()).err(),
         Some(CloseReason::TrustWithdrawn)
@@ -175,8 +183,10 @@ async fn relayed_connections_stay_open_until_the_export_ends() {
             .values_mut()
             .for_each(|route| route.end_to_end = true);
     };
+
     let tracker = ConnectionTracker::default();
     apply(&tracker, end_to_end);
+
     let mut tracked = tracker
         .register(ConnectionKind::Relayed { target: target() })
         .unwrap();
@@ -194,6 +204,7 @@ async fn drain_closes_remaining_connections() {
     let closed = tracker.register(caller()).unwrap();
     let mut remaining = tracker.register(outbound()).unwrap();
     drop(closed);
+
     assert_eq!(
         (
             tracker.count(Direction::Ingress),
@@ -201,6 +212,7 @@ async fn drain_closes_remaining_connections() {
         ),
         (0, 1)
     );
+
     tracker.close_all(CloseReason::Draining);
     assert_eq!(remaining.closed().await, CloseReason::Draining);
 }
@@ -217,12 +229,12 @@ async fn connection_closes_when_ca_of_peer_is_removed() {
                 .authorities = by;
         }
     };
-    let (old, new) = (
-        ca("east.lab").ca_certificate(),
-        new_ca("east.lab").ca_certificate(),
-    );
+
+    let old = ca("east.lab").ca_certificate();
+    let new = new_ca("east.lab").ca_certificate();
     let tracker = ConnectionTracker::default();
     apply(&tracker, |_| ());
+
     let mut inbound = tracker.register(caller()).unwrap();
     let mut outbound_connection = tracker.register(outbound()).unwrap();
     assert_eq!(
@@ -230,12 +242,14 @@ async fn connection_closes_when_ca_of_peer_is_removed() {
         0,
         "an additional CA closes nothing"
     );
+
     assert_eq!(apply(&tracker, replace(vec![new])), 2);
     assert_eq!(inbound.closed().await, CloseReason::TrustWithdrawn);
     assert_eq!(
         outbound_connection.closed().await,
         CloseReason::TrustWithdrawn
     );
+
     assert_eq!(
         tracker.register(caller()).err(),
         Some(CloseReason::TrustWithdrawn),
@@ -252,19 +266,23 @@ async fn rotation_keeps_connections_and_revocation_closes_them() {
             .values_mut()
             .for_each(|route| route.end_to_end = true);
     };
+
     let rotated = |config: &mut GatewayConfig| {
         end_to_end(config);
         let bundle = config.trust.bundles.get_mut(east).unwrap();
         bundle.authorities = vec![new_ca("east.lab").ca_certificate()];
         bundle.retired = [ca("east.lab").id()].into();
     };
+
     let tracker = ConnectionTracker::default();
     apply(&tracker, end_to_end);
+
     let mut relayed = tracker
         .register(ConnectionKind::Relayed { target: target() })
         .unwrap();
     let mut outbound_connection = tracker.register(outbound()).unwrap();
     assert_eq!(apply(&tracker, rotated), 0);
+
     let revoked = |id: &'static str| {
         move |config: &mut GatewayConfig| {
             rotated(config);
@@ -272,12 +290,14 @@ async fn rotation_keeps_connections_and_revocation_closes_them() {
             config.trust.bundles.get_mut(east).unwrap().revoked = [revocation].into();
         }
     };
+
     // The clients of relayed connections are unknown.
     assert_eq!(
         apply(&tracker, revoked("spiffe://east.lab/ns/demo/sa/echo")),
         1
     );
     assert_eq!(relayed.closed().await, CloseReason::TrustWithdrawn);
+
     assert_eq!(
         apply(&tracker, revoked("spiffe://east.lab/isthmus/gateway")),
         1

@@ -55,14 +55,18 @@ impl Pool {
             .unwrap_or(Err(DialError::TimedOut(limit)))
     }
 
-    /// A connection without a response has sent no data. So it can try another session when its session ends or stalls.
+    /// A connection without a response has sent no data. So it can try another session when its
+    /// session ends or stalls.
     async fn try_sessions(
         self: &Arc<Self>,
         target: MtlsTarget<'_>,
         request: &ConnectRequest,
     ) -> Result<Opened, DialError> {
-        let (started, mut attempts) = (Instant::now(), FuturesUnordered::new());
-        let (mut latest, mut has_new_session_failed): (Option<Arc<Session>>, _) = (None, false);
+        let started = Instant::now();
+        let mut attempts = FuturesUnordered::new();
+        let mut latest: Option<Arc<Session>> = None;
+        let mut has_new_session_failed = false;
+
         loop {
             let next = async {
                 if let Some(session) = &latest {
@@ -70,6 +74,7 @@ impl Pool {
                 }
                 self.checkout(target).await
             };
+
             tokio::select! {
                 biased;
                 Some((session, result)) = attempts.next() => {
@@ -81,15 +86,25 @@ impl Pool {
                         }
                         Err(error) => DialError::Connect(io::Error::other::<h2::Error>(error)),
                     };
+
                     self.remove(&session);
-                    // All earlier sessions can have ended together, and a new one can have met a gateway that drains.
-                    if session.began_at >= started && std::mem::replace(&mut has_new_session_failed, true) {
-                        return Err(error);
+
+                    // All earlier sessions can have ended together, and a new one can have met a
+                    // gateway that drains.
+                    if session.began_at >= started {
+                        if has_new_session_failed {
+                            return Err(error);
+                        }
+                        has_new_session_failed = true;
                     }
+
                     latest.take_if(|latest| Arc::ptr_eq(latest, &session));
                 }
                 next = next => {
-                    let Some((session, lease)) = next? else { return Box::pin(self.connect_single(target)).await };
+                    let Some((session, lease)) = next? else {
+                        return Box::pin(self.connect_single(target)).await;
+                    };
+
                     latest = Some(Arc::clone(&session));
                     let attempt = self.connect(Arc::clone(&session), lease, request);
                     attempts.push(attempt.map(|result| (session, result)));
@@ -107,9 +122,11 @@ impl Pool {
         let Ok(mut request) = request.to_http() else {
             return Ok(Err(NotOpened::Refused));
         };
+
         if self.path.timing().needs_own_sessions() {
             MoveToken::random().offer(request.headers_mut());
         }
+
         let (response, stream) = session.send(request, lease).await?;
         Ok(match response.status {
             StatusCode::OK => {
@@ -132,6 +149,7 @@ impl Pool {
             self.context.credentials(),
             self.step_timeout(),
         );
+
         connected
             .await
             .map(|(stream, server)| Opened::Single(Box::new(stream), server))

@@ -27,6 +27,7 @@ impl Moves {
             Entry::Occupied(_) => return None,
             Entry::Vacant(entry) => entry.insert(sender),
         };
+
         Some(Box::new(ServerMover {
             moves: self.clone(),
             key,
@@ -34,7 +35,8 @@ impl Moves {
         }))
     }
 
-    /// Where the new stream of a connection goes. `None` if it has moved or ended, or belongs to another gateway.
+    /// Where the new stream of a connection goes. `None` if it has moved or ended, or belongs to
+    /// another gateway.
     pub(super) fn take(&self, key: &Key) -> Option<oneshot::Sender<TunnelStream>> {
         self.lock().remove(key)
     }

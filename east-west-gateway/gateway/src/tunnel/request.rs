@@ -49,17 +49,21 @@ impl ConnectRequest {
 
     /// As an HTTP/2 request.
     pub fn to_http(&self) -> Result<Request<()>, http::Error> {
-        let (host, port) = (self.target.service.host(), self.target.port);
+        let host = self.target.service.host();
+        let port = self.target.port;
         let request = Request::builder().method(Method::CONNECT);
+
         let mut request = match self.transport {
             Transport::Tcp => request.uri(format!("{host}:{port}")),
             Transport::Udp => request
                 .uri(format!("https://{host}{UDP_PATH}{host}/{port}/"))
                 .extension(CONNECT_UDP),
         };
+
         if !self.subset.is_empty() {
             request = request.header(SUBSET, &self.subset);
         }
+
         if let Some(client) = self.client {
             // RFC 7239.
             let mut value = HeaderValue::try_from(format!("for=\"{client}\""))?;
@@ -67,6 +71,7 @@ impl ConnectRequest {
             value.set_sensitive(true);
             request = request.header(FORWARDED, value);
         }
+
         request.body(())
     }
 
@@ -78,6 +83,7 @@ impl ConnectRequest {
         if request.method() != Method::CONNECT {
             return Err(RefusalReason::InvalidName);
         }
+
         let (transport, named) = match request.extensions().get::<Protocol>() {
             None => {
                 let authority = request.uri().authority();
@@ -92,6 +98,7 @@ impl ConnectRequest {
                     .path()
                     .strip_prefix(UDP_PATH)
                     .and_then(|rest| rest.strip_suffix('/'));
+
                 (
                     Transport::Udp,
                     named.and_then(|named| named.split_once('/')),
@@ -99,6 +106,7 @@ impl ConnectRequest {
             }
             Some(_) => return Err(RefusalReason::InvalidName),
         };
+
         let (host, port) = named.ok_or(RefusalReason::InvalidName)?;
         let header = |name| {
             request
@@ -106,6 +114,7 @@ impl ConnectRequest {
                 .get(name)
                 .and_then(|value: &HeaderValue| value.to_str().ok())
         };
+
         let client = |value: &str| {
             value
                 .strip_prefix("for=\"")?
@@ -113,9 +122,11 @@ impl ConnectRequest {
                 .parse()
                 .ok()
         };
+
         Ok(Self {
             target: sni::parse_host(host, port)?,
-            // A gateway of an earlier release takes the tag in its configuration for a part of the subset.
+            // A gateway of an earlier release takes the tag in its configuration for a part of the
+            // subset.
             subset: ClusterTag::strip(header(SUBSET).unwrap_or_default())
                 .1
                 .to_ascii_lowercase(),
@@ -166,7 +177,8 @@ impl MoveToken {
     }
 }
 
-/// The response to a refused request. Reasons that could reveal which services exist have the same one.
+/// The response to a refused request. Reasons that could reveal which services exist have the same
+/// one.
 pub(super) fn status(reason: RefusalReason) -> StatusCode {
     match reason {
         RefusalReason::NoEndpoint
@@ -181,13 +193,15 @@ pub(super) fn status(reason: RefusalReason) -> StatusCode {
 
 #[cfg(test)]
 mod tests {
-    use federation_kit::testing::fixtures;
+    use federation_testkit::fixtures;
 
     use super::*;
 
     #[test]
     fn requests_name_a_service_port() {
-        let (tcp, udp) = (Transport::Tcp, Transport::Udp);
+        let tcp = Transport::Tcp;
+
+        let udp = Transport::Udp;
         for (subset, transport, client) in [
             ("", tcp, None),
             ("v2", udp, Some("10.0.0.1:4711")),
@@ -202,6 +216,7 @@ mod tests {
                 transport,
                 client,
             };
+
             let of_sni = ConnectRequest::of_sni(&target.subset_sni(subset), transport, client);
             assert_eq!(of_sni.as_ref(), Some(&request));
             assert_eq!(
@@ -209,11 +224,13 @@ mod tests {
                 Ok(request)
             );
         }
+
         let read = |method, uri: &str| {
             let request = Request::builder().method(method).uri(uri).body(()).unwrap();
             ConnectRequest::from_http(&request)
         };
         assert!(read(Method::CONNECT, "echo.demo.svc.cluster.local:80").is_ok());
+
         for uri in [
             "10.0.0.1:80",
             "echo.demo.svc.clusterset.local:0",
@@ -226,6 +243,7 @@ mod tests {
                 "{uri}"
             );
         }
+
         assert!(read(Method::GET, "http://echo.demo.svc.clusterset.local:80/").is_err());
     }
 
@@ -242,11 +260,14 @@ mod tests {
                 .get::<Protocol>()
                 .map_or("-", Protocol::as_str);
             text += &format!("{} {} {protocol}\n", http.method(), http.uri());
+
             for (name, value) in http.headers() {
                 text += &format!("{name}: {}\n", value.to_str().unwrap());
             }
+
             assert_eq!(ConnectRequest::from_http(&http), Ok(request));
         }
+
         for reason in [
             RefusalReason::NoEndpoint,
             RefusalReason::Unreachable,
@@ -254,6 +275,7 @@ mod tests {
         ] {
             text += &format!("{}: {}\n", reason.label(), status(reason).as_u16());
         }
+
         fixtures::assert_unchanged("gateway-session.txt", text);
     }
 }

@@ -29,7 +29,11 @@ use crate::proxy_state::ProxyState;
 use crate::tls::ClientTlsStream;
 use crate::transport::Transport;
 
-/// Serves a session until it ends. `from` is the address of the client. After `retired`, the session takes no new connections.
+/// Maximum size of the headers of one request. The default of h2 is 16 MiB.
+const MAX_HEADER_BYTES: u32 = 16 * 1024;
+
+/// Serves a session until it ends. `from` is the address of the client. After `retired`, the
+/// session takes no new connections.
 pub async fn serve(
     proxy: &Arc<ProxyState>,
     mut client: ClientTlsStream,
@@ -39,20 +43,28 @@ pub async fn serve(
 ) -> Result<(), RefusalReason> {
     let mut options =
         server_options(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
-    options.enable_connect_protocol();
+    options
+        .enable_connect_protocol()
+        .max_header_list_size(MAX_HEADER_BYTES);
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-    // No other connection reports to this path, so the session waits for its client as in an outage.
-    let (path, socket) = (Arc::new(PeerPath::default()), client.get_mut().0.get_mut());
+
+    // No other connection reports to this path, so the session waits for its client as in an
+    // outage.
+    let path = Arc::new(PeerPath::default());
+    let socket = client.get_mut().0.get_mut();
     socket.report_to(Arc::clone(&path));
+
     let activity = socket.begin_session();
     let handshake = timeout(limit, options.handshake::<_, Bytes>(BatchedIo::new(client))).await;
-    let mut session = handshake
-        .map_err(|_| RefusalReason::SlowHandshake)?
-        .map_err(|_| RefusalReason::HandshakeFailed)?;
-    let (pings, load) = (
-        session.ping_pong().expect("the connection is new"),
-        Arc::<SessionLoad>::default(),
-    );
+    let mut session = match handshake {
+        Ok(Ok(session)) => session,
+        Ok(Err(_)) => return Err(RefusalReason::HandshakeFailed),
+        Err(_elapsed) => return Err(RefusalReason::SlowHandshake),
+    };
+
+    let pings = session.ping_pong().expect("the connection is new");
+    let load = Arc::<SessionLoad>::default();
+
     let mut monitor = Monitor::start(
         pings,
         activity,
@@ -60,7 +72,9 @@ pub async fn serve(
         Arc::clone(&load),
         proxy.peers.context.windows.clone(),
     );
+
     let mut is_retired = false;
+
     loop {
         let next = poll_fn(|cx| {
             if let Poll::Ready(request) = session.poll_accept(cx) {
@@ -71,6 +85,7 @@ pub async fn serve(
             {}
             Poll::Ready(None)
         });
+
         tokio::select! {
             request = next => {
                 let Some(Ok((request, respond))) = request else { return Ok(()) };
@@ -97,7 +112,7 @@ struct NewStream {
 }
 
 impl NewStream {
-    /// `None` if the client has reset the stream.
+    /// Sends the response. Returns `None` if the client has reset the stream.
     fn accept(mut self, response: Response<()>) -> Option<TunnelStream> {
         let to_client = self.respond.send_response(response, false).ok()?;
         Some(TunnelStream::new(to_client, self.request.into_body()).with_lease(self.lease))
@@ -110,7 +125,8 @@ impl NewStream {
     }
 }
 
-/// Hands the stream to an open connection of the same client, which remains subject to its policies.
+/// Hands the stream to an open connection of the same client, which remains subject to its
+/// policies.
 fn continue_connection(
     proxy: &ProxyState,
     caller: &VerifiedPeer,
@@ -123,6 +139,7 @@ fn continue_connection(
     let Some(connection) = proxy.moves.take(&(caller.id.clone(), token)) else {
         return stream.reject(StatusCode::NOT_FOUND);
     };
+
     if let Some(stream) = stream.accept(Response::new(())) {
         let _ended = connection.send(stream);
     }
@@ -134,54 +151,73 @@ enum Server {
     Datagrams(datagrams::ingress::Opened),
 }
 
+/// Responds to a stream, and forwards its data until the connection ends.
 async fn handle(proxy: Arc<ProxyState>, caller: VerifiedPeer, from: SocketAddr, stream: NewStream) {
     let move_key =
         MoveToken::offered(stream.request.headers()).map(|token| (caller.id.clone(), token));
-    let connected = async {
-        let request = ConnectRequest::from_http(&stream.request)?;
-        let client = if caller.id.is_gateway() {
-            request.client.unwrap_or(from)
-        } else {
-            from
-        };
-        if request.transport == Transport::Udp {
-            return datagrams::ingress::Opened::new(&proxy, &request, &caller, client)
-                .map(Server::Datagrams);
-        }
-        let permit = proxy.ingress_permits.try_acquire(caller.id.trust_domain());
-        let permit = permit.ok_or(RefusalReason::TooManyConnections)?;
-        let ConnectRequest { target, subset, .. } = request;
-        let terminated = ingress::Terminated::register(&proxy, target, caller)?;
-        let server = terminated
-            .connect(&proxy, &subset, client, Some(ClientKey::of(client.ip())))
-            .await?;
-        Ok(Server::Connection(permit, terminated, server))
-    };
-    match connected.await {
-        Ok(server) => {
-            let (mut response, mut mover) = (Response::new(()), None);
-            if let Some(key @ (_, token)) = move_key {
-                mover = proxy
-                    .moves
-                    .register(key)
-                    .inspect(|_| token.offer(response.headers_mut()));
-            }
-            let Some(client) = stream
-                .accept(response)
-                .map(|stream| MovableStream::new(stream, mover))
-            else {
-                return;
-            };
-            match server {
-                Server::Connection(_permit, terminated, server) => {
-                    terminated.relay(&proxy, client, server).await;
-                }
-                Server::Datagrams(opened) => opened.relay(&proxy, client).await,
-            }
-        }
+
+    let server = match connect(&proxy, caller, from, &stream.request).await {
+        Ok(server) => server,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
             stream.reject(status(reason));
+            return;
+        }
+    };
+
+    // The response repeats the token only if the connection can move to another session.
+    let mut response = Response::new(());
+    let mut mover = None;
+    if let Some(key @ (_, token)) = move_key {
+        mover = proxy.moves.register(key);
+        if mover.is_some() {
+            token.offer(response.headers_mut());
         }
     }
+
+    let Some(stream) = stream.accept(response) else {
+        return;
+    };
+    let client = MovableStream::new(stream, mover);
+
+    match server {
+        Server::Connection(_permit, terminated, server) => {
+            terminated.relay(&proxy, client, server).await
+        }
+        Server::Datagrams(opened) => opened.relay(&proxy, client).await,
+    }
+}
+
+/// Authorizes a CONNECT request, and connects to an endpoint of its service.
+async fn connect(
+    proxy: &Arc<ProxyState>,
+    caller: VerifiedPeer,
+    from: SocketAddr,
+    request: &Request<RecvStream>,
+) -> Result<Server, RefusalReason> {
+    let request = ConnectRequest::from_http(request)?;
+    // Only a gateway may name another address as the client.
+    let client = if caller.id.is_gateway() {
+        request.client.unwrap_or(from)
+    } else {
+        from
+    };
+
+    if request.transport == Transport::Udp {
+        return datagrams::ingress::Opened::new(proxy, &request, &caller, client)
+            .map(Server::Datagrams);
+    }
+
+    let permit = proxy
+        .ingress_permits
+        .try_acquire(caller.id.trust_domain())
+        .ok_or(RefusalReason::TooManyConnections)?;
+
+    let ConnectRequest { target, subset, .. } = request;
+    let terminated = ingress::Terminated::register(proxy, target, caller)?;
+    let server = terminated
+        .connect(proxy, &subset, client, Some(ClientKey::of(client.ip())))
+        .await?;
+
+    Ok(Server::Connection(permit, terminated, server))
 }

@@ -1,4 +1,5 @@
-//! A gateway in a pod: it connects to its agent over TLS with a token, and the CA and token files change at run time.
+//! A gateway in a pod: it connects to its agent over TLS with a token, and the CA and token files
+//! change at run time.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Config;
 use federation_kit::grpc::LocalAddr;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use federation_trust::{DomainCa, Identity};
 use tokio::sync::watch;
 
@@ -46,6 +47,7 @@ impl Pod {
             port("demo/echo", 80),
             route(&["*"], false, &[backend.address]),
         );
+
         let directory = tempfile::tempdir().unwrap();
         Self {
             pki,
@@ -65,6 +67,7 @@ impl Pod {
         let generation = self.file(&format!("..{}", ca.fingerprint_hex()));
         std::fs::create_dir_all(&generation).unwrap();
         std::fs::write(generation.join("ca.pem"), ca.cert_pem()).unwrap();
+
         let temporary = self.file("..data_tmp");
         symlink(&generation, &temporary).unwrap();
         std::fs::rename(&temporary, self.file("..data")).unwrap();
@@ -139,6 +142,7 @@ async fn wait_for_problem(gateway: &TestGateway, text: &str) {
             .to_owned();
         status["agent"]["connected"] == false && problem.contains(text)
     });
+
     if found.await.is_err() {
         panic!("{text:?} is not in {}", gateway.page("/status").await);
     }
@@ -170,7 +174,8 @@ async fn gateway_serves_without_tls_agent_after_restart() {
     agent.kill().await;
     pod.assert_serves(&gateway).await;
     gateway.stop(Duration::from_secs(5)).await;
-    // The container restarts with its data directory, but without the agent and the files from the kubelet.
+    // The container restarts with its data directory, but without the agent and the files from the
+    // kubelet.
     std::fs::remove_file(pod.file("token")).unwrap();
     std::fs::remove_file(pod.file("..data")).unwrap();
     let gateway = pod.gateway(at).await;
@@ -217,6 +222,7 @@ async fn gateway_waits_for_ca_file_and_reports_wrong_ca() {
 #[tokio::test]
 async fn gateway_trusts_only_agent_of_its_trust_domain() {
     let pod = Pod::new().await;
+
     // All workloads of the cluster have a certificate of this CA.
     for name in [
         "spiffe://west.lab/isthmus/gateway",
@@ -230,6 +236,7 @@ async fn gateway_trusts_only_agent_of_its_trust_domain() {
         assert!(!gateway.process.readiness.is_ready());
         gateway.stop(Duration::from_secs(5)).await;
     }
+
     // The configured trust domain takes precedence over the one in the file.
     let agent = pod.agent().await;
     let config = Config {

@@ -1,4 +1,5 @@
-//! Egress on ports of the gateway's own addresses, as on Kubernetes, where kube-proxy forwards the VIPs.
+//! Egress on ports of the gateway's own addresses, as on Kubernetes, where kube-proxy forwards the
+//! VIPs.
 
 use std::num::NonZeroU16;
 use std::time::Instant;
@@ -10,7 +11,8 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::backends;
 use crate::clients::send_and_read;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{TestGateway, TestPki, gateway_config, local, outbound, port, vip};
+use crate::fixture::{TestGateway, TestPki, gateway_config, local, outbound, port};
+use federation_testkit::addresses::unused_address;
 
 fn listening(listen: u16, groups: Vec<Vec<Target>>) -> EgressListener {
     EgressListener {
@@ -27,8 +29,8 @@ async fn start(
 ) -> TestGateway {
     let config = Config {
         egress: Egress {
-            enabled: true,
             listen: vec![own],
+            ..Egress::default()
         },
         ..gateway_config(&agent.address, directory)
     };
@@ -38,11 +40,9 @@ async fn start(
 #[tokio::test]
 async fn import_is_served_on_assigned_port() {
     let pki = TestPki::new();
-    let (one, two) = (
-        backends::after_end("one").await,
-        backends::after_end("two").await,
-    );
-    let own = vip();
+    let one = backends::after_end("one").await;
+    let two = backends::after_end("two").await;
+    let own = unused_address();
     let mut config = pki.config("east");
     config.egress.insert(
         port("demo/one", 80),
@@ -117,7 +117,7 @@ async fn one_change_among_two_thousand_listeners() {
     const LISTENERS: u16 = 2_000;
     let pki = TestPki::new();
     let backend = backends::after_end("here").await;
-    let own = vip();
+    let own = unused_address();
     let import = |n: u16| listening(20_000 + n, vec![vec![local(backend.address)]]);
     let mut config: GatewayConfig = pki.config("east");
     config.egress = (0..LISTENERS)
@@ -144,6 +144,7 @@ async fn one_change_among_two_thousand_listeners() {
     for n in 1..=5_u16 {
         let version = format!("v{n}");
         config.egress.insert(moving.clone(), import(LISTENERS + n));
+
         let begun = Instant::now();
         agent.send_config(&version, &config);
         gateway.wait_applied(&version).await;
@@ -151,6 +152,7 @@ async fn one_change_among_two_thousand_listeners() {
             "one of {LISTENERS} listeners moved in {:?}",
             begun.elapsed()
         );
+
         TcpStream::connect((own, 20_000 + LISTENERS + n))
             .await
             .unwrap();

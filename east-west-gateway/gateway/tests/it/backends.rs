@@ -50,7 +50,8 @@ pub(crate) async fn http(name: &'static str) -> Backend {
     Backend { address, accepting }
 }
 
-/// Starts a TCP server that waits for the end of the client's data and responds with `name` and that data.
+/// Starts a TCP server that waits for the end of the client's data and responds with `name` and
+/// that data.
 pub(crate) async fn after_end(name: &'static str) -> Backend {
     let (listener, address) = any().await;
     let accepting = tokio::spawn(async move {
@@ -72,7 +73,8 @@ pub(crate) async fn tls_after_end(
 
 /// Like [`echo`], with mTLS.
 pub(crate) async fn tls_echo(identity: Identity, bundles: SharedBundles) -> Backend {
-    let (acceptor, (listener, address)) = (acceptor(identity, bundles, "istio"), any().await);
+    let acceptor = acceptor(identity, bundles, "istio");
+    let (listener, address) = any().await;
     let accepting = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let handshake = acceptor.accept(stream);
@@ -82,10 +84,12 @@ pub(crate) async fn tls_echo(identity: Identity, bundles: SharedBundles) -> Back
             });
         }
     });
+
     Backend { address, accepting }
 }
 
-/// Stands for a gateway of an older release with a backend: it reads a client key, and answers that it has connected.
+/// Stands for a gateway of an older release with a backend: it reads a client key, and answers that
+/// it has connected.
 pub(crate) async fn old_gateway(identity: Identity, bundles: SharedBundles) -> Backend {
     tls("old", identity, bundles, PREAMBLE_ALPN).await
 }
@@ -108,6 +112,7 @@ async fn tls(
     alpn: &'static str,
 ) -> Backend {
     let acceptor = acceptor(identity, bundles, alpn);
+
     let (listener, address) = any().await;
     let accepting = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -123,6 +128,7 @@ async fn tls(
             });
         }
     });
+
     Backend { address, accepting }
 }
 
@@ -145,6 +151,7 @@ pub(crate) async fn echo() -> Backend {
 pub(crate) async fn echo_at(ip: &str) -> Backend {
     let listener = TcpListener::bind((ip, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
+
     let accepting = tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {

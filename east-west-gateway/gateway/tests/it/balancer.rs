@@ -26,23 +26,23 @@ impl Balancer {
     /// Sends connections to the gateways in turn, with `delay` in each direction.
     pub(crate) async fn start(gateways: Vec<SocketAddr>, delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, accepted) = (
-            listener.local_addr().unwrap(),
-            Arc::<AtomicUsize>::default(),
-        );
-        let ((frozen, is_frozen), count) = (
-            watch::channel::<Frozen>(Box::new(|_| false)),
-            Arc::clone(&accepted),
-        );
+        let address = listener.local_addr().unwrap();
+        let accepted = Arc::<AtomicUsize>::default();
+        let (frozen, is_frozen) = watch::channel::<Frozen>(Box::new(|_| false));
+        let count = Arc::clone(&accepted);
         let recorded = Arc::<Mutex<Vec<u8>>>::default();
         let record = Arc::clone(&recorded);
+
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
                 let number = count.fetch_add(1, Ordering::Relaxed);
                 let Ok(far) = TcpStream::connect(gateways[number % gateways.len()]).await else {
                     continue;
                 };
-                let (near, far) = (near.into_split(), far.into_split());
+
+                let near = near.into_split();
+
+                let far = far.into_split();
                 for (from, to) in [(near.0, far.1), (far.0, near.1)] {
                     tokio::spawn(forward(
                         from,
@@ -55,6 +55,7 @@ impl Balancer {
                 }
             }
         });
+
         Self {
             address,
             accepted,
@@ -82,6 +83,7 @@ async fn forward(
     recorded: Arc<Mutex<Vec<u8>>>,
 ) -> Option<()> {
     to.as_ref().set_nodelay(true).ok()?;
+
     let mut buffer = vec![0; 256 * 1024];
     loop {
         let read = from.read(&mut buffer).await.unwrap_or(0);
@@ -89,12 +91,15 @@ async fn forward(
             .tick()
             .await;
         drop(frozen.wait_for(|is_frozen| !is_frozen(number)).await.ok()?);
+
         if read == 0 {
             return Some(());
         }
+
         if recorded.lock().unwrap().len() < 1_000_000 {
             recorded.lock().unwrap().extend(&buffer[..read]);
         }
+
         to.write_all(&buffer[..read]).await.ok()?;
     }
 }

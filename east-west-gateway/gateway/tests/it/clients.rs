@@ -45,16 +45,18 @@ impl TestClient {
         }
     }
 
-    fn config(&self) -> Arc<ClientConfig> {
+    pub(crate) fn config(&self) -> Arc<ClientConfig> {
         let server = ServerAuth::Bundles {
             bundles: self.bundles.clone(),
             authorize: Arc::new(AllowAll),
         };
+
         let alpn = self
             .alpn
             .iter()
             .map(|name| name.as_bytes().to_vec())
             .collect();
+
         let identity = self.identity.clone().map(shared);
         client_config(ClientTls {
             identity,
@@ -86,6 +88,7 @@ impl TestClient {
             write_size: self.write_size,
             received: Vec::new(),
         };
+
         let name = ServerName::try_from(name.to_owned()).unwrap();
         let connector = TlsConnector::from(self.config());
         timeout(DEADLINE, connector.connect(name, recorded))
@@ -102,10 +105,12 @@ impl TestClient {
             write_size: self.write_size,
             received: Vec::new(),
         };
+
         let name = ServerName::try_from(name.to_owned()).unwrap();
         let handshake = timeout(DEADLINE, connector.connect(name, recorded).into_fallible())
             .await
             .unwrap();
+
         match handshake {
             Err((error, recorded)) => Observation::new(Err(error), Ok(vec![]), &recorded),
             Ok(mut tls) => {
@@ -113,6 +118,7 @@ impl TestClient {
                 let _disconnected = tls
                     .write_all(b"GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n")
                     .await;
+
                 let _disconnected = tls.flush().await;
                 let mut answer = Vec::new();
                 let read = timeout(DEADLINE, tls.read_to_end(&mut answer))
@@ -124,29 +130,33 @@ impl TestClient {
         }
     }
 
-    fn versioned_config(&self) -> Arc<ClientConfig> {
+    pub(crate) fn versioned_config(&self) -> Arc<ClientConfig> {
         let config = self.config();
         if self.versions.len() == 2 {
             return config;
         }
+
         // The same identity with a single TLS version.
         let server = ServerAuth::Bundles {
             bundles: self.bundles.clone(),
             authorize: Arc::new(AllowAll),
         };
+
         let identity = self.identity.clone().map(shared);
         let tls = ClientTls {
             identity,
             server,
             alpn: vec![],
         };
+
         let mut single_version = config_for_versions(&self.versions, tls);
         single_version.alpn_protocols = config.alpn_protocols.clone();
         Arc::new(single_version)
     }
 }
 
-/// Creates a client configuration for these TLS versions that accepts every server, as a port scanner does.
+/// Creates a client configuration for these TLS versions that accepts every server, as a port
+/// scanner does.
 fn config_for_versions(
     versions: &[&'static rustls::SupportedProtocolVersion],
     tls: ClientTls,
@@ -156,6 +166,7 @@ fn config_for_versions(
         .unwrap()
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(accept_all::AcceptAll));
+
     match tls.identity {
         Some(identity) => builder.with_client_cert_resolver(Arc::new(identity)),
         None => builder.with_no_client_auth(),
@@ -209,8 +220,8 @@ mod accept_all {
     }
 }
 
-/// Everything that a client can observe of a refusal: the result of the handshake, the data after it, and the types of
-/// all TLS records.
+/// Everything that a client can observe of a refusal: the result of the handshake, the data after
+/// it, and the types of all TLS records.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Observation {
     pub(crate) handshake: Result<(), String>,
@@ -244,7 +255,7 @@ impl Observation {
 /// Records received data and splits writes.
 #[derive(Debug)]
 pub(crate) struct RecordedStream {
-    inner: TcpStream,
+    pub(crate) inner: TcpStream,
     write_size: usize,
     received: Vec<u8>,
 }
@@ -259,6 +270,7 @@ impl RecordedStream {
                 .get(usize::from(u16::from_be_bytes([*high, *low]))..)
                 .unwrap_or_default();
         }
+
         kinds
     }
 }
@@ -307,8 +319,8 @@ pub(crate) async fn send_raw(to: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     answer
 }
 
-/// Sends `text` and reads the response before closing the write side, because HTTP servers treat a half-close as a
-/// disconnect.
+/// Sends `text` and reads the response before closing the write side, because HTTP servers treat a
+/// half-close as a disconnect.
 pub(crate) async fn exchange(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     text: &str,

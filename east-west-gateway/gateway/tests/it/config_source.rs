@@ -5,7 +5,7 @@ use std::time::Duration;
 use agent_api::gateway as wire;
 use agent_api::gateway_config::patch;
 use east_west_gateway_gateway::config_source::Store;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 
 use crate::backends;
 use crate::clients::{TestClient, send_and_read};
@@ -88,7 +88,8 @@ async fn patch_is_applied_and_survives_a_restart() {
     let backend = backends::after_end("west").await;
     let base = pki.config("west");
     let agent = FakeAgent::start(&pki, "v1", &base).await;
-    let (address, directory) = (agent.address.clone(), tempfile::tempdir().unwrap());
+    let address = agent.address.clone();
+    let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&address, directory.path()).await;
     gateway.ready().await;
 
@@ -189,12 +190,14 @@ async fn invalid_files_are_ignored() {
         port("demo/echo", 80),
         route(&["*"], false, &[backend.address]),
     );
+
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(
         directory.path().join("configuration"),
         "isthmus-gateway configuration 99\n",
     )
     .unwrap();
+
     std::fs::write(directory.path().join("identity.pem"), "nothing").unwrap();
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
@@ -226,16 +229,19 @@ async fn gateway_gets_certificate_of_new_cluster() {
 async fn certificate_is_renewed_before_expiry() {
     let mut pki = TestPki::new();
     pki.gateway_lifetime = Duration::from_secs(10);
+
     let backend = backends::after_end("west").await;
     let mut config = pki.config("west");
     config.ingress.insert(
         port("demo/echo", 80),
         route(&["*"], false, &[backend.address]),
     );
+
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
+
     let first = gateway.proxy.identity.get().unwrap();
     let renewed = eventually(DEADLINE, async || {
         gateway
@@ -244,6 +250,7 @@ async fn certificate_is_renewed_before_expiry() {
             .get()
             .is_some_and(|now| now.not_after() > first.not_after())
     });
+
     renewed.await.unwrap();
     assert_serves(&pki, &gateway).await;
 }

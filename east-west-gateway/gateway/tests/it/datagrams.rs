@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Limits;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -13,8 +13,9 @@ use tokio::time::timeout;
 use crate::drains::drain;
 use crate::fake_agent::FakeAgent;
 use crate::fixture::{
-    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip,
+    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway,
 };
+use federation_testkit::addresses::unused_address;
 
 /// The greatest datagram of IPv4.
 const GREATEST: usize = 65_507;
@@ -28,7 +29,9 @@ struct Endpoint {
 impl Endpoint {
     async fn start() -> Self {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let (address, mut serving) = (socket.local_addr().unwrap(), JoinSet::new());
+        let address = socket.local_addr().unwrap();
+        let mut serving = JoinSet::new();
+
         serving.spawn(async move {
             let mut buffer = vec![0; GREATEST];
             loop {
@@ -40,6 +43,7 @@ impl Endpoint {
                     .unwrap();
             }
         });
+
         Self {
             address,
             _serving: serving,
@@ -57,7 +61,8 @@ impl Client {
         Self(socket)
     }
 
-    /// Sends a datagram and waits for the answer. Returns the port of the gateway that the endpoint has seen.
+    /// Sends a datagram and waits for the answer. Returns the port of the gateway that the endpoint
+    /// has seen.
     async fn call(&self, datagram: &[u8]) -> u16 {
         let mut buffer = vec![0; GREATEST];
         self.0.send(datagram).await.unwrap();
@@ -65,11 +70,13 @@ impl Client {
             .await
             .expect("no answer")
             .unwrap();
+
         let sent = datagram.len().min(GREATEST - 2);
         assert!(
             buffer[2..2 + sent] == datagram[..sent],
             "a datagram of {sent} bytes was changed"
         );
+
         u16::from_be_bytes([buffer[0], buffer[1]])
     }
 
@@ -97,6 +104,7 @@ async fn start(pki: &TestPki, config: &GatewayConfig, limits: Limits) -> Running
     let gateway = TestGateway::start_with(&agent.address, directory.path(), limits).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
+
     Running {
         gateway,
         agent,
@@ -115,7 +123,8 @@ fn exporting(pki: &TestPki, cluster: &str, endpoints: &[SocketAddr]) -> GatewayC
 #[tokio::test]
 async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
     let pki = TestPki::new();
-    let (one, two) = (Endpoint::start().await, Endpoint::start().await);
+    let one = Endpoint::start().await;
+    let two = Endpoint::start().await;
     let west = start(
         &pki,
         &exporting(&pki, "west", &[one.address]),
@@ -128,7 +137,7 @@ async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
         Limits::default(),
     )
     .await;
-    let vip = vip();
+    let vip = unused_address();
     let target = |running: &Running, cluster| {
         vec![through_gateway(
             running.gateway.addresses.ingress,
@@ -147,10 +156,8 @@ async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
     };
     let east = start(&pki, &config, limits).await;
 
-    let (client, other) = (
-        Client::connect((vip, 7_000)).await,
-        Client::connect((vip, 7_000)).await,
-    );
+    let client = Client::connect((vip, 7_000)).await;
+    let other = Client::connect((vip, 7_000)).await;
     let session = client.call(b"first").await;
     for size in [0, 1, 1_200, 9_000, GREATEST] {
         assert_eq!(
@@ -170,7 +177,8 @@ async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
         .wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 2")
         .await;
 
-    // The endpoint is no longer ready. Another cluster takes over, also for a client that never pauses.
+    // The endpoint is no longer ready. Another cluster takes over, also for a client that never
+    // pauses.
     client.call(b"again").await;
     west.agent.send_config("v2", &exporting(&pki, "west", &[]));
     west.gateway.wait_applied("v2").await;
@@ -197,29 +205,35 @@ async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
 async fn endpoints_that_refuse_datagrams_are_avoided() {
     let pki = TestPki::new();
     let endpoint = Endpoint::start().await;
+
     let closed = UdpSocket::bind("127.0.0.1:0")
         .await
         .unwrap()
         .local_addr()
         .unwrap();
+
     let west = start(
         &pki,
         &exporting(&pki, "west", &[closed, endpoint.address]),
         Limits::default(),
     )
     .await;
-    let [remote, own] = [vip(), vip()];
-    let (game, dns) = (port("demo/game", 7_000), port("demo/dns", 7_000));
+
+    let [remote, own] = [unused_address(), unused_address()];
+    let game = port("demo/game", 7_000);
+    let dns = port("demo/dns", 7_000);
     let target = through_gateway(west.gateway.addresses.ingress, "west", &game);
     let mut config = pki.config("east");
     config
         .udp_egress
         .insert(game, outbound(remote, vec![vec![target]]));
+
     config.udp_egress.insert(
         dns,
         outbound(own, vec![vec![local(closed), local(endpoint.address)]]),
     );
     let _east = start(&pki, &config, Limits::default()).await;
+
     // Half of them would always get the closed port.
     for service in [remote, own].repeat(8) {
         Client::connect((service, 7_000))
@@ -232,12 +246,14 @@ async fn endpoints_that_refuse_datagrams_are_avoided() {
 #[tokio::test]
 async fn clients_with_one_query_do_not_use_up_the_sessions() {
     let pki = TestPki::new();
-    let (endpoint, vip) = (Endpoint::start().await, vip());
+    let endpoint = Endpoint::start().await;
+    let vip = unused_address();
     let mut config = pki.config("east");
     config.udp_egress.insert(
         port("demo/dns", 5_300),
         outbound(vip, vec![vec![local(endpoint.address)]]),
     );
+
     // Idle sessions stay for a minute otherwise.
     let _east = start(
         &pki,
@@ -248,6 +264,7 @@ async fn clients_with_one_query_do_not_use_up_the_sessions() {
         },
     )
     .await;
+
     for _ in 0..6 {
         Client::connect((vip, 5_300))
             .await
@@ -259,7 +276,8 @@ async fn clients_with_one_query_do_not_use_up_the_sessions() {
 #[tokio::test]
 async fn datagrams_of_local_clients_need_no_gateway() {
     let pki = TestPki::new();
-    let (endpoint, vip) = (Endpoint::start().await, vip());
+    let endpoint = Endpoint::start().await;
+    let vip = unused_address();
     let mut config = pki.config("east");
     config.udp_egress.insert(
         port("demo/dns", 5_300),
@@ -297,18 +315,22 @@ async fn only_allowed_clusters_send_datagrams() {
         port("demo/game", 7_000),
         route(&["south"], false, &[endpoint.address]),
     );
+
     // Access to the TCP port with the same number means nothing.
     config.ingress.insert(
         port("demo/game", 7_000),
         route(&["*"], false, &[endpoint.address]),
     );
+
     let west = start(&pki, &config, Limits::default()).await;
-    let (vip, name) = (vip(), port("demo/game", 7_000));
+    let vip = unused_address();
+    let name = port("demo/game", 7_000);
     let mut config = pki.config("east");
     let target = through_gateway(west.gateway.addresses.ingress, "west", &name);
     config
         .udp_egress
         .insert(name, outbound(vip, vec![vec![target]]));
+
     let east = start(&pki, &config, Limits::default()).await;
     Client::connect((vip, 7_000))
         .await
@@ -316,6 +338,7 @@ async fn only_allowed_clusters_send_datagrams() {
         .send(b"hello")
         .await
         .unwrap();
+
     west.gateway
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1")
         .await;
@@ -327,12 +350,10 @@ async fn only_allowed_clusters_send_datagrams() {
 #[tokio::test]
 async fn drain_keeps_flows_to_local_endpoints_until_it_closes_them() {
     for scope in ["*", "demo/game", "zone=a"] {
-        let (pki, endpoint, game) = (
-            TestPki::new(),
-            Endpoint::start().await,
-            port("demo/game", 7_000),
-        );
-        let [of_east, of_west] = [vip(), vip()];
+        let pki = TestPki::new();
+        let endpoint = Endpoint::start().await;
+        let game = port("demo/game", 7_000);
+        let [of_east, of_west] = [unused_address(), unused_address()];
         let mut config = exporting(&pki, "east", &[endpoint.address]);
         config.udp_egress.insert(
             game.clone(),

@@ -1,5 +1,5 @@
-//! The gateway of a drained cluster reports and closes the remaining TCP connections. The modules `datagrams`, `http_pools` and `relays`
-//! test their own kinds of connections.
+//! The gateway of a drained cluster reports and closes the remaining TCP connections. The modules
+//! `datagrams`, `http_pools` and `relays` test their own kinds of connections.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -15,9 +15,10 @@ use tokio::time::timeout;
 
 use crate::backends::{self, Backend};
 use crate::clients::TestClient;
-use crate::fixture::{DEADLINE, TestPki, local, outbound, port, route, through_gateway, vip};
+use crate::fixture::{DEADLINE, TestPki, local, outbound, port, route, through_gateway};
 use crate::relays::is_echoed;
 use crate::sessions::{Running, start};
+use federation_testkit::addresses::unused_address;
 
 const CLIENT: &str = "spiffe://west.lab/ns/demo/sa/client";
 const PORT: u16 = 18_080;
@@ -89,35 +90,44 @@ impl Clusters {
             pki.identity("spiffe://east.lab/ns/demo/sa/echo"),
             pki.shared_bundles(),
         );
-        let (sidecar, plain, elsewhere) = (
-            sidecar.await,
-            backends::echo().await,
-            backends::echo_at("127.0.0.2").await,
-        );
+
+        let sidecar = sidecar.await;
+        let plain = backends::echo().await;
+        let elsewhere = backends::echo_at("127.0.0.2").await;
         let mut config = pki.config("east");
         config
             .ingress
             .insert(echo_with_sidecar(), route(&["*"], true, &[sidecar.address]));
+
         for (port, backend) in [(echo(), &plain), (other(), &elsewhere)] {
             config
                 .ingress
                 .insert(port.clone(), route(&["*"], false, &[backend.address]));
-            config
-                .egress
-                .insert(port, outbound(vip(), vec![vec![local(backend.address)]]));
+            config.egress.insert(
+                port,
+                outbound(unused_address(), vec![vec![local(backend.address)]]),
+            );
         }
+
         let hbone_listen = Some(parse("127.0.0.1:0"));
         let east = start(&pki, &config, |settings| Config {
             hbone_listen,
             ..settings
         })
         .await;
-        let (mut west_config, gateway) = (pki.config("west"), east.gateway.addresses.ingress);
+
+        let mut west_config = pki.config("west");
+        let gateway = east.gateway.addresses.ingress;
         west_config.peers.insert(parse("east"), [gateway].into());
+
         west_config.egress.insert(
             echo(),
-            outbound(vip(), vec![vec![through_gateway(gateway, "east", &echo())]]),
+            outbound(
+                unused_address(),
+                vec![vec![through_gateway(gateway, "east", &echo())]],
+            ),
         );
+
         let west = start(&pki, &west_config, |settings| settings).await;
         Self {
             pki,
@@ -150,15 +160,18 @@ impl Clusters {
             alpn: vec!["h2"],
             ..TestClient::new(&self.pki, CLIENT)
         };
+
         let stream = client
             .connect(self.east.gateway.addresses.hbone.unwrap(), "127.0.0.1")
             .await
             .unwrap();
         let (requests, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);
+
         let request = Request::connect(format!("echo.demo.svc.clusterset.local:{PORT}"))
             .body(())
             .unwrap();
+
         let (response, send) = requests
             .ready()
             .await
@@ -181,7 +194,9 @@ impl Clusters {
             };
             all.push((kind, stream));
         }
+
         assert_open(&mut all).await;
+
         all
     }
 }
@@ -290,25 +305,30 @@ async fn connections_after_the_closing_are_served_and_counted_until_the_next_dra
 async fn drain_ignores_connections_of_local_clients_to_other_clusters() {
     let mut clusters = Clusters::start().await;
     let mut all = clusters.connect_all().await;
+
     // The gateway of east has the same IP address as the endpoint of the zone.
     for closes in [false, true] {
         for scope in ["*", "demo/echo", "zone=a"] {
             drain(&mut clusters.west_config, scope, closes);
         }
+
         clusters
             .west
             .agent
             .send_config(&closes.to_string(), &clusters.west_config);
+
         clusters
             .west
             .gateway
             .wait_applied(&closes.to_string())
             .await;
+
         clusters
             .west
             .agent
             .wait_for_drained(&[("*", 0), ("demo/echo", 0), ("zone=a", 0)])
             .await;
     }
+
     assert_open(&mut all).await;
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -10,8 +10,9 @@ use crate::backends;
 use crate::clients::send_and_read;
 use crate::fake_agent::FakeAgent;
 use crate::fixture::{
-    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip,
+    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway,
 };
+use federation_testkit::addresses::unused_address;
 
 /// The gateway of cluster west, which exports `demo/echo:80`.
 struct West {
@@ -26,10 +27,12 @@ async fn west(pki: &TestPki, scope: &[&str], backend: &backends::Backend) -> Wes
         port("demo/echo", 80),
         route(scope, false, &[backend.address]),
     );
+
     let agent = FakeAgent::start(pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
+
     West {
         agent,
         gateway,
@@ -42,7 +45,8 @@ async fn http_client_reaches_service_in_other_cluster() {
     let pki = TestPki::new();
     let backend = backends::http("west").await;
     let west = west(&pki, &["east"], &backend).await;
-    let (echo, vip) = (port("demo/echo", 80), vip());
+    let echo = port("demo/echo", 80);
+    let vip = unused_address();
     // The VIP uses a different port than the gateway of west.
     let target = through_gateway(west.gateway.addresses.ingress, "west", &echo);
     let imported = port("demo/echo", 18_080);
@@ -108,12 +112,11 @@ async fn http_client_reaches_service_in_other_cluster() {
 #[tokio::test]
 async fn first_group_is_used_while_reachable() {
     let pki = TestPki::new();
-    let (here, there) = (
-        backends::after_end("here").await,
-        backends::after_end("there").await,
-    );
+    let here = backends::after_end("here").await;
+    let there = backends::after_end("there").await;
     let west = west(&pki, &["*"], &there).await;
-    let (echo, vip) = (port("demo/echo", 80), vip());
+    let echo = port("demo/echo", 80);
+    let vip = unused_address();
     let imported = port("demo/echo", 18_081);
     let remote = through_gateway(west.gateway.addresses.ingress, "west", &echo);
     let unreachable = through_gateway(backends::echo().await.stop().await, "south", &echo);
@@ -152,7 +155,8 @@ async fn target_with_unexpected_identity_is_not_used() {
     let pki = TestPki::new();
     let backend = backends::after_end("west").await;
     let west = west(&pki, &["*"], &backend).await;
-    let (echo, vip) = (port("demo/echo", 80), vip());
+    let echo = port("demo/echo", 80);
+    let vip = unused_address();
     let mut config = pki.config("east");
     // The target claims to be in south, but its certificate belongs to west.
     let wrong_cluster = through_gateway(west.gateway.addresses.ingress, "south", &echo);
@@ -179,9 +183,12 @@ async fn listeners_and_connections_follow_imports() {
     let pki = TestPki::new();
     let backend = backends::echo().await;
     let west = west(&pki, &["*"], &backend).await;
-    let (echo, first, second) = (port("demo/echo", 80), vip(), vip());
+    let echo = port("demo/echo", 80);
+    let first = unused_address();
+    let second = unused_address();
     let target = through_gateway(west.gateway.addresses.ingress, "west", &echo);
-    let (one, two) = (port("demo/one", 18_083), port("demo/two", 18_083));
+    let one = port("demo/one", 18_083);
+    let two = port("demo/two", 18_083);
     let mut both = pki.config("east");
     both.egress
         .insert(one.clone(), outbound(first, vec![vec![target.clone()]]));
@@ -254,7 +261,8 @@ async fn listeners_and_connections_follow_imports() {
 async fn address_in_use_is_reported_and_retried() {
     let pki = TestPki::new();
     let backend = backends::after_end("here").await;
-    let (in_use, free) = (vip(), vip());
+    let in_use = unused_address();
+    let free = unused_address();
     let other_listener = TcpListener::bind((in_use, 18_084)).await.unwrap();
     let mut config = pki.config("east");
     config.egress.insert(
@@ -293,22 +301,25 @@ async fn address_in_use_is_reported_and_retried() {
 #[tokio::test]
 async fn connection_without_target_is_reset() {
     let pki = TestPki::new();
-    let vip = vip();
+    let vip = unused_address();
     let mut config = pki.config("east");
     config
         .egress
         .insert(port("demo/echo", 18_085), outbound(vip, vec![]));
+
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
+
     let refused = eventually(DEADLINE, async || {
         let Ok(mut stream) = TcpStream::connect((vip, 18_085)).await else {
             return true;
         };
         send_and_read(&mut stream, "x").await.is_err()
     });
+
     refused.await.unwrap();
     gateway
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"no_endpoint\"} 1")

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use agent_data_plane::Target;
 use east_west_gateway_gateway::config::Limits;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -15,7 +15,8 @@ use crate::backends;
 use crate::balancer::Balancer;
 use crate::clients::send_and_read;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, outbound, port, route, through_gateway, vip};
+use crate::fixture::{DEADLINE, TestGateway, TestPki, outbound, port, route, through_gateway};
+use federation_testkit::addresses::unused_address;
 
 /// A gateway with its agent and data directory.
 struct RunningCluster {
@@ -30,10 +31,12 @@ async fn exporter(pki: &TestPki, cluster: &str, endpoint: SocketAddr) -> Running
     config
         .ingress
         .insert(port("demo/echo", 80), route(&["*"], false, &[endpoint]));
+
     let agent = FakeAgent::start(pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
+
     RunningCluster {
         gateway,
         _agent: agent,
@@ -41,22 +44,25 @@ async fn exporter(pki: &TestPki, cluster: &str, endpoint: SocketAddr) -> Running
     }
 }
 
-/// Starts the gateway of east, which imports `demo/echo` from these targets in order. Returns its listen address.
+/// Starts the gateway of east, which imports `demo/echo` from these targets in order. Returns its
+/// listen address.
 async fn importer(
     pki: &TestPki,
     listen: u16,
     targets: Vec<Target>,
 ) -> (RunningCluster, SocketAddr) {
-    let vip = vip();
+    let vip = unused_address();
     let mut config = pki.config("east");
     config.peers = targets
         .iter()
         .map(|it| (it.cluster.clone(), BTreeSet::from([it.address])))
         .collect();
+
     let groups = targets.into_iter().map(|target| vec![target]).collect();
     config
         .egress
         .insert(port("demo/echo", listen), outbound(vip, groups));
+
     let agent = FakeAgent::start(pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();
     let limits = Limits {
@@ -66,6 +72,7 @@ async fn importer(
     let gateway = TestGateway::start_with(&agent.address, directory.path(), limits).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
+
     (
         RunningCluster {
             gateway,
@@ -76,8 +83,8 @@ async fn importer(
     )
 }
 
-/// Waits until the gateway has ejected a target for this reason, and returns it. On a busy machine, other targets can
-/// be ejected as well, because they accept connections slowly.
+/// Waits until the gateway has ejected a target for this reason, and returns it. On a busy machine,
+/// other targets can be ejected as well, because they accept connections slowly.
 async fn ejected(gateway: &TestGateway, reason: &str) -> Value {
     let look = async || {
         let page: Value = serde_json::from_str(&gateway.page("/status").await).unwrap();
@@ -88,6 +95,7 @@ async fn ejected(gateway: &TestGateway, reason: &str) -> Value {
             .find(|target| target["because"] == reason)
             .cloned()
     };
+
     eventually(DEADLINE, look).await.unwrap()
 }
 
@@ -123,7 +131,8 @@ async fn unserved_call_is_retried_with_buffered_data() {
 #[tokio::test]
 async fn connections_to_silent_gateway_are_closed() {
     let pki = TestPki::new();
-    let (here, there) = (backends::echo().await, backends::after_end("there").await);
+    let here = backends::echo().await;
+    let there = backends::after_end("there").await;
     let west = exporter(&pki, "west", here.address).await;
     let south = exporter(&pki, "south", there.address).await;
     let echo = port("demo/echo", 80);

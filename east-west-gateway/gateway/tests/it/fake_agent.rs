@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use agent_api::gateway as wire;
 use agent_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
+use agent_api::gateway::local_addresses_server::{LocalAddresses, LocalAddressesServer};
 use agent_data_plane::GatewayConfig;
 use federation_kit::grpc::{HandshakeMetrics, LocalAddr, LocalIncoming, TlsIncoming};
 use federation_model::traffic::TrafficReport;
@@ -30,6 +31,8 @@ pub(crate) struct FakeAgent {
     probed: watch::Receiver<Vec<wire::ProbedRequest>>,
     /// All traffic reports.
     pub(crate) traffic: watch::Receiver<Vec<TrafficReport>>,
+    /// The last message about the addresses of pods and nodes.
+    pub(crate) addresses: watch::Sender<wire::AddressChanges>,
     stop: Option<oneshot::Sender<()>>,
     server: tokio::task::JoinHandle<()>,
 }
@@ -49,6 +52,7 @@ impl Service {
         let Some(token) = &self.token else {
             return Ok(());
         };
+
         let expected = format!("Bearer {}", *token.borrow());
         match request.metadata().get("authorization") {
             Some(given) if given == expected.as_str() => Ok(()),
@@ -97,8 +101,8 @@ impl FakeAgent {
         Self::serve(address, incoming, None, pki, version, config)
     }
 
-    /// Starts the agent over TLS with this identity. It accepts only the current token, and closes a watch when the
-    /// token changes.
+    /// Starts the agent over TLS with this identity. It accepts only the current token, and closes
+    /// a watch when the token changes.
     pub(crate) async fn start_tls(
         listen: SocketAddr,
         identity: Identity,
@@ -113,6 +117,7 @@ impl FakeAgent {
             authorize: Arc::new(DenyAll),
             alpn: vec![b"h2".to_vec()],
         });
+
         let incoming = TlsIncoming::bind(listen, tls.unwrap(), HandshakeMetrics::default())
             .await
             .unwrap();
@@ -134,12 +139,14 @@ impl FakeAgent {
     {
         let domain = config.trust.trust_domain.as_str();
         let ca = pki.ca(domain);
-        let (cert, key) = (ca.cert_pem(), ca.key_pem());
+        let cert = ca.cert_pem();
+        let key = ca.key_pem();
         let ca = Arc::new(DomainCa::load(&config.trust.trust_domain, &cert, &key).unwrap());
         let config = watch::Sender::new(message(version, config));
         let (reports, seen) = watch::channel(Vec::new());
         let (probed, probes) = watch::channel(Vec::new());
         let (called, traffic) = watch::channel(Vec::new());
+
         let service = Service {
             ca,
             config: config.subscribe(),
@@ -149,22 +156,28 @@ impl FakeAgent {
             token,
             lifetime: pki.gateway_lifetime,
         };
+
         let (stop, stopped) = oneshot::channel::<()>();
+        let (addresses, changes) = watch::channel(wire::AddressChanges::default());
         let served = tonic::transport::Server::builder()
+            .add_service(LocalAddressesServer::new(Addresses(changes)))
             .add_service(GatewayControlServer::new(service))
             .serve_with_incoming(incoming);
+
         let server = tokio::spawn(async move {
             tokio::select! {
                 served = served => served.unwrap(),
                 _ = stopped => {}
             }
         });
+
         Self {
             address,
             config,
             reports: seen,
             probed: probes,
             traffic,
+            addresses,
             stop: Some(stop),
             server,
         }
@@ -204,6 +217,7 @@ impl FakeAgent {
                     .map(|entry| (&*entry.scope, entry.open))
                     .collect()
         };
+
         let mut reports = self.reports.clone();
         let seen = reports.wait_for(|reports| reports.last().is_some_and(matches));
         let is_seen = tokio::time::timeout(DEADLINE, seen).await.is_ok();
@@ -224,6 +238,7 @@ impl FakeAgent {
                 .last()
                 .is_some_and(|last| last.clusters.iter().any(|l| expected(&l)))
         });
+
         let probes = tokio::time::timeout(DEADLINE, seen).await.unwrap().unwrap();
         probes
             .last()
@@ -239,6 +254,22 @@ impl FakeAgent {
     }
 }
 
+struct Addresses(watch::Receiver<wire::AddressChanges>);
+
+#[tonic::async_trait]
+impl LocalAddresses for Addresses {
+    type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::AddressChanges, Status>> + Send>>;
+
+    async fn watch(
+        &self,
+        _: Request<wire::LocalAddressesRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        Ok(Response::new(Box::pin(
+            WatchStream::new(self.0.clone()).map(Ok),
+        )))
+    }
+}
+
 #[tonic::async_trait]
 impl GatewayControl for Service {
     async fn issue(
@@ -246,8 +277,10 @@ impl GatewayControl for Service {
         request: Request<wire::IssueRequest>,
     ) -> Result<Response<wire::IssueResponse>, Status> {
         self.authenticate(&request)?;
+
         let csr = federation_trust::csr::verify_csr(&request.into_inner().csr)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
+
         let id = infra::gateway_id(self.ca.domain());
         let chain = self
             .ca
@@ -257,6 +290,7 @@ impl GatewayControl for Service {
                 Lifetime::starting_at(SystemTime::now(), self.lifetime),
             )
             .unwrap();
+
         let chain = chain
             .iter()
             .map(|certificate| certificate.to_vec())
@@ -272,11 +306,14 @@ impl GatewayControl for Service {
     ) -> Result<Response<Self::WatchStream>, Status> {
         self.authenticate(&request)?;
         let token_changed = self.token_changed();
+
         // `merge` would continue after the error, but the stream must end with it.
         let (sender, stream) = tokio::sync::mpsc::channel(1);
         let mut configurations = WatchStream::new(self.config.clone());
+
         tokio::spawn(async move {
             tokio::pin!(token_changed);
+
             loop {
                 let next = tokio::select! {
                     next = configurations.next() => next.map(Ok),
@@ -289,6 +326,7 @@ impl GatewayControl for Service {
                 }
             }
         });
+
         Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
     }
 

@@ -1,11 +1,10 @@
 //! CAs, configurations and running gateways for the tests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
@@ -20,8 +19,8 @@ use east_west_gateway_gateway::proxy_state::ProxyState;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::LocalAddr;
-use federation_kit::testing::eventually;
 use federation_model::{AppProtocol, Bundle, ExportScope, SpiffeId, TrustDomain};
+use federation_testkit::eventually;
 use federation_trust::{
     BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity,
 };
@@ -82,6 +81,7 @@ impl TestPki {
                 name.parse().unwrap(),
             )
         };
+
         let empty = agent_data_plane::testing::gateway_config(cluster);
         GatewayConfig {
             trust: Trust {
@@ -125,6 +125,7 @@ pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) 
         ["*"] => ExportScope::All,
         named => ExportScope::Clusters(named.iter().map(|name| name.parse().unwrap()).collect()),
     };
+
     ExportedPort {
         scope,
         end_to_end,
@@ -142,6 +143,7 @@ pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener 
         .into_iter()
         .map(|targets| TargetGroup { targets })
         .collect();
+
     EgressListener {
         vip: vec![vip],
         listen_port: None,
@@ -165,25 +167,19 @@ pub(crate) fn through_gateway(address: SocketAddr, cluster: &str, to: &ServicePo
     let trust_domain: TrustDomain = format!("{cluster}.lab").parse().unwrap();
     let gateway = federation_trust::infra::gateway_id(&trust_domain);
     let expect = ExpectedPeer::OneOf(BTreeSet::from([gateway]));
+
     let via = Via::Mtls {
         sni: to.sni(),
         trust_domain,
         expect,
     };
+
     Target {
         address,
         weight: 1,
         cluster: cluster.parse().unwrap(),
         via,
     }
-}
-
-/// Returns an unused loopback address, unique also among parallel test processes.
-pub(crate) fn vip() -> IpAddr {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let process = u16::try_from(std::process::id() % (64 * 256)).unwrap();
-    let [high, low] = process.to_be_bytes();
-    Ipv4Addr::new(127, 64 + high, low, NEXT.fetch_add(1, Ordering::Relaxed)).into()
 }
 
 /// A gateway configuration with a local agent and automatically assigned ports.
@@ -200,6 +196,7 @@ pub(crate) fn gateway_config(agent: &LocalAddr, data_dir: &Path) -> Config {
         data_dir: data_dir.to_owned(),
         listen: any,
         proxy_protocol: false,
+        proxy_protocol_from: Vec::new(),
         hbone_listen: None,
         internal_listen: Some(any),
         http_listen: any,
@@ -233,12 +230,11 @@ impl TestGateway {
     pub(crate) async fn start_with_config(config: &Config) -> Self {
         let (trigger, process) = Process::new("isthmus-gateway");
         let gateway = Gateway::bind(config, &process).await.unwrap();
-        let (addresses, proxy, egress) = (
-            gateway.addresses(),
-            gateway.proxy().clone(),
-            gateway.egress(),
-        );
+        let addresses = gateway.addresses();
+        let proxy = gateway.proxy().clone();
+        let egress = gateway.egress();
         gateway.run(&process);
+
         Self {
             addresses,
             proxy,
@@ -287,6 +283,7 @@ impl TestGateway {
             proxy,
             ..
         } = self;
+
         let tasks = process.tasks.clone();
         drop((process, proxy));
         trigger.drain(deadline).await;

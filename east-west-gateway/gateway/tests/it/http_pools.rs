@@ -29,19 +29,20 @@ struct Setup {
 
 impl Setup {
     async fn start(alpn: &[&'static str]) -> Self {
-        let (pki, echo) = (TestPki::new(), port("demo/echo", 8080));
+        let pki = TestPki::new();
+        let echo = port("demo/echo", 8080);
         let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut config = pki.config("west");
         config.ingress.insert(
             echo.clone(),
             route(&["east"], false, &[application.local_addr().unwrap()]),
         );
-        let (agent, directory) = (
-            FakeAgent::start(&pki, "v1", &config).await,
-            tempfile::tempdir().unwrap(),
-        );
+
+        let agent = FakeAgent::start(&pki, "v1", &config).await;
+        let directory = tempfile::tempdir().unwrap();
         let gateway = TestGateway::start(&agent.address, directory.path()).await;
         gateway.ready().await;
+
         let client = TestClient {
             alpn: alpn.into(),
             ..TestClient::new(&pki, "spiffe://east.lab/ns/demo/sa/web")
@@ -50,6 +51,7 @@ impl Setup {
             .connect(gateway.addresses.ingress, &echo.sni())
             .await
             .unwrap();
+
         Self {
             client,
             application,
@@ -67,7 +69,8 @@ impl Setup {
         self.gateway.wait_applied(&version).await;
     }
 
-    /// Sends a request, which must arrive on a new connection. Returns the application's side after the response.
+    /// Sends a request, which must arrive on a new connection. Returns the application's side after
+    /// the response.
     async fn exchange(&mut self, response: &str) -> TcpStream {
         self.client.write_all(POST.as_bytes()).await.unwrap();
         let (mut server, _) = timeout(DEADLINE, self.application.accept())
@@ -75,11 +78,13 @@ impl Setup {
             .unwrap()
             .unwrap();
         assert_eq!(read_all((&mut server).take(POST.len() as u64)).await, POST);
+
         server.write_all(response.as_bytes()).await.unwrap();
         assert_eq!(
             read_all((&mut self.client).take(response.len() as u64)).await,
             response
         );
+
         server
     }
 }
@@ -106,8 +111,10 @@ async fn gateway_connects_again_after_an_idle_connection_has_ended() {
         server.write_all(last_words.as_bytes()).await.unwrap();
         close(server).await;
     }
+
     // The gateway closes this one itself.
     assert_eq!(read_all(setup.exchange(OK).await).await, "");
+
     close(setup.exchange(OK).await).await;
     setup.client.shutdown().await.unwrap();
     setup
@@ -150,6 +157,7 @@ async fn drain_of_a_zone_covers_a_kept_connection_only_while_it_uses_the_endpoin
         .agent
         .wait_for_drained(&[("demo/echo", 1), ("zone=a", 0)])
         .await;
+
     // The end of this response is the end of the connection.
     let _server = setup.exchange("HTTP/1.1 200 OK\r\n\r\npart").await;
     setup
@@ -157,6 +165,7 @@ async fn drain_of_a_zone_covers_a_kept_connection_only_while_it_uses_the_endpoin
         .wait_for_drained(&[("demo/echo", 1), ("zone=a", 1)])
         .await;
     setup.drain("demo/echo", true).await;
+
     let end = timeout(DEADLINE, setup.client.read(&mut [0]))
         .await
         .unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use east_west_gateway_gateway::metrics::Direction;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::backends;
@@ -33,11 +33,13 @@ async fn gateway_terminates_mtls_for_http_service() {
             write_size,
             ..TestClient::new(&pki, EAST)
         };
+
         let mut stream = client
             .connect(gateway.addresses.ingress, &echo.sni())
             .await
             .unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), Some(alpn.as_bytes()));
+
         let request = "POST /path HTTP/1.1\r\nhost: echo\r\nconnection: close\r\ncontent-length: 3\r\n\r\nabc";
         let answer = exchange(&mut stream, request).await.unwrap();
         assert!(
@@ -83,6 +85,7 @@ async fn end_to_end_service_terminates_its_own_tls() {
             .connect(gateway.addresses.ingress, &echo.sni())
             .await
             .unwrap();
+
         let certificates = stream.get_ref().1.peer_certificates().unwrap();
         let id = federation_trust::verify::peer_id(certificates).unwrap();
         assert_eq!(id.to_string(), "spiffe://west.lab/ns/demo/sa/echo");
@@ -105,7 +108,8 @@ async fn half_close_and_large_transfer_work() {
     let pod = pki.identity("spiffe://west.lab/ns/demo/sa/echo");
     let tls_backend = backends::tls_after_end("end", pod, pki.shared_bundles()).await;
     let mut config = pki.config("west");
-    let (gateway_mode, end_to_end) = (port("demo/a", 80), port("demo/b", 80));
+    let gateway_mode = port("demo/a", 80);
+    let end_to_end = port("demo/b", 80);
     config.ingress.insert(
         gateway_mode.clone(),
         route(&["*"], false, &[backend.address]),
@@ -126,6 +130,7 @@ async fn half_close_and_large_transfer_work() {
             .connect(gateway.addresses.ingress, &name)
             .await
             .unwrap();
+
         // The backend responds only after the end of the client's data.
         let answer = send_and_read(&mut stream, &text).await.unwrap();
         assert_eq!(answer.len(), text.len() + 4, "{name}");
@@ -152,7 +157,8 @@ async fn unreachable_endpoint_is_skipped() {
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
 
-    // The order is random. The chance that no connection tries the unreachable endpoint first is one in a million.
+    // The order is random. The chance that no connection tries the unreachable endpoint first is
+    // one in a million.
     for _ in 0..20 {
         let mut stream = TestClient::new(&pki, EAST)
             .connect(gateway.addresses.ingress, &echo.sni())
@@ -339,6 +345,11 @@ async fn connections_above_limit_are_refused() {
         .connect(gateway.addresses.ingress, &echo.sni())
         .await
         .unwrap();
+    eventually(DEADLINE, async || {
+        gateway.proxy.ingress_permits.available_permits() == 0
+    })
+    .await
+    .unwrap();
     let second = TestClient::new(&pki, EAST)
         .connect(gateway.addresses.ingress, &echo.sni())
         .await;

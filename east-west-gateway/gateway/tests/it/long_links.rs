@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use east_west_gateway_gateway::metrics::Direction;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
@@ -16,8 +16,9 @@ use tokio::time::timeout;
 
 use crate::backends::{self, Backend};
 use crate::balancer::Balancer;
-use crate::fixture::{DEADLINE, TestPki, outbound, port, through_gateway, vip};
+use crate::fixture::{DEADLINE, TestPki, outbound, port, through_gateway};
 use crate::sessions::{Running, start, west};
+use federation_testkit::addresses::unused_address;
 
 /// East imports an echo service from the gateways of west, which are 20 ms away behind one address.
 struct Clusters {
@@ -30,23 +31,25 @@ struct Clusters {
 
 impl Clusters {
     async fn start(gateways: usize) -> Self {
-        let (pki, backend, vip) = (TestPki::new(), backends::echo().await, vip());
+        let pki = TestPki::new();
+        let backend = backends::echo().await;
+        let vip = unused_address();
         let west = join_all((0..gateways).map(|_| west(&pki, &backend, |settings| settings))).await;
         let addresses = west
             .iter()
             .map(|west| west.gateway.addresses.ingress)
             .collect();
+
         let balancer = Balancer::start(addresses, Duration::from_millis(10)).await;
-        let (mut config, target) = (
-            pki.config("east"),
-            through_gateway(balancer.address, "west", &port("demo/echo", 80)),
-        );
+        let mut config = pki.config("east");
+        let target = through_gateway(balancer.address, "west", &port("demo/echo", 80));
         config
             .peers
             .insert(target.cluster.clone(), [target.address].into());
         config
             .egress
             .insert(port("demo/echo", 18_080), outbound(vip, vec![vec![target]]));
+
         let east = start(&pki, &config, |settings| settings).await;
         Self {
             east,
@@ -75,14 +78,16 @@ impl Clusters {
 }
 
 async fn echo(stream: &mut TcpStream, bytes: usize) -> io::Result<()> {
-    let ((mut from, mut to), mut sent, mut received) =
-        (stream.split(), vec![0; bytes], vec![0; bytes]);
+    let (mut from, mut to) = stream.split();
+    let mut sent = vec![0; bytes];
+    let mut received = vec![0; bytes];
     StdRng::seed_from_u64(bytes as u64).fill_bytes(&mut sent);
     timeout(DEADLINE, async {
         tokio::try_join!(to.write_all(&sent), from.read_exact(&mut received))
     })
     .await??;
     assert!(received == sent, "the data was changed");
+
     Ok(())
 }
 
@@ -90,6 +95,7 @@ async fn echo(stream: &mut TcpStream, bytes: usize) -> io::Result<()> {
 async fn busy_connections_move_to_sessions_of_their_own() {
     let clusters = Clusters::start(2).await;
     clusters.connect().await;
+
     // More than the pool has sessions, so they begin in shared ones.
     let mut streams = join_all((0..12).map(|_| clusters.connect())).await;
     let mut transfer = async || {
@@ -99,16 +105,19 @@ async fn busy_connections_move_to_sessions_of_their_own() {
             .map(|(stream, bytes)| echo(stream, bytes));
         join_all(echoes).await.into_iter().for_each(Result::unwrap);
     };
+
     transfer().await;
     clusters
         .wait_for("/links/0/sessions/reserved", |reserved| reserved == 12)
         .await;
     transfer().await;
+
     for counter in ["/traffic/0/sent_bytes", "/traffic/0/received_bytes"] {
         clusters
             .wait_for(counter, |bytes| bytes.as_u64() > Some(1_200_000))
             .await;
     }
+
     drop(streams);
     clusters
         .wait_for("/links/0/sessions/reserved", |reserved| reserved == 0)
@@ -122,10 +131,12 @@ async fn connections_spread_behind_one_address_and_avoid_a_hung_gateway() {
     clusters
         .wait_for("/links/0/sessions/gateways", |gateways| gateways == 2)
         .await;
+
     let _open = join_all((0..20).map(|_| clusters.connect())).await;
     for west in &clusters.west {
         assert!(west.gateway.proxy.tracker.count(Direction::Ingress) >= 5);
     }
+
     clusters.balancer.freeze(|number| number % 2 == 0);
     join_all((0..20).map(|_| clusters.connect())).await;
     clusters
@@ -140,6 +151,7 @@ async fn dead_sessions_reset_their_clients_and_are_replaced() {
     let forgotten = clusters.balancer.accepted();
     clusters.balancer.freeze(move |number| number < forgotten);
     clusters.connect().await;
+
     let error = timeout(DEADLINE, waiting.read_u8())
         .await
         .unwrap()

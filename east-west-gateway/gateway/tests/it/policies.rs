@@ -1,4 +1,5 @@
-//! Policies at a gateway, for pods without a sidecar. `agent/agent/tests/it/access/matrix.rs` has the same cases for a sidecar.
+//! Policies at a gateway, for pods without a sidecar. `agent/agent/tests/it/access/matrix.rs` has
+//! the same cases for a sidecar.
 
 use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::{
@@ -33,7 +34,8 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
         deny: vec![clients(principal)],
         ..ClientRules::default()
     };
-    // For the local cluster, the other one, its clients without a sidecar, and clients without a valid certificate.
+    // For the local cluster, the other one, its clients without a sidecar, and clients without a
+    // valid certificate.
     let rules = [
         ("open", ClientRules::default(), [true, true, true, false]),
         (
@@ -134,12 +136,14 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
                     &port(&format!("demo/{name}"), 80).sni(),
                 )
                 .await;
+
             let is_allowed = answer.failure() == "none";
             assert_eq!(
                 is_allowed,
                 expected[index.min(3)],
                 "{caller} calls {name}: {answer:?}"
             );
+
             let count = before + u64::from(!is_allowed);
             let line = format!(
                 "isthmus_gateway_refused_total{{reason=\"{}\"}} {count}",

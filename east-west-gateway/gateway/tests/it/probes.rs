@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use east_west_gateway_gateway::config::Limits;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::Value;
 
 use crate::fake_agent::FakeAgent;

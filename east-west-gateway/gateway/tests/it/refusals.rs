@@ -11,8 +11,8 @@ use crate::fixture::{TestGateway, TestPki, issue, new_ca, port, route};
 
 const EAST: &str = "spiffe://east.lab/isthmus/gateway";
 
-/// West exports `echo` to all clusters, `secret` to south, and `closed` to clients that do not exist. `proxied` is end-to-end and not
-/// exported.
+/// West exports `echo` to all clusters, `secret` to south, and `closed` to clients that do not
+/// exist. `proxied` is end-to-end and not exported.
 struct West {
     pki: TestPki,
     gateway: TestGateway,
@@ -34,6 +34,7 @@ impl West {
             port("demo/echo", 80),
             route(&["*"], false, &[backend.address]),
         );
+
         config.ingress.insert(
             port("demo/secret", 80),
             route(&["south"], false, &[backend.address]),
@@ -42,6 +43,7 @@ impl West {
             port("demo/proxied", 80),
             route(&["west"], true, &[backend.address]),
         );
+
         let clients = ClientRules {
             allow: vec![Vec::new()],
             ..ClientRules::default()
@@ -51,10 +53,12 @@ impl West {
             ..route(&["*"], false, &[backend.address])
         };
         config.ingress.insert(port("demo/closed", 80), closed);
+
         let agent = FakeAgent::start(&pki, "v1", &config).await;
         let directory = tempfile::tempdir().unwrap();
         let gateway = TestGateway::start_with(&agent.address, directory.path(), limits).await;
         gateway.ready().await;
+
         Self {
             pki,
             gateway,
@@ -80,6 +84,7 @@ fn sni(service: &str) -> String {
 #[tokio::test]
 async fn all_hidden_services_are_refused_alike() {
     let west = West::start().await;
+
     let one_version = [vec![&rustls::version::TLS13], vec![&rustls::version::TLS12]];
     for versions in one_version {
         let east = TestClient {
@@ -152,6 +157,7 @@ async fn all_hidden_services_are_refused_alike() {
             "{accepted:?}"
         );
     }
+
     for (reason, count) in [
         (RefusalReason::UnknownName, 6),
         (RefusalReason::NotExportedToCaller, 4),
@@ -175,6 +181,7 @@ async fn unauthenticated_clients_get_same_alert_for_all_services() {
     let west = West::start().await;
     let foreign = new_ca("partner");
     let forged_west = new_ca("west.lab");
+
     let east_ca_signs_west = {
         // The real CA of east signs an id of west.
         let east = west.pki.ca("east.lab");
@@ -182,6 +189,7 @@ async fn unauthenticated_clients_get_same_alert_for_all_services() {
         let names_west = rcgen_leaf(&east.cert_pem(), &key, "spiffe://west.lab/isthmus/gateway");
         TestClient::with(&west.pki, Some(names_west))
     };
+
     let clients = [
         (
             "no certificate",
@@ -220,10 +228,12 @@ async fn unauthenticated_clients_get_same_alert_for_all_services() {
             RefusalReason::UnknownIssuer,
         ),
     ];
+
     for (case, client, alert, reason) in clients {
         let before = west.refusals(reason);
         let expected = west.observe(&client, &sni("echo")).await;
         assert!(expected.failure().contains(alert), "{case}: {expected:?}");
+
         for name in [
             sni("absent"),
             sni("secret"),
@@ -236,6 +246,7 @@ async fn unauthenticated_clients_get_same_alert_for_all_services() {
                 "{case}: {name}"
             );
         }
+
         let line = format!(
             "isthmus_gateway_refused_total{{reason=\"{}\"}} {}",
             reason.label(),
@@ -250,6 +261,7 @@ fn rcgen_leaf(ca_cert: &str, ca_key: &str, id: &str) -> federation_trust::Identi
     let issuer =
         rcgen::Issuer::from_ca_cert_pem(ca_cert, rcgen::KeyPair::from_pem(ca_key).unwrap())
             .unwrap();
+
     let key = rcgen::KeyPair::generate().unwrap();
     let mut leaf = rcgen::CertificateParams::default();
     leaf.subject_alt_names = vec![rcgen::SanType::URI(id.try_into().unwrap())];
@@ -258,6 +270,7 @@ fn rcgen_leaf(ca_cert: &str, ca_key: &str, id: &str) -> federation_trust::Identi
         rcgen::ExtendedKeyUsagePurpose::ServerAuth,
         rcgen::ExtendedKeyUsagePurpose::ClientAuth,
     ];
+
     let signed = leaf.signed_by(&key, &issuer).unwrap();
     let chain = format!("{}{ca_cert}", signed.pem());
     federation_trust::Identity::from_pem(&chain, &key.serialize_pem()).unwrap()
@@ -274,10 +287,12 @@ fn hello(version: [u8; 2], name: &str) -> Vec<u8> {
         &vec16(&vec16(b"\x05istio")),
     ]
     .concat();
+
     let mut body = version.to_vec();
     body.extend([7; 32]);
     body.extend([0, 0, 2, 0xc0, 0x2b, 1, 0]);
     body.extend(vec16(&extensions));
+
     let mut message = vec![1, 0];
     message.extend(vec16(&body));
     [&[22, 3, 1][..], &vec16(&message)].concat()
@@ -339,6 +354,7 @@ async fn invalid_client_hello_is_refused() {
             answer,
             "{case}"
         );
+
         let line = format!(
             "isthmus_gateway_refused_total{{reason=\"{}\"}} {}",
             reason.label(),
@@ -367,6 +383,7 @@ async fn silent_client_is_disconnected() {
         send_raw(west.gateway.addresses.ingress, &[22, 3, 1]).await,
         b""
     );
+
     west.gateway
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"slow_hello\"} 1")
         .await;
@@ -382,9 +399,11 @@ async fn gateway_without_configuration_is_not_ready() {
         .observe(gateway.addresses.ingress, &sni("echo"))
         .await;
     assert!(seen.handshake.is_err());
+
     gateway
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_ready\"} 1")
         .await;
+
     let page = gateway.page("/readyz").await;
     assert!(
         page.contains("configuration") && page.contains("certificate"),

@@ -1,6 +1,6 @@
 //! Reverse sessions, and what a relay can and cannot do.
 
-mod fixture;
+pub(crate) mod fixture;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use std::time::Duration;
 use agent_data_plane::{GatewayConfig, ReverseCluster};
 use east_west_gateway_gateway::config::Limits;
 use east_west_gateway_route::RefusalReason;
-use federation_kit::testing::eventually;
 use federation_model::endpoint_list::stable_hash;
 use federation_model::testing::parse;
+use federation_testkit::eventually;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -20,7 +20,8 @@ use crate::backends;
 use crate::balancer::Balancer;
 use crate::clients::{TestClient, send_and_read};
 use crate::drains::drain;
-use crate::fixture::{DEADLINE, TestPki, outbound, route, through_gateway, vip};
+use crate::fixture::{DEADLINE, TestPki, outbound, route, through_gateway};
+use federation_testkit::addresses::unused_address;
 
 const CLIENT: &str = "spiffe://east.lab/ns/demo/sa/client";
 
@@ -39,10 +40,12 @@ pub(crate) async fn is_echoed(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)
 
 #[tokio::test]
 async fn each_replica_of_a_relay_forwards_without_seeing_plaintext() {
-    let (pki, backend) = (TestPki::new(), backends::after_end("west").await);
+    let pki = TestPki::new();
+    let backend = backends::after_end("west").await;
     let relay = Relay::start(&pki, backend.address, 2, Limits::default()).await;
     let (_east, import) = importer(&pki, &[relay.public.address]).await;
     assert_eq!(call(import, "top secret").await.unwrap(), "west:top secret");
+
     for replica in &relay.south.gateways {
         let mut stream = TestClient::new(&pki, CLIENT)
             .connect(replica.addresses.ingress, &name_in_west())
@@ -52,6 +55,7 @@ async fn each_replica_of_a_relay_forwards_without_seeing_plaintext() {
             send_and_read(&mut stream, "top secret").await.unwrap(),
             "west:top secret"
         );
+
         assert!(
             replica
                 .proxy
@@ -62,6 +66,7 @@ async fn each_replica_of_a_relay_forwards_without_seeing_plaintext() {
                 > 0
         );
     }
+
     for link in [&relay.public, &relay.nat] {
         let recorded = link.recorded.lock().unwrap();
         let contains = |text: &str| {
@@ -75,19 +80,23 @@ async fn each_replica_of_a_relay_forwards_without_seeing_plaintext() {
 
 #[tokio::test]
 async fn exporter_authorizes_the_client_and_not_the_relay() {
-    let (pki, backend) = (TestPki::new(), backends::after_end("west").await);
+    let pki = TestPki::new();
+    let backend = backends::after_end("west").await;
     let mut relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
     let only_south = route(&["south"], false, &[backend.address]);
+
     relay
         .west
         .change("v1", |config| {
-            drop(config.ingress.insert(echo(), only_south))
+            config.ingress.insert(echo(), only_south);
         })
         .await;
+
     let seen = TestClient::new(&pki, CLIENT)
         .observe(relay.public.address, &name_in_west())
         .await;
     assert!(seen.failure().contains("AccessDenied"), "{seen:?}");
+
     relay.west.gateways[0]
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1")
         .await;
@@ -95,10 +104,13 @@ async fn exporter_authorizes_the_client_and_not_the_relay() {
 
 #[tokio::test]
 async fn client_detects_a_relay_that_sends_it_to_the_wrong_cluster() {
-    let (pki, backend) = (TestPki::new(), backends::after_end("west").await);
+    let pki = TestPki::new();
+    let backend = backends::after_end("west").await;
     let relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
-    // One leads to an honest gateway with the same service. The other responds itself, with a valid certificate of its cluster.
-    let (mut config, other) = (pki.config("east"), backends::after_end("other").await);
+    // One leads to an honest gateway with the same service. The other responds itself, with a valid
+    // certificate of its cluster.
+    let mut config = pki.config("east");
+    let other = backends::after_end("other").await;
     config
         .ingress
         .insert(echo(), route(&["*"], false, &[other.address]));
@@ -132,7 +144,8 @@ async fn client_detects_a_relay_that_sends_it_to_the_wrong_cluster() {
 
 #[tokio::test]
 async fn new_connections_work_after_the_nat_has_lost_its_state() {
-    let (pki, backend) = (TestPki::new(), backends::after_end("west").await);
+    let pki = TestPki::new();
+    let backend = backends::after_end("west").await;
     let relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
     let (_east, import) = importer(&pki, &[relay.public.address]).await;
     assert_eq!(call(import, "before").await.unwrap(), "west:before");
@@ -143,14 +156,16 @@ async fn new_connections_work_after_the_nat_has_lost_its_state() {
 
 #[tokio::test]
 async fn sessions_leave_a_relay_that_drains() {
-    let (pki, backend) = (TestPki::new(), backends::echo().await);
+    let pki = TestPki::new();
+    let backend = backends::echo().await;
     let mut relay = Relay::start(&pki, backend.address, 2, Limits::default()).await;
     let addresses = [1, 0].map(|index| relay.south.gateways[index].addresses.ingress);
     let (_east, import) = importer(&pki, &addresses).await;
     let mut open = TcpStream::connect(import).await.unwrap();
     assert!(is_echoed(&mut open).await);
 
-    let (draining, remaining) = (relay.south.gateways.remove(1), &relay.south.gateways[0]);
+    let draining = relay.south.gateways.remove(1);
+    let remaining = &relay.south.gateways[0];
     let forwarded = draining
         .proxy
         .metrics
@@ -174,7 +189,8 @@ async fn sessions_leave_a_relay_that_drains() {
 
 #[tokio::test]
 async fn relay_limits_each_cluster_and_follows_its_consent() {
-    let (pki, backend) = (TestPki::new(), backends::echo().await);
+    let pki = TestPki::new();
+    let backend = backends::echo().await;
     let mut relay = Relay::start(
         &pki,
         backend.address,
@@ -185,11 +201,9 @@ async fn relay_limits_each_cluster_and_follows_its_consent() {
         },
     )
     .await;
-    let (client, name, addresses) = (
-        TestClient::new(&pki, CLIENT),
-        name_in_west(),
-        relay.south.gateways[0].addresses,
-    );
+    let client = TestClient::new(&pki, CLIENT);
+    let name = name_in_west();
+    let addresses = relay.south.gateways[0].addresses;
     let mut relayed = client.connect(addresses.ingress, &name).await.unwrap();
     assert!(is_echoed(&mut relayed).await);
     assert!(client.connect(addresses.ingress, &name).await.is_err());
@@ -225,34 +239,39 @@ async fn relay_limits_each_cluster_and_follows_its_consent() {
 
 #[tokio::test]
 async fn gateway_with_an_http_proxy_forwards_local_clients_only_to_its_targets() {
-    let (pki, backend) = (TestPki::new(), backends::echo().await);
+    let pki = TestPki::new();
+    let backend = backends::echo().await;
     let mut config = pki.config("west");
     config
         .ingress
         .insert(echo(), route(&["*"], false, &[backend.address]));
+
     let west = Cluster::start(&pki, config, 1, Limits::default()).await;
     let mut config = pki.config("east");
     config.paths.uses_http_proxy = true;
+
     let mut east = Cluster::start(&pki, config, 1, Limits::default()).await;
-    let (client, name, internal) = (
-        TestClient::new(&pki, CLIENT),
-        name_in_west(),
-        east.gateways[0].addresses.internal.unwrap(),
-    );
+    let client = TestClient::new(&pki, CLIENT);
+    let name = name_in_west();
+    let internal = east.gateways[0].addresses.internal.unwrap();
+
     // The first address is that of the gateway itself.
     let addresses = [internal, west.gateways[0].addresses.ingress];
+
     let import = |config: &mut GatewayConfig| {
         config.peers = [(parse("west"), addresses.into())].into();
+
         config.egress.insert(
             echo(),
             outbound(
-                vip(),
+                unused_address(),
                 addresses
                     .map(|at| vec![through_gateway(at, "west", &echo())])
                     .into(),
             ),
         );
     };
+
     east.change("v1", import).await;
     let mut stream = eventually(DEADLINE, async || {
         client.connect(internal, &name).await.ok()
@@ -260,6 +279,7 @@ async fn gateway_with_an_http_proxy_forwards_local_clients_only_to_its_targets()
     .await
     .unwrap();
     assert!(is_echoed(&mut stream).await);
+
     east.gateways[0]
         .wait_for_metric(
             "isthmus_gateway_connections_total{direction=\"ingress\",mode=\"forward\"} 1",
@@ -269,7 +289,8 @@ async fn gateway_with_an_http_proxy_forwards_local_clients_only_to_its_targets()
 
 #[tokio::test]
 async fn silent_client_does_not_keep_its_connection() {
-    let (pki, backend) = (TestPki::new(), backends::echo().await);
+    let pki = TestPki::new();
+    let backend = backends::echo().await;
     let relay = Relay::start(
         &pki,
         backend.address,
@@ -280,14 +301,17 @@ async fn silent_client_does_not_keep_its_connection() {
         },
     )
     .await;
+
     let other = stable_hash(&[&relay.south.gateways[1]
         .addresses
         .internal
         .unwrap()
         .to_string()]);
+
     let mut silent = TcpStream::connect(relay.south.gateways[0].addresses.ingress)
         .await
         .unwrap();
+
     silent
         .write_all(format!("ISTHMUS1{other:016x}{:032x}0", 1).as_bytes())
         .await
@@ -299,16 +323,19 @@ async fn silent_client_does_not_keep_its_connection() {
 
 #[tokio::test]
 async fn drain_of_the_exporter_closes_a_relayed_connection_and_drain_of_the_relay_does_not() {
-    let (pki, backend) = (TestPki::new(), backends::echo().await);
+    let pki = TestPki::new();
+    let backend = backends::echo().await;
     let mut relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
     let (_east, import) = importer(&pki, &[relay.public.address]).await;
     let mut stream = TcpStream::connect(import).await.unwrap();
     assert!(is_echoed(&mut stream).await);
+
     relay
         .south
         .change("v2", |config| drain(config, "*", true))
         .await;
     assert!(is_echoed(&mut stream).await);
+
     relay
         .west
         .change("v1", |config| drain(config, "*", true))
@@ -317,8 +344,10 @@ async fn drain_of_the_exporter_closes_a_relayed_connection_and_drain_of_the_rela
         .await
         .unwrap()
         .unwrap_err();
+
     // The reverse session, the session of east and its probes remain.
     assert_eq!(call(import, "x").await.unwrap(), "x");
+
     relay.west.gateways[0]
         .wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 1")
         .await;

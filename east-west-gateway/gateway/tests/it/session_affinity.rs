@@ -8,7 +8,8 @@ use tokio::net::TcpSocket;
 use crate::backends;
 use crate::clients::send_and_read;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{TestGateway, TestPki, outbound, port, route, through_gateway, vip};
+use crate::fixture::{TestGateway, TestPki, outbound, port, route, through_gateway};
+use federation_testkit::addresses::unused_address;
 
 /// Connects from this client address and returns the response, which names the endpoint.
 async fn answered(client: [u8; 4], service: SocketAddr) -> String {
@@ -35,7 +36,8 @@ async fn client_keeps_endpoint_in_other_cluster() {
     let west = TestGateway::start(&west_agent.address, &directory.path().join("west")).await;
     west.ready().await;
 
-    let (vip, listen) = (vip(), 18_095);
+    let vip = unused_address();
+    let listen = 18_095;
     let mut config = pki.config("east");
     let target = through_gateway(west.addresses.ingress, "west", &port("demo/echo", 80));
     let mut imported = outbound(vip, vec![vec![target]]);
@@ -50,6 +52,7 @@ async fn client_keeps_endpoint_in_other_cluster() {
     for last in 1..=16 {
         let client = [127, 0, 9, last];
         let first = answered(client, (vip, listen).into()).await;
+
         for _ in 0..4 {
             assert_eq!(
                 answered(client, (vip, listen).into()).await,
@@ -57,6 +60,7 @@ async fn client_keeps_endpoint_in_other_cluster() {
                 "{client:?}"
             );
         }
+
         all.insert(first);
     }
     assert!(all.len() > 1, "all clients have the same endpoint");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use east_west_gateway_gateway::config::{Config, Limits};
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use futures::future::join_all;
 use http::{Request, StatusCode};
 use rand::rngs::StdRng;
@@ -15,8 +15,9 @@ use crate::backends::{self, Backend};
 use crate::clients::{TestClient, send_and_read};
 use crate::fake_agent::FakeAgent;
 use crate::fixture::{
-    DEADLINE, TestGateway, TestPki, gateway_config, outbound, port, route, through_gateway, vip,
+    DEADLINE, TestGateway, TestPki, gateway_config, outbound, port, route, through_gateway,
 };
+use federation_testkit::addresses::unused_address;
 
 const GATEWAY: &str = "spiffe://east.lab/isthmus/gateway";
 
@@ -24,7 +25,7 @@ const GATEWAY: &str = "spiffe://east.lab/isthmus/gateway";
 pub(crate) struct Running {
     pub(crate) gateway: TestGateway,
     pub(crate) agent: FakeAgent,
-    _directory: tempfile::TempDir,
+    pub(crate) directory: tempfile::TempDir,
 }
 
 pub(crate) async fn start(
@@ -38,10 +39,11 @@ pub(crate) async fn start(
     let gateway = TestGateway::start_with_config(&settings).await;
     gateway.ready().await;
     gateway.wait_applied("v1").await;
+
     Running {
         gateway,
         agent,
-        _directory: directory,
+        directory,
     }
 }
 
@@ -64,13 +66,15 @@ pub(crate) async fn east(
     pki: &TestPki,
     gateway: std::net::SocketAddr,
 ) -> (Running, (std::net::IpAddr, u16)) {
-    let (vip, port_of_east) = (vip(), 18_080);
+    let vip = unused_address();
+    let port_of_east = 18_080;
     let target = through_gateway(gateway, "west", &port("demo/echo", 80));
     let mut config = pki.config("east");
     config.egress.insert(
         port("demo/echo", port_of_east),
         outbound(vip, vec![vec![target]]),
     );
+
     (
         start(pki, &config, |settings| settings).await,
         (vip, port_of_east),
@@ -83,18 +87,22 @@ async fn each_connection_of_a_session_is_counted_and_authorized() {
     let backend = backends::echo().await;
     let west = west(&pki, &backend, |settings| settings).await;
     let (_east, address) = east(&pki, west.gateway.addresses.ingress).await;
+
     let connect = async || {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(b"ping").await.unwrap();
         stream.read_exact(&mut [0; 4]).await.unwrap();
         stream
     };
+
     let open = join_all((0..8).map(|_| connect())).await;
     let used = || {
         Limits::default().max_connections - west.gateway.proxy.ingress_permits.available_permits()
     };
-    // A session counts only during its handshake.
+
+    // The session of a gateway has a limit of its own.
     eventually(DEADLINE, async || used() == 8).await.unwrap();
+
     // A revoked gateway loses its open connections, and cannot open others in the session.
     let mut revoked = pki.config("west");
     revoked.ingress.insert(
@@ -103,11 +111,14 @@ async fn each_connection_of_a_session_is_counted_and_authorized() {
     );
     west.agent.send_config("v2", &revoked);
     west.gateway.wait_applied("v2").await;
+
     for mut stream in open {
         assert!(stream.read_exact(&mut [0; 4]).await.is_err());
     }
+
     let mut refused = TcpStream::connect(address).await.unwrap();
     assert!(send_and_read(&mut refused, "x").await.is_err());
+
     eventually(DEADLINE, async || used() == 0).await.unwrap();
     west.gateway
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1")
@@ -134,16 +145,20 @@ async fn transfers_are_complete_while_connections_come_and_go() {
     let backend = backends::echo().await;
     let west = west(&pki, &backend, |settings| settings).await;
     let (_east, address) = east(&pki, west.gateway.addresses.ingress).await;
+
     let transfer = async |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let mut data = vec![0; random.random_range(1..200_000)];
         random.fill_bytes(&mut data);
+
         let (mut read, mut write) = TcpStream::connect(address).await.unwrap().into_split();
-        let (sent, mut received) = (data.clone(), Vec::new());
+        let sent = data.clone();
+        let mut received = Vec::new();
         let send = async {
             write.write_all(&sent).await.unwrap();
             write.shutdown().await.unwrap();
         };
+
         let ((), result) = tokio::join!(send, read.read_to_end(&mut received));
         result.unwrap();
         assert!(
@@ -153,6 +168,7 @@ async fn transfers_are_complete_while_connections_come_and_go() {
             data.len()
         );
     };
+
     let worker = async |worker| {
         for seed in (worker..count).step_by(16) {
             transfer(seed).await;
@@ -190,33 +206,42 @@ async fn hbone_clients_open_connections_by_name() {
             alpn: vec!["h2"],
             ..TestClient::new(&pki, id)
         };
+
         let stream = client
             .connect(west.gateway.addresses.hbone.unwrap(), "127.0.0.1")
             .await
             .unwrap();
         let (requests, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);
+
         let call = async |host: &str| {
             let request = Request::connect(host)
                 .header("forwarded", "for=\"10.1.2.3:4711\"")
                 .body(())
                 .unwrap();
+
             let requests = requests.clone().ready().await;
             let (response, mut send) = requests.unwrap().send_request(request, false).unwrap();
             let response = response.await.unwrap();
             if response.status() == StatusCode::OK {
                 send.send_data("data".into(), true).unwrap();
             }
-            let (status, mut body, mut received) =
-                (response.status(), response.into_body(), Vec::new());
+
+            let status = response.status();
+            let mut body = response.into_body();
+            let mut received = Vec::new();
             while let Some(data) = body.data().await {
                 received.extend(data.unwrap());
             }
+
             (status, received)
         };
+
         let (status, answer) = call("named.demo.svc.clusterset.local:80").await;
         assert_eq!(status, StatusCode::OK);
-        // The endpoint first received the PROXY protocol header, whose addresses begin after 16 bytes.
+
+        // The endpoint first received the PROXY protocol header, whose addresses begin after 16
+        // bytes.
         let header = answer.strip_prefix(b"pod:").unwrap();
         assert!(header.starts_with(b"\r\n\r\n\0\r\nQUIT\n"), "{header:?}");
         assert_eq!(header[16..20], named, "{id}");
@@ -224,6 +249,7 @@ async fn hbone_clients_open_connections_by_name() {
             header.ends_with(format!("{id}data").as_bytes()),
             "{header:?}"
         );
+
         for hidden in [
             "secret.demo.svc.clusterset.local:80",
             "missing.demo.svc.clusterset.local:80",
@@ -242,12 +268,15 @@ async fn hbone_clients_open_connections_by_name() {
 async fn services_and_clusters_have_limits() {
     let pki = TestPki::new();
     let backend = backends::echo().await;
+
     let limits = Limits {
         service_connections: Some(3),
         cluster_connections: Some(2),
         ..Limits::default()
     };
+
     let west = west(&pki, &backend, |settings| Config { limits, ..settings }).await;
+
     let connect = async |id| {
         let name = port("demo/echo", 80).sni();
         let mut stream = TestClient::new(&pki, id)
@@ -257,14 +286,17 @@ async fn services_and_clusters_have_limits() {
         stream.write_all(b"ping").await.unwrap();
         stream.read_exact(&mut [0; 4]).await.map(|_| stream)
     };
+
     let _first = (
         connect(GATEWAY).await.unwrap(),
         connect(GATEWAY).await.unwrap(),
     );
     connect(GATEWAY).await.unwrap_err();
+
     let south = "spiffe://south.lab/isthmus/gateway";
     let _third = connect(south).await.unwrap();
     connect(south).await.unwrap_err();
+
     for reason in ["cluster_limit", "service_limit"] {
         west.gateway
             .wait_for_metric(&format!(
@@ -283,13 +315,16 @@ async fn load_balancer_names_the_client() {
         ..settings
     })
     .await;
+
     let address = west.gateway.addresses.ingress;
     let client = TestClient::new(&pki, GATEWAY);
+
     client
         .connect(address, &port("demo/echo", 80).sni())
         .await
         .map(drop)
         .unwrap_err();
+
     let id = GATEWAY.parse().unwrap();
     let header = east_west_gateway_gateway::proxy_header::encode(
         "10.1.2.3:4711".parse().unwrap(),
@@ -297,13 +332,16 @@ async fn load_balancer_names_the_client() {
         &id,
     )
     .unwrap();
+
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(&header).await.unwrap();
+
     let mut stream = client
         .handshake(stream, &port("demo/echo", 80).sni())
         .await
         .unwrap();
     assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "pod:x");
+
     west.gateway
         .wait_for_metric("isthmus_gateway_refused_total{reason=\"no_proxy_header\"} 1")
         .await;

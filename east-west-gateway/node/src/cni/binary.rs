@@ -15,11 +15,13 @@ const BINARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/cni-plugin"));
 /// How long a new file can be busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Makes `path` this release's plugin, if that passes its test. Otherwise, the file is unchanged. Running plugins continue.
+/// Makes `path` this release's plugin, if that passes its test. Otherwise, the file is unchanged.
+/// Running plugins continue.
 pub(super) fn install(path: &Path) -> io::Result<()> {
     if fs::read(path).is_ok_and(|known| known == BINARY) && test(path).is_ok() {
         return Ok(());
     }
+
     let candidate = path.with_extension("new");
     write_atomic(&candidate, BINARY, 0o755)
         .map_err(|error| io::Error::other(chain(&error).to_string()))?;
@@ -43,6 +45,7 @@ fn test(path: &Path) -> io::Result<()> {
             path.display()
         )));
     }
+
     Ok(())
 }
 
@@ -56,6 +59,7 @@ pub(super) fn execute(path: &Path, command: &str, uid: &str, config: &str) -> io
         .stdin(Stdio::piped())
         .stdout(Stdio::piped());
     let mut plugin = spawn(&mut runtime)?;
+
     // If it ends early, its status has the cause.
     let _written = plugin
         .stdin
@@ -65,12 +69,15 @@ pub(super) fn execute(path: &Path, command: &str, uid: &str, config: &str) -> io
     if !output.status.success() {
         return Err(io::Error::other(output.status.to_string()));
     }
+
     Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
 }
 
-/// A process that another thread has started while the file was written holds it open, until that process executes its own program.
+/// A process that another thread has started while the file was written holds it open, until that
+/// process executes its own program.
 fn spawn(command: &mut Command) -> io::Result<Child> {
     let started = Instant::now();
+
     loop {
         match command.spawn() {
             Err(error)

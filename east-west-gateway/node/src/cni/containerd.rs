@@ -1,4 +1,5 @@
-//! Asks containerd for its CNI directories. If the chained plugin is not in one of them, containerd starts no pod.
+//! Asks containerd for its CNI directories. If the chained plugin is not in one of them, containerd
+//! starts no pod.
 //!
 //! CRI-O needs no such test: it ignores a configuration whose plugins it does not find.
 
@@ -57,12 +58,12 @@ impl Containerd {
     /// The parent of a container's first process is the shim, whose arguments name the socket.
     pub(crate) fn of_parent() -> Self {
         let parent = PathBuf::from(format!("/proc/{}", std::os::unix::process::parent_id()));
-        let (command, root) = (
-            fs::read_to_string(parent.join("cmdline")).unwrap_or_default(),
-            parent.join("root"),
-        );
+        let command = fs::read_to_string(parent.join("cmdline")).unwrap_or_default();
+        let root = parent.join("root");
+
         let socket = socket_of_shim(&command).and_then(|path| {
-            // containerd has just started this process, so only a security module rejects the connection.
+            // containerd has just started this process, so only a security module rejects the
+            // connection.
             let path = netns::in_root(&root, || {
                 UnixStream::connect(path).and_then(|_| fs::canonicalize(path))
             });
@@ -71,6 +72,7 @@ impl Containerd {
             );
             Some(root.join(path.ok()?.strip_prefix("/").ok()?))
         });
+
         Self {
             socket,
             ..Self::default()
@@ -88,6 +90,7 @@ impl Containerd {
         if self.asked_at.is_some_and(|at| at.elapsed() < RETEST) {
             return;
         }
+
         self.asked_at = Some(Instant::now());
         match Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, ask(socket)).await })
         {
@@ -104,6 +107,7 @@ impl Directories {
     /// Resolves symbolic links, so the thread must have the root directory of the node.
     pub(super) fn compare(&self, cni: &Cni) -> Result<(), String> {
         let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+
         for (value, given, used) in [
             (
                 "confDir",
@@ -115,12 +119,14 @@ impl Directories {
             if let Some(first) = used.first()
                 && used.iter().all(|path| resolved(path) != resolved(given))
             {
-                let (given, first) = (given.display(), first.display());
+                let given = given.display();
+                let first = first.display();
                 return Err(format!(
                     "containerd does not use {given}; set ambient.cni.{value}={first}"
                 ));
             }
         }
+
         Ok(())
     }
 }
@@ -141,11 +147,13 @@ async fn ask(socket: &Path) -> Result<Option<Directories>, Status> {
         .ready()
         .await
         .map_err(|error| Status::from_error(error.into()))?;
+
     let method = PathAndQuery::from_static("/runtime.v1.RuntimeService/Status");
     let codec = ProstCodec::<StatusRequest, StatusResponse>::default();
     let status = client
         .unary(Request::new(StatusRequest { verbose: true }), method, codec)
         .await?;
+
     Ok(status
         .get_ref()
         .info

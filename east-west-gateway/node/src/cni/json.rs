@@ -1,12 +1,17 @@
-//! Finds values in JSON, and returns their text unchanged. The plugin cannot use a library (see `build.rs`).
+//! Finds values in JSON, and returns their text unchanged. The plugin cannot use a library (see
+//! `build.rs`).
 
-/// The elements of an array, or the keys and values of an object in turn. `None` for other values, and for incomplete text.
+/// The elements of an array, or the keys and values of an object in turn. `None` for other values,
+/// and for incomplete text.
 pub(crate) fn parts(text: &str) -> Option<Vec<&str>> {
     let inner = text
         .trim()
         .strip_prefix(['{', '['])?
         .strip_suffix(['}', ']'])?;
-    let (mut depth, mut is_in_string, mut is_escaped) = (0_i64, false, false);
+    let mut depth = 0_i64;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+
     let is_separator = |character| {
         match character {
             _ if is_escaped => is_escaped = false,
@@ -18,14 +23,21 @@ pub(crate) fn parts(text: &str) -> Option<Vec<&str>> {
             ',' | ':' => return depth == 0,
             _ => {}
         }
+
         false
     };
+
     let parts = inner
         .split(is_separator)
         .map(str::trim)
         .filter(|part| !part.is_empty())
         .collect();
-    (depth == 0 && !is_in_string).then_some(parts)
+
+    if depth == 0 && !is_in_string {
+        Some(parts)
+    } else {
+        None
+    }
 }
 
 /// The value of a key of an object.

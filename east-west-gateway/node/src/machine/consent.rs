@@ -1,10 +1,10 @@
-//! Asks the administrator of a machine before it gets a probe command. The author of the WorkloadGroup chooses that command, and it runs as
-//! root.
+//! Asks the administrator of a machine before it gets a probe command. The author of the
+//! WorkloadGroup chooses that command, and it runs as root.
 
 use std::io::{self, IsTerminal};
 
-/// Succeeds if the administrator has allowed exactly this command: with the flag, in an earlier `join`, or at the prompt. `config` is the
-/// present configuration file, or empty.
+/// Succeeds if the administrator has allowed exactly this command: with the flag, in an earlier
+/// `join`, or at the prompt. `config` is the present configuration file, or empty.
 pub(super) fn require(
     command: &[String],
     allowed: Option<&str>,
@@ -14,6 +14,7 @@ pub(super) fn require(
     // `Debug` escapes characters that could hide a part of the command in a terminal.
     let shown = format!("{command:?}");
     eprintln!("the readiness probe of the WorkloadGroup runs this command as root: {shown}");
+
     let is_allowed = match allowed {
         Some(text) => {
             text == shown
@@ -24,6 +25,7 @@ pub(super) fn require(
     if is_allowed {
         return Ok(());
     }
+
     let quoted = shown.replace('\'', r"'\''");
     Err(format!(
         "the probe command is not allowed; check it, and repeat with: --allow-probe-command '{quoted}'"
@@ -61,7 +63,9 @@ mod tests {
     fn join_accepts_only_the_command_that_was_allowed() {
         let command = ["pg_isready", "-q"].map(str::to_owned);
         let config = |command| format!("[host.machine.probe.exec]\ncommand = {command}");
-        let (same, other) = (r#"["pg_isready","-q"]"#, r#"["pg_isready"]"#);
+        let same = r#"["pg_isready","-q"]"#;
+        let other = r#"["pg_isready"]"#;
+
         for (flag, config, answer, expected) in [
             (None, String::new(), false, false),
             (None, String::new(), true, true),
@@ -86,6 +90,7 @@ mod tests {
             error.ends_with(r#"--allow-probe-command '["a'\''; b\r\u{1b}[2K"]'"#),
             "{error}"
         );
+
         assert_eq!(
             require(&command, Some(r#"["a'; b\r\u{1b}[2K"]"#), "", || false),
             Ok(())

@@ -1,4 +1,5 @@
-//! The names of Services in `/etc/hosts`. Unlike a DNS server, this works with any resolver and cannot break other names.
+//! The names of Services in `/etc/hosts`. Unlike a DNS server, this works with any resolver and
+//! cannot break other names.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -13,11 +14,13 @@ pub(super) fn update(names: &BTreeSet<(&str, IpAddr)>) -> io::Result<()> {
     let old = fs::read(FILE)?;
     let new = with_names(&old, names);
     if new != old {
-        // A new file would lose a bind mount and the SELinux label. Truncating first would hide all names for a moment.
+        // A new file would lose a bind mount and the SELinux label. Truncating first would hide all
+        // names for a moment.
         let mut file = File::options().write(true).open(FILE)?;
         file.write_all(&new)?;
         file.set_len(new.len() as u64)?;
     }
+
     Ok(())
 }
 
@@ -26,16 +29,17 @@ fn with_names(file: &[u8], names: &BTreeSet<(&str, IpAddr)>) -> Vec<u8> {
     let others = file
         .split_inclusive(|byte| *byte == b'\n')
         .filter(|line| !line.trim_ascii_end().ends_with(MARK.as_bytes()));
+
     let mut new: Vec<u8> = others.flatten().copied().collect();
-    new.extend(
-        new.last()
-            .is_some_and(|last| *last != b'\n')
-            .then_some(b'\n'),
-    );
+    if new.last().is_some_and(|last| *last != b'\n') {
+        new.push(b'\n');
+    }
+
     for (name, address) in names {
         let short = name.strip_suffix(".cluster.local").unwrap_or_default();
         new.extend(format!("{address} {name} {name}. {short}{MARK}\n").bytes());
     }
+
     new
 }
 
@@ -49,6 +53,7 @@ mod tests {
         let joined = with_names(b"# caf\xe9\r\n127.0.0.1 localhost", &names);
         assert!(joined.ends_with(b"localhost\n10.96.0.7 db.shop.svc.cluster.local db.shop.svc.cluster.local. db.shop.svc # isthmus-node\n"));
         assert_eq!(with_names(&joined, &names), joined);
+
         let edited = [&joined[..], b"::1 added\n"].concat();
         assert_eq!(
             with_names(&edited, &[].into()),

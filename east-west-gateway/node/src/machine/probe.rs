@@ -19,17 +19,21 @@ type ProbeError = Box<dyn Error + Send + Sync>;
 pub(super) async fn run(probe: Probe, failure: &watch::Sender<Option<String>>) -> Infallible {
     let or = |value, default| if value == 0 { default } else { value };
     let seconds = |value: u32| Duration::from_secs(value.into());
-    let (mut has_passed, mut in_a_row) = (false, 0_u32);
+    let mut has_passed = false;
+    let mut in_a_row = 0_u32;
     sleep(seconds(probe.initial_delay_seconds)).await;
+
     loop {
         let result = timeout(seconds(or(probe.timeout_seconds, 1)), check(&probe))
             .await
             .unwrap_or_else(|elapsed| Err(elapsed.into()));
+
         in_a_row = if std::mem::replace(&mut has_passed, result.is_ok()) == has_passed {
             in_a_row.saturating_add(1)
         } else {
             1
         };
+
         if in_a_row
             >= if has_passed {
                 probe.success_threshold
@@ -43,6 +47,7 @@ pub(super) async fn run(probe: Probe, failure: &watch::Sender<Option<String>>) -
                     .map(|error| format!("the probe fails: {}", chain(&*error))),
             );
         }
+
         sleep(seconds(or(probe.period_seconds, 10))).await;
     }
 }
@@ -58,6 +63,7 @@ async fn check(
     if let Some(target) = tcp_socket {
         TcpStream::connect(authority(target)).await?;
     }
+
     if let Some(
         target @ ProbeTarget {
             scheme,
@@ -73,12 +79,14 @@ async fn check(
             .redirect(Policy::none())
             .tls_danger_accept_invalid_certs(true)
             .build()?;
+
         let url = format!(
             "{}://{}/{}",
             scheme.as_deref().unwrap_or("http"),
             authority(target),
             path.trim_start_matches('/')
         );
+
         let request = http_headers
             .iter()
             .fold(client.get(url), |request, header| {
@@ -86,6 +94,7 @@ async fn check(
             });
         request.send().await?.error_for_status()?;
     }
+
     if let Some(exec) = exec {
         let (program, arguments) = exec.command.split_first().ok_or("the command is empty")?;
         let status = Command::new(program)
@@ -98,6 +107,7 @@ async fn check(
             return Err(format!("{program}: {status}").into());
         }
     }
+
     Ok(())
 }
 

@@ -23,23 +23,27 @@ const BINARY: &str = "/usr/local/bin/isthmus-node";
 const CONFIG: &str = "/etc/isthmus-node.toml";
 const UNIT: &str = "/etc/systemd/system/isthmus-node.service";
 const MAX_TOKEN_BYTES: u64 = 1 << 20;
-/// How long each step is retried. The agent can learn of a new WorkloadEntry later than the machine.
+/// How long each step is retried. The agent can learn of a new WorkloadEntry later than the
+/// machine.
 const RETRY_TIME: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Parser)]
 #[command(name = "isthmus-node")]
 enum Arguments {
-    /// Add this virtual machine to the mesh, and start the systemd unit isthmus-node. Needs root and nft.
+    /// Add this virtual machine to the mesh, and start the systemd unit isthmus-node. Needs root
+    /// and nft.
     #[command(after_help = "Example:\n  sudo ./isthmus-node join token.json")]
     Join {
         /// File with the output of `isthmus machine token`.
         token: PathBuf,
-        /// Allow this `exec` probe of the WorkloadGroup to run as root, as a JSON array. Without it, join shows the command and asks.
+        /// Allow this `exec` probe of the WorkloadGroup to run as root, as a JSON array. Without
+        /// it, join shows the command and asks.
         #[arg(long, value_name = "COMMAND")]
         allow_probe_command: Option<String>,
     },
-    /// Remove the unit, the rules, the names and the credential. The ports of the machine then have no mTLS and no policies.
+    /// Remove the unit, the rules, the names and the credential. The ports of the machine then have
+    /// no mTLS and no policies.
     Leave,
 }
 
@@ -56,6 +60,7 @@ pub(crate) fn run() -> ExitCode {
             .into();
         }
     };
+
     let result = match arguments {
         Arguments::Join {
             token,
@@ -65,6 +70,7 @@ pub(crate) fn run() -> ExitCode {
             .and_then(|runtime| runtime.block_on(join(&token, allow_probe_command.as_deref()))),
         Arguments::Leave => leave(),
     };
+
     result
         .inspect_err(|failure| eprintln!("isthmus-node: {failure}"))
         .map_or_else(|failure| failure.exit(), |()| Exit::Success)
@@ -101,6 +107,7 @@ async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure>
                 "this machine has joined with another token; first run: isthmus-node leave",
             ));
         }
+
         create_private_dir(Path::new(DIRECTORY)).or_exit(Exit::Io)?;
         write(CA, &ca)?;
         write(RULES, "")?;
@@ -141,13 +148,17 @@ async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure>
 
 /// Any call uses up the token, so this sends empty statistics.
 async fn authenticate(agents: &[AgentEndpoint]) -> Result<(), Failure> {
-    let (started, mut problem) = (Instant::now(), String::new());
+    let started = Instant::now();
+
+    let mut problem = String::new();
     for agent in agents.iter().cycle() {
         if started.elapsed() >= RETRY_TIME {
             break;
         }
+
         let mut client = Client::new(agent.open(None).await.or_exit(Exit::Usage)?.channel);
         let result = timeout(RETRY_TIME / 3, client.called(CalledRequest::default())).await;
+
         problem =
             match result.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no response"))) {
                 Ok(_) => return Ok(()),
@@ -162,8 +173,10 @@ async fn authenticate(agents: &[AgentEndpoint]) -> Result<(), Failure> {
                     chain(&status)
                 ),
             };
+
         sleep(RETRY_DELAY).await;
     }
+
     Err(Failure::new(Exit::Unavailable, problem))
 }
 
@@ -171,8 +184,10 @@ fn leave() -> Result<(), Failure> {
     if Path::new(UNIT).exists() {
         systemctl(&["disable", "--now", "isthmus-node"])?;
     }
+
     nft(rules::REMOVE)?;
     hosts::update(&[].into()).or_exit(Exit::Io)?;
+
     for path in [UNIT, CONFIG, DIRECTORY]
         .map(Path::new)
         .into_iter()
@@ -185,6 +200,7 @@ fn leave() -> Result<(), Failure> {
         }
         .or_exit(Exit::Io)?;
     }
+
     eprintln!("this machine has left; delete its WorkloadEntry if it still exists");
     systemctl(&["daemon-reload"])
 }
@@ -210,6 +226,7 @@ fn systemctl(arguments: &[&str]) -> Result<(), Failure> {
     if has_succeeded {
         return Ok(());
     }
+
     Err(format!(
         "`systemctl {}` failed; systemd is required",
         arguments.join(" ")

@@ -1,4 +1,5 @@
-//! Reaches the endpoints of the local cluster through its east-west gateways. The mTLS to the endpoint runs inside the tunnel.
+//! Reaches the endpoints of the local cluster through its east-west gateways. The mTLS to the
+//! endpoint runs inside the tunnel.
 
 use std::io;
 use std::net::SocketAddr;
@@ -38,6 +39,7 @@ impl Tunnels {
             .rsplit_once('/')
             .map_or(&*credential, |(_, key)| key)
             .to_owned();
+
         Ok(Self {
             gateways: config.gateways.clone(),
             key,
@@ -45,7 +47,8 @@ impl Tunnels {
         })
     }
 
-    /// Whether the gateways are so far away that connections should not share the congestion window of a session.
+    /// Whether the gateways are so far away that connections should not share the congestion window
+    /// of a session.
     pub(crate) fn is_distant(&self) -> bool {
         self.path.timing().is_long()
     }
@@ -69,10 +72,8 @@ impl Tunnels {
             .trust
             .trust_domain
             .clone();
-        let (expect, first_error) = (
-            &ExpectedPeer::OneOf([gateway_id(trust_domain)].into()),
-            OnceLock::new(),
-        );
+        let expect = &ExpectedPeer::OneOf([gateway_id(trust_domain)].into());
+        let first_error = OnceLock::new();
         let dial = |address| {
             let stream = async move {
                 let started = Instant::now();
@@ -82,6 +83,7 @@ impl Tunnels {
                 self.path.record_round_trip(started.elapsed());
                 Ok(socket(stream))
             };
+
             handshake(
                 stream,
                 MtlsTarget {

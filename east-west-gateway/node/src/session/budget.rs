@@ -1,7 +1,8 @@
 //! Limits the data that the node proxy buffers for the sessions of one namespace.
 //!
-//! A sender can fill the window of each connection in a session. A connection for which the budget has no room gets its own TLS
-//! connection, whose unread data stays with the sender and in the kernel.
+//! A sender can fill the window of each connection in a session. A connection for which the budget
+//! has no room gets its own TLS connection, whose unread data stays with the sender and in the
+//! kernel.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -47,7 +48,8 @@ impl Budget {
         }
     }
 
-    /// Reserves the window of one connection. Large windows leave half of the budget, so that many connections still share sessions.
+    /// Reserves the window of one connection. Large windows leave half of the budget, so that many
+    /// connections still share sessions.
     pub(super) fn reserve(&self, window: u32) -> Option<OwnedSemaphorePermit> {
         if window > SMALL_WINDOW && self.0.available_permits() <= PERMITS / 2 {
             return None;
@@ -72,6 +74,7 @@ mod tests {
                 std::iter::from_fn(|| budget.reserve(window)).collect::<Vec<_>>(),
             )
         };
+
         let [large, small, none, other] =
             ["a/1", "a/2", "a/3", "b/1"].map(|pod| fill(&budgets.for_pod(pod)));
         assert_eq!(
@@ -83,6 +86,7 @@ mod tests {
                 (LARGE_WINDOW, 128)
             ]
         );
+
         drop((large, small));
         assert_eq!(budgets.for_pod("a/1").window(), LARGE_WINDOW);
     }

@@ -6,6 +6,7 @@ fn hello(legacy_version: u16, extensions: Option<&[(u16, Vec<u8>)]>) -> Vec<u8> 
     body.extend([7; 32]);
     body.push(0);
     body.extend([0, 2, 0x13, 0x01, 1, 0]);
+
     if let Some(extensions) = extensions {
         let mut list = Vec::new();
         for (kind, data) in extensions {
@@ -14,6 +15,7 @@ fn hello(legacy_version: u16, extensions: Option<&[(u16, Vec<u8>)]>) -> Vec<u8> 
         }
         body.extend(vec16(&list));
     }
+
     records(&message(&body), usize::MAX)
 }
 
@@ -72,6 +74,7 @@ fn fields_are_parsed() {
             (43, vec![4, 3, 4, 3, 3]),
         ]),
     ));
+
     assert_eq!(found.server_name.as_deref(), Some("a.b"));
     assert_eq!(
         found.alpn,
@@ -104,6 +107,7 @@ fn supported_versions_extension_sets_the_tls_version() {
         (0x0302, None, TlsVersion::Unsupported),
         (0x0300, None, TlsVersion::Unsupported),
     ];
+
     for (legacy, list, tls_version) in cases {
         let extensions: Vec<_> = list.iter().map(|list| (43, list.clone())).collect();
         assert_eq!(
@@ -136,9 +140,11 @@ fn invalid_hellos_are_rejected() {
             .concat(),
         ),
     );
+
     let other_kind = (0, vec16(&[&[1], &*vec16(b"a")].concat()));
     let malformed = |flaw| HelloError::Malformed(flaw);
     let extension = |extension: (u16, Vec<u8>)| hello(0x0303, Some(&[extension]));
+
     let cases: Vec<(Vec<u8>, HelloError)> = vec![
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), HelloError::PlainHttp),
         (
@@ -185,6 +191,7 @@ fn invalid_hellos_are_rejected() {
         ),
         (records(&message(&[3, 3]), 99), malformed(Flaw::Length)),
     ];
+
     for (bytes, error) in cases {
         assert_eq!(parse(&bytes), Err(error), "{bytes:?}");
     }
@@ -198,9 +205,11 @@ fn size_of_records_does_not_matter() {
     );
     let expected = complete(&whole);
     let message = &whole[5..];
+
     for size in [4, 5, 100, MAX_RECORD - 1] {
         assert_eq!(complete(&records(message, size)), expected, "{size}");
     }
+
     assert_eq!(
         parse(&records(message, 1)),
         Err(HelloError::TooLong),

@@ -18,6 +18,7 @@ fn route(scope: &[&str], end_to_end: bool) -> ExportedPort {
         ["*"] => ExportScope::All,
         named => ExportScope::Clusters(named.iter().map(|name| name.parse().unwrap()).collect()),
     };
+
     let endpoints = Arc::new(BTreeSet::from(["10.0.0.1:80".parse().unwrap()]));
     ExportedPort {
         scope,
@@ -31,8 +32,8 @@ fn route(scope: &[&str], end_to_end: bool) -> ExportedPort {
     }
 }
 
-/// `west` exports `echo` to all clusters and `secret` to south. With end-to-end mTLS it exports `proxied` to east and
-/// `hidden` only to itself.
+/// `west` exports `echo` to all clusters and `secret` to south. With end-to-end mTLS it exports
+/// `proxied` to east and `hidden` only to itself.
 fn config() -> GatewayConfig {
     let ingress = [
         (ECHO, route(&["*"], false)),
@@ -40,12 +41,14 @@ fn config() -> GatewayConfig {
         (PROXIED, route(&["east"], true)),
         (HIDDEN, route(&["west"], true)),
     ];
+
     let domain = |name: &str| {
         (
             format!("{name}.lab").parse().unwrap(),
             name.parse().unwrap(),
         )
     };
+
     GatewayConfig {
         trust: Trust {
             cluster_domains: ["east", "west", "south"].map(domain).into(),
@@ -69,6 +72,7 @@ fn hello(server_name: Option<&str>, alpn: &[&str]) -> ClientHello {
 #[test]
 fn hello_is_forwarded_terminated_or_refused() {
     let config = config();
+
     let subset = ECHO.replace("_._.", "_.v2_.");
     let refused: [(Option<&str>, &[&str], RefusalReason); 11] = [
         (None, &["istio"], RefusalReason::NoSni),
@@ -91,6 +95,7 @@ fn hello_is_forwarded_terminated_or_refused() {
         (Some(HIDDEN), &["istio"], RefusalReason::NotExportedToCaller),
         (Some("outbound_.x"), &["istio"], RefusalReason::InvalidName),
     ];
+
     for (name, alpn, reason) in refused {
         assert_eq!(
             decide(&config, &hello(name, alpn), 0),
@@ -99,6 +104,7 @@ fn hello_is_forwarded_terminated_or_refused() {
         );
         assert!(reason.is_hidden(), "{reason:?}");
     }
+
     for alpn in MESH_ALPN {
         let (target, subset) = sni::parse(ECHO).unwrap();
         assert_eq!(
@@ -106,17 +112,20 @@ fn hello_is_forwarded_terminated_or_refused() {
             Decision::Terminate { target, subset }
         );
     }
+
     // The scope is checked after authentication.
     let (target, subset) = sni::parse(SECRET).unwrap();
     assert_eq!(
         decide(&config, &hello(Some(SECRET), &["istio"]), 0),
         Decision::Terminate { target, subset }
     );
+
     let Decision::Relay { target, endpoints } =
         decide(&config, &hello(Some(PROXIED), &["istio"]), 0)
     else {
         panic!("an end-to-end service is forwarded");
     };
+
     assert_eq!((target.sni().as_str(), endpoints.len()), (PROXIED, 1));
 }
 
@@ -137,6 +146,7 @@ fn old_tls_version_is_refused_for_any_name() {
 #[test]
 fn client_is_authorized_by_cluster_and_identity() {
     let config = config();
+
     let cases: [(&str, &str, Result<&str, RefusalReason>); 11] = [
         (ECHO, "spiffe://east.lab/isthmus/gateway", Ok("east")),
         (ECHO, "spiffe://east.lab/ns/demo/sa/client", Ok("east")),
@@ -174,12 +184,14 @@ fn client_is_authorized_by_cluster_and_identity() {
             Err(RefusalReason::UnknownName),
         ),
     ];
+
     for (name, caller, expected) in cases {
         let found = authorize(
             &config,
             &sni::parse(name).unwrap().0,
             &caller.parse().unwrap(),
         );
+
         assert_eq!(
             found.map(|route| route.cluster.as_str()),
             expected,
@@ -194,6 +206,7 @@ fn forwarded_connection_is_closed_when_the_export_ends() {
     let mut config = config();
     let (target, _) = sni::parse(PROXIED).unwrap();
     assert_eq!(check_relayed(&config, &target), Ok(()));
+
     config
         .ingress
         .insert(target.clone(), route(&["west"], true));
@@ -201,10 +214,12 @@ fn forwarded_connection_is_closed_when_the_export_ends() {
         check_relayed(&config, &target),
         Err(RefusalReason::NotExportedToCaller)
     );
+
     config
         .ingress
         .insert(target.clone(), route(&["east"], false));
     assert_eq!(check_relayed(&config, &target), Ok(()));
+
     config.ingress.remove(&target);
     assert_eq!(
         check_relayed(&config, &target),
@@ -223,6 +238,7 @@ fn only_gateways_of_the_clusterset_may_send_health_checks() {
         decide(&config, &hello(Some(PROBE_NAME), &["h2"]), 0),
         Decision::Refuse(RefusalReason::WrongAlpn)
     );
+
     for (caller, expected) in [
         ("spiffe://east.lab/isthmus/gateway", Ok(())),
         (
@@ -252,8 +268,10 @@ fn policies_decide_about_clients() {
         is_negated: false,
     }];
     config.ingress.get_mut(&target).unwrap().clients.allow = vec![vec![rule]];
+
     let authorize = |id: &str| authorize(&config, &target, &id.parse().unwrap()).map(drop);
     assert_eq!(authorize("spiffe://east.lab/ns/shop/sa/web"), Ok(()));
+
     for client in [
         "spiffe://east.lab/ns/demo/sa/web",
         "spiffe://east.lab/isthmus/gateway",

@@ -9,6 +9,7 @@ const fn ms(millis: u64) -> Duration {
 #[test]
 fn one_connection_at_a_time_retries_with_back_off() {
     let mut target = FailedTarget::new(Failure::NoResponse, ms(0));
+
     let mut retries = Vec::new();
     for now in (0..30_000).map(ms) {
         if target.health(now) == TargetHealth::RetryDue {
@@ -21,6 +22,7 @@ fn one_connection_at_a_time_retries_with_back_off() {
             target.record_failure(Failure::NoResponse, now);
         }
     }
+
     let pauses: Vec<Duration> = retries.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert_eq!(
         pauses[..5],
@@ -37,20 +39,24 @@ fn recovered_target_gets_traffic_unless_it_fails_repeatedly() {
     let mut target = FailedTarget::new(Failure::Refused, ms(0));
     assert_eq!(target.health(ms(1)), TargetHealth::LastResort);
     assert_eq!(target.failure(), Some((Failure::Refused, ms(0))));
+
     target.record_success(ms(2));
     assert_eq!(
         (target.health(ms(2)), target.failure()),
         (TargetHealth::Healthy, None)
     );
+
     // The second ejection ends at once as well.
     target.record_failure(Failure::Refused, ms(10));
     target.record_success(ms(20));
     assert_eq!(target.health(ms(20)), TargetHealth::Healthy);
+
     // The third one has a minimum time.
     target.record_failure(Failure::Refused, ms(30));
     target.record_success(ms(40));
     assert_eq!(target.health(ms(2_029)), TargetHealth::LastResort);
     assert_eq!(target.health(ms(2_030)), TargetHealth::RetryDue);
+
     target.record_success(ms(2_031));
     assert_eq!(target.health(ms(2_031)), TargetHealth::Healthy);
     assert!(!target.is_outdated(ms(2_031)) && target.is_outdated(ms(2_031) + MEMORY));
@@ -60,16 +66,19 @@ fn recovered_target_gets_traffic_unless_it_fails_repeatedly() {
 fn short_stall_leaves_a_target_as_last_resort() {
     let mut target = FailedTarget::new(Failure::NoResponse, ms(0));
     assert_eq!(target.health(ms(1)), TargetHealth::LastResort);
+
     target.record_failure(Failure::NoResponse, UNRESPONSIVE_AFTER);
     assert_eq!(
         target.health(UNRESPONSIVE_AFTER),
         TargetHealth::Unresponsive
     );
+
     // The third ejection outlasts a success, but the target is usable.
     for at in [4_000, 5_000] {
         target.record_success(ms(at));
         target.record_failure(Failure::NoResponse, ms(at + 1));
     }
+
     target.record_success(ms(5_002));
     assert_eq!(target.health(ms(5_003)), TargetHealth::LastResort);
 }
@@ -80,7 +89,9 @@ proptest! {
         steps in proptest::collection::vec((1_u64..3_000, any::<bool>()), 1..2_000),
     ) {
         let mut target = FailedTarget::new(Failure::Refused, ms(0));
-        let (mut now, mut returns, mut good) = (ms(0), 0_u64, false);
+        let mut now = ms(0);
+        let mut returns = 0_u64;
+        let mut good = false;
         for (after, works) in steps {
             now += ms(after);
             if works { target.record_success(now) } else { target.record_failure(Failure::Refused, now) }

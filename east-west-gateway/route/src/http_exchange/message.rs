@@ -1,5 +1,6 @@
-//! Finds the end of one HTTP/1.1 message (RFC 9112 section 6.3). It keeps one line, while a parser such as `httparse` needs the whole
-//! head in one buffer. A result of `None` means that the end is unknown.
+//! Finds the end of one HTTP/1.1 message (RFC 9112 section 6.3). It keeps one line, while a parser
+//! such as `httparse` needs the whole head in one buffer. A result of `None` means that the end is
+//! unknown.
 
 /// Maximum length of a line, in bytes. Envoys accept heads of this size.
 const MAX_LINE: usize = 1024 * 1024;
@@ -68,6 +69,7 @@ impl Message {
                 _ => self.read_line(&mut bytes, kind)?,
             };
         }
+
         Some(())
     }
 
@@ -79,10 +81,12 @@ impl Message {
         if self.line.len() + length > MAX_LINE {
             return None;
         }
+
         self.line.extend_from_slice(bytes.split_off(..length)?);
         let Some(line) = self.line.strip_suffix(b"\n") else {
             return Some(self.step);
         };
+
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let next = match self.step {
             Step::StartLine if kind == Kind::Request => {
@@ -121,6 +125,7 @@ impl Message {
             Step::Trailers => Step::Trailers,
             Step::ChunkEnd | Step::Body(_) | Step::Chunk(_) | Step::Complete => return None,
         };
+
         self.line.clear();
         Some(next)
     }
@@ -150,7 +155,9 @@ fn parse_request_line(line: &[u8]) -> Option<Kind> {
 
 fn apply_header(line: &[u8], framing: &mut Option<Framing>) -> Option<()> {
     let mut parts = line.splitn(2, |byte| *byte == b':');
-    let (name, value) = (parts.next()?, parts.next()?);
+    let name = parts.next()?;
+    let value = parts.next()?;
+
     let is =
         |text: &[u8], expected: &str| text.trim_ascii().eq_ignore_ascii_case(expected.as_bytes());
     let closes = is(name, "connection")
@@ -160,6 +167,7 @@ fn apply_header(line: &[u8], framing: &mut Option<Framing>) -> Option<()> {
     if closes || name.iter().any(u8::is_ascii_whitespace) {
         return None;
     }
+
     let declared = if is(name, "content-length") {
         Framing::Length(parse_number(value, 10)?)
     } else if is(name, "transfer-encoding") {
@@ -167,6 +175,7 @@ fn apply_header(line: &[u8], framing: &mut Option<Framing>) -> Option<()> {
     } else {
         return Some(());
     };
+
     if *framing.get_or_insert(declared) == declared {
         Some(())
     } else {

@@ -6,12 +6,14 @@ const GET: &str = "GET / HTTP/1.1\r\nhost: a\r\n\r\n";
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 const POST_HEAD: &str = "POST / HTTP/1.1\r\ncontent-length: 4\r\n\r\n";
 
-/// Client and server take turns, and send pieces of `size` bytes. Returns whether the connection is idle after each piece.
+/// Client and server take turns, and send pieces of `size` bytes. Returns whether the connection is
+/// idle after each piece.
 fn observe(exchange: &mut HttpExchange, turns: &[&str], size: usize) -> Vec<bool> {
     let sides = [
         HttpExchange::observe_request,
         HttpExchange::observe_response,
     ];
+
     let mut idle = Vec::new();
     for (turn, side) in turns.iter().zip(sides.iter().cycle()) {
         for piece in turn.as_bytes().chunks(size) {
@@ -19,6 +21,7 @@ fn observe(exchange: &mut HttpExchange, turns: &[&str], size: usize) -> Vec<bool
             idle.push(exchange.is_idle());
         }
     }
+
     idle
 }
 
@@ -26,6 +29,7 @@ fn observe(exchange: &mut HttpExchange, turns: &[&str], size: usize) -> Vec<bool
 fn connection_is_idle_only_after_the_last_byte_of_an_exchange() {
     let chunked =
         "Transfer-Encoding: Chunked\r\n\r\nA;x=y\r\n0\r\n\r\n0\r\n\r\n\r\n0\r\nsum: 1\r\n\r\n";
+
     let cases: [&[&str]; 9] = [
         &[GET, OK],
         &[GET, "HTTP/1.1 204\n\n"],
@@ -52,7 +56,9 @@ fn connection_is_idle_only_after_the_last_byte_of_an_exchange() {
             &format!("HTTP/1.1 200 OK\r\n{chunked}"),
         ],
     ];
+
     let mut exchange = HttpExchange::default();
+
     for turns in cases {
         for size in 1..100 {
             let mut idle = observe(&mut exchange, turns, size);
@@ -95,6 +101,7 @@ fn doubtful_connection_is_never_idle_again() {
         [GET, &with("folded: a\r\n content-length: 5")],
         [GET, &with("transfer-encoding: chunked, gzip")],
     ];
+
     for (index, [request, response]) in cases.into_iter().enumerate() {
         let idle = observe(
             &mut HttpExchange::default(),

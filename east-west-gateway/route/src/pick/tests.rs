@@ -22,6 +22,7 @@ fn listener(groups: &[&[(u16, u32)]]) -> EgressListener {
             .map(|(port, weight)| target(*port, *weight))
             .collect(),
     };
+
     EgressListener {
         vip: vec![],
         listen_port: None,
@@ -59,6 +60,7 @@ fn ejected_targets_come_last_or_are_left_out() {
         3 => TargetHealth::Unresponsive,
         _ => TargetHealth::Healthy,
     };
+
     for random in 0..50 {
         assert_eq!(
             ports(&targets(&port, at_random(random), 16, health)),
@@ -69,6 +71,7 @@ fn ejected_targets_come_last_or_are_left_out() {
             [1, 4, 2]
         );
     }
+
     let no_response = |_: &Target| TargetHealth::Unresponsive;
     assert!(
         targets(&port, at_random(7), 16, no_response).is_empty(),
@@ -79,6 +82,7 @@ fn ejected_targets_come_last_or_are_left_out() {
 #[test]
 fn groups_are_tried_in_order() {
     let port = listener(&[&[(1, 1), (2, 1)], &[(3, 100)], &[(4, 1)]]);
+
     for random in 0..200 {
         let order = ports(&targets(&port, at_random(random), 16, healthy));
         assert_eq!(order.len(), 4);
@@ -106,6 +110,7 @@ fn first_target_is_chosen_by_weight() {
         let first = ports(&targets(&port, at_random(random), 1, healthy))[0];
         *counts.entry(first).or_insert(0_u32) += 1;
     }
+
     for (port, expected) in [(1, 2_000), (2, 6_000), (3, 12_000)] {
         let found = counts[&port];
         assert!(
@@ -122,6 +127,7 @@ fn shares_of_a_spill_over_hold_for_connections_and_for_flows() {
     let port = listener(&[&first, &[(6, 1_000)]]);
     let flow = |number| Choice::Client(ClientKey::of_port(([10, 0, 0, 1], number).into()));
     let choices: [fn(u16) -> Choice; 2] = [|number| at_random(number.into()), flow];
+
     for choice in choices {
         let mut counts = BTreeMap::new();
         for number in 0..20_000 {
@@ -129,7 +135,9 @@ fn shares_of_a_spill_over_hold_for_connections_and_for_flows() {
                 .entry(ports(&targets(&port, choice(number), 1, healthy))[0])
                 .or_insert(0_u32) += 1;
         }
+
         assert_eq!(counts.len(), first.len());
+
         for (port, weight) in first {
             assert!(counts[&port].abs_diff(weight * 10) < 200, "{counts:?}");
         }
@@ -139,6 +147,7 @@ fn shares_of_a_spill_over_hold_for_connections_and_for_flows() {
 #[test]
 fn client_keeps_its_target_while_it_is_healthy() {
     let both = listener(&[&[(1, 1), (2, 1)], &[(3, 1)]]);
+
     for last in 0..50 {
         let client = ClientKey::of([10, 0, 0, last].into());
         let order = |port: &EgressListener, health: fn(&Target) -> TargetHealth| {
@@ -149,6 +158,7 @@ fn client_keeps_its_target_while_it_is_healthy() {
                 health,
             ))
         };
+
         let order_when_healthy = order(&both, healthy);
         assert_eq!((order_when_healthy.len(), order_when_healthy[2]), (3, 3));
         assert_eq!(
@@ -156,11 +166,13 @@ fn client_keeps_its_target_while_it_is_healthy() {
             order_when_healthy,
             "independent of the random number"
         );
+
         let first_fails = |target: &Target| match target.address.port() {
             1 => TargetHealth::Unresponsive,
             _ => TargetHealth::Healthy,
         };
         assert_eq!(order(&both, first_fails), [2, 3]);
+
         let all = (1..=9)
             .map(|port| SocketAddr::from(([127, 0, 0, 1], port)))
             .collect();
@@ -174,13 +186,16 @@ fn endpoints_are_equally_likely_at_every_position() {
     let all: BTreeSet<SocketAddr> = (1..=5)
         .map(|port| SocketAddr::from(([127, 0, 0, 1], port)))
         .collect();
+
     let mut counts = BTreeMap::new();
     for random in 0..20_000_u64 {
         for (rank, endpoint) in endpoints(&all, at_random(random), 3).iter().enumerate() {
             *counts.entry((rank, endpoint.port())).or_insert(0_u32) += 1;
         }
     }
+
     assert_eq!(counts.len(), 15);
+
     for (key, found) in counts {
         assert!(
             found.abs_diff(4_000) < 400,

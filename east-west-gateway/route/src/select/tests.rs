@@ -29,6 +29,7 @@ fn route(pods: &[Pod]) -> ExportedPort {
         };
         (SocketAddr::from(([10, 0, 0, 1], port)), traits)
     });
+
     let traits: BTreeMap<_, _> = traits.collect();
     ExportedPort {
         scope: ExportScope::All,
@@ -72,6 +73,7 @@ fn selected_endpoint_decides_the_mtls_mode() {
         select(&route, &selector(1, Some("web"), None), 0),
         (true, vec![1, 2])
     );
+
     assert_eq!(
         select(&route, &selector(3, Some("other"), None), 0),
         (true, vec![3])
@@ -89,6 +91,7 @@ fn unknown_endpoint_is_replaced_within_its_identity_and_subset() {
         select(&route, &selector(9, Some("web"), Some("v1")), 0),
         (true, vec![1])
     );
+
     assert_eq!(
         select(&route, &selector(2, Some("web"), Some("v1")), 0),
         (true, vec![1]),
@@ -98,6 +101,7 @@ fn unknown_endpoint_is_replaced_within_its_identity_and_subset() {
         select(&route, &selector(9, Some("web"), Some("v9")), 0),
         (false, vec![])
     );
+
     let unknown = selector(9, Some("web"), None);
     assert!((1..20).all(|random| select(&route, &unknown, random) == select(&route, &unknown, 0)));
 }
@@ -119,6 +123,7 @@ fn exact_selector_has_no_substitute() {
         }
         .to_string()
     };
+
     let route = route(&[(1, None, "v1"), (2, None, "v1")]);
     assert_eq!(select(&route, &exact(2), 0), (false, vec![2]));
     assert_eq!(select(&route, &exact(9), 0), (false, vec![]));

@@ -1,18 +1,20 @@
 //! Tells a dead session from a slow one, and from an outage of the whole link.
 //!
-//! A session is dead if it stays silent although its address answers on other connections. During an outage it is kept, as TCP would
-//! keep a connection.
+//! A session is dead if it stays silent although its address answers on other connections. During
+//! an outage it is kept, as TCP would keep a connection.
 
 use std::time::Duration;
 
 use crate::timing::Timing;
 
-/// The longest pause in either direction. So the receiver of an upload pings too, while the sender's PING waits behind data.
+/// The longest pause in either direction. So the receiver of an upload pings too, while the
+/// sender's PING waits behind data.
 const PING_INTERVAL: Duration = Duration::from_millis(750);
-/// The longest time between two measurements of an idle session. Otherwise, only one of its sides might ping.
+/// The longest time between two measurements of an idle session. Otherwise, only one of its sides
+/// might ping.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(3);
-/// A session that has received data within this time needs no PING. It could even deadlock, because h2 does not read while a PING or its
-/// response waits for a full socket.
+/// A session that has received data within this time needs no PING. It could even deadlock, because
+/// h2 does not read while a PING or its response waits for a full socket.
 const BUSY: Duration = Duration::from_millis(100);
 /// How long a session outlasts an outage: as long as TCP keepalive keeps other connections.
 const MAX_OUTAGE: Duration = Duration::from_secs(300);
@@ -62,10 +64,13 @@ impl PendingPing {
         let waited = elapsed.pinged.min(elapsed.received);
         let is_reachable = elapsed.contact < waited.min(PING_INTERVAL + timing.attempt_delay());
         self.reachable_after = is_reachable.then(|| self.reachable_after.unwrap_or(waited));
-        // TCP doubles its timeout. After an outage, its next retransmission can take as long as the outage.
+
+        // TCP doubles its timeout. After an outage, its next retransmission can take as long as the
+        // outage.
         let has_retransmitted = self
             .reachable_after
             .is_some_and(|outage| waited >= outage * 2 + timing.round_trip);
+
         if (has_retransmitted && elapsed.received >= timing.silence_limit()) || waited >= MAX_OUTAGE
         {
             Liveness::Dead
@@ -90,11 +95,13 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    /// The silence after which a session has this state, if other connections are silent for `outage_ms`.
+    /// The silence after which a session has this state, if other connections are silent for
+    /// `outage_ms`.
     fn reached_after_ms(state: Liveness, outage_ms: u64) -> Option<u64> {
         let mut ping = PendingPing::default();
         (1_000..400_000).step_by(250).find(|&now| {
-            let (pinged, contact) = (ms(now - 1_000), ms(if now < outage_ms { now } else { 100 }));
+            let pinged = ms(now - 1_000);
+            let contact = ms(if now < outage_ms { now } else { 100 });
             ping.judge(
                 Elapsed {
                     received: ms(now),
@@ -126,6 +133,7 @@ mod tests {
             received: ms(300),
             ..Elapsed::default()
         };
+
         assert_eq!(
             PendingPing::default().judge(elapsed, TIMING),
             Liveness::Responsive
@@ -139,6 +147,7 @@ mod tests {
             ..Elapsed::default()
         };
         assert!(!busy.needs_ping(true));
+
         assert!(
             Elapsed {
                 sent: ms(1_000),
@@ -146,6 +155,7 @@ mod tests {
             }
             .needs_ping(false)
         );
+
         let quiet = Elapsed {
             received: ms(200),
             ..Elapsed::default()

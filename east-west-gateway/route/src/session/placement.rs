@@ -1,7 +1,8 @@
 //! Places connections on the sessions of one address, behind which there can be several gateways.
 //!
-//! On a short link, all connections to a gateway share one session, which saves CPU time. On a long or lossy link, a connection gets an
-//! empty session if possible, and with it a congestion window and a send queue of its own.
+//! On a short link, all connections to a gateway share one session, which saves CPU time. On a long
+//! or lossy link, a connection gets an empty session if possible, and with it a congestion window
+//! and a send queue of its own.
 
 use std::collections::BTreeSet;
 
@@ -19,18 +20,18 @@ pub struct GatewayId(pub u64);
 /// A session that no connection has reserved.
 #[derive(Debug, Clone, Copy)]
 pub struct Candidate {
-    /// Its gateway.
     pub gateway: GatewayId,
     /// Its open connections.
     pub connections: usize,
     /// It does not answer a PING.
     pub is_stalled: bool,
-    /// It began in the last minutes, so the load balancer still selects its gateway, which still has this certificate.
+    /// It began in the last minutes, so the load balancer still selects its gateway, which still
+    /// has this certificate.
     pub is_recent: bool,
 }
 
-/// The index of the session for a new connection. Gateways take turns by `turn`. Of equal sessions the first wins, so that the later
-/// ones stay unused and end.
+/// The index of the session for a new connection. Gateways take turns by `turn`. Of equal sessions
+/// the first wins, so that the later ones stay unused and end.
 pub fn place(sessions: &[Candidate], needs_own_sessions: bool, turn: usize) -> Option<usize> {
     let gateways = preferred_gateways(sessions);
     let gateway = *gateways.iter().nth(turn.checked_rem(gateways.len())?)?;
@@ -38,6 +39,7 @@ pub fn place(sessions: &[Candidate], needs_own_sessions: bool, turn: usize) -> O
         .iter()
         .enumerate()
         .filter(|(_, it)| it.gateway == gateway && !it.is_stalled);
+
     let chosen = if needs_own_sessions {
         let is_spread = sessions.iter().filter(|it| it.connections > 0).count() >= MAX_SPREAD;
         usable.min_by_key(|(_, it)| (is_spread && it.connections == 0, it.connections))
@@ -47,8 +49,9 @@ pub fn place(sessions: &[Candidate], needs_own_sessions: bool, turn: usize) -> O
     chosen.map(|(index, _)| index)
 }
 
-/// Whether a new connection on a long link should wait for another session. Otherwise, a burst would share one congestion window, and with
-/// packet loss none of its connections would get fast enough to move.
+/// Whether a new connection on a long link should wait for another session. Otherwise, a burst
+/// would share one congestion window, and with packet loss none of its connections would get fast
+/// enough to move.
 pub fn is_crowded(sessions: &[Candidate]) -> bool {
     let fewest = sessions
         .iter()
@@ -62,6 +65,7 @@ pub fn is_crowded(sessions: &[Candidate]) -> bool {
 pub fn missing(sessions: &[Candidate], needs_own_sessions: bool) -> usize {
     let responsive = || sessions.iter().filter(|it| !it.is_stalled);
     let gateways = preferred_gateways(sessions).len().max(1);
+
     let spread = if needs_own_sessions {
         responsive()
             .map(|it| it.connections)
@@ -70,17 +74,20 @@ pub fn missing(sessions: &[Candidate], needs_own_sessions: bool) -> usize {
     } else {
         0
     };
+
     let used = responsive().filter(|it| it.connections > 0).count();
     (spread.max(used).max(gateways) + SPARES * gateways).saturating_sub(responsive().count())
 }
 
-/// One stalled session is enough to avoid a gateway: if it hangs, its other sessions notice that up to a second later.
+/// One stalled session is enough to avoid a gateway: if it hangs, its other sessions notice that up
+/// to a second later.
 fn preferred_gateways(sessions: &[Candidate]) -> BTreeSet<GatewayId> {
     let stalled: BTreeSet<_> = sessions
         .iter()
         .filter(|it| it.is_stalled)
         .map(|it| it.gateway)
         .collect();
+
     let rank = |it: &Candidate| (stalled.contains(&it.gateway), !it.is_recent);
     let responsive = || sessions.iter().filter(|it| !it.is_stalled);
     let best = responsive().map(rank).min();
@@ -156,10 +163,12 @@ mod tests {
             is_stalled: true,
             ..session(1, 0)
         };
+
         let old = Candidate {
             is_recent: false,
             ..session(3, 0)
         };
+
         assert_eq!(
             turns(&[stalled, session(1, 0), old, session(2, 0)]),
             [Some(3); 2]

@@ -1,13 +1,15 @@
-//! The receive window that a connection needs. It follows the rate at which the application reads, so a slow reader gets no large one.
+//! The receive window that a connection needs. It follows the rate at which the application reads,
+//! so a slow reader gets no large one.
 
 use std::time::Duration;
 
-/// The window of a connection that shares its session or is slow, in bytes. Windows are multiples of it.
+/// The window of a connection that shares its session or is slow, in bytes. Windows are multiples
+/// of it.
 pub const MIN_WINDOW: u32 = 512 * 1024;
 /// Enough for 1 Gbit/s at 80 ms.
 const MAX_WINDOW: u32 = 16 * 1024 * 1024;
-/// The window in bandwidth-delay products. Slow start doubles the rate twice before a new window takes effect, and h2 leaves up to a third
-/// of a window unused.
+/// The window in bandwidth-delay products. Slow start doubles the rate twice before a new window
+/// takes effect, and h2 leaves up to a third of a window unused.
 const HEADROOM: u128 = 6;
 /// How long a mostly unused window stays.
 const KEEP: Duration = Duration::from_secs(10);
@@ -19,7 +21,8 @@ pub struct WindowEstimator {
 }
 
 impl WindowEstimator {
-    /// The window that should follow `current`, after the application has read `bytes` in `elapsed`.
+    /// The window that should follow `current`, after the application has read `bytes` in
+    /// `elapsed`.
     pub fn next(
         &mut self,
         current: u32,
@@ -35,6 +38,7 @@ impl WindowEstimator {
         } else {
             Duration::ZERO
         };
+
         let smallest = if self.unused_for >= KEEP {
             MIN_WINDOW
         } else {
@@ -50,7 +54,8 @@ mod tests {
 
     #[test]
     fn window_grows_at_once_and_shrinks_late() {
-        let (mut estimator, round_trip) = (WindowEstimator::default(), Duration::from_millis(80));
+        let mut estimator = WindowEstimator::default();
+        let round_trip = Duration::from_millis(80);
         let mut next =
             |current, bytes, elapsed| estimator.next(current, bytes, elapsed, round_trip);
         assert_eq!(next(MIN_WINDOW, 20_000, round_trip), MIN_WINDOW);

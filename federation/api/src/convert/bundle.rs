@@ -23,6 +23,7 @@ impl TryFrom<wire::Bundle> for Bundle {
             identities,
             certificates,
         } = from.revoked.unwrap_or_default();
+
         Ok(Self {
             trust_domain: field::parse("trust_domain", &from.trust_domain)?,
             authorities: authorities(from.authorities)?,
@@ -44,6 +45,7 @@ impl From<&Bundle> for wire::Bundle {
             identities,
             certificates,
         };
+
         Self {
             trust_domain: from.trust_domain.to_string(),
             authorities: from.authorities.iter().map(|a| a.0.clone()).collect(),
@@ -68,6 +70,7 @@ impl From<Progress> for wire::RotationProgress {
             Step::Retiring => wire::RotationStep::Retiring,
             Step::Removed => wire::RotationStep::Removed,
         };
+
         Self {
             step: step.into(),
             back: from.target == RotationTarget::Old,
@@ -87,6 +90,7 @@ fn progress(from: wire::RotationProgress) -> Result<Progress, ConvertError> {
         wire::RotationStep::Retiring => Step::Retiring,
         wire::RotationStep::Removed => Step::Removed,
     };
+
     Ok(Progress {
         step,
         target: if from.back {
@@ -133,13 +137,15 @@ pub fn revoked(
 
 /// Divides revocations into SPIFFE IDs and serial numbers.
 pub fn split_revoked(from: &BTreeSet<Revoked>) -> (Vec<String>, Vec<String>) {
-    let (mut identities, mut certificates) = (Vec::new(), Vec::new());
+    let mut identities = Vec::new();
+    let mut certificates = Vec::new();
     for revoked in from {
         match revoked {
             Revoked::Identity(id) => identities.push(id.to_string()),
             Revoked::Certificate(serial) => certificates.push(serial.to_string()),
         }
     }
+
     (identities, certificates)
 }
 

@@ -9,7 +9,8 @@ use federation_model::{ClusterId, Rate, ServiceId};
 use super::{ConvertError, field};
 use crate::federation as wire;
 
-/// Maximum number of rooms in a response. Each takes at most 210 bytes, so that the response fits into a message.
+/// Maximum number of rooms in a response. Each takes at most 210 bytes, so that the response fits
+/// into a message.
 pub const MAX_ROOMS: usize = 16_000;
 
 /// The room of one client cluster in each exporter of each service.
@@ -50,6 +51,7 @@ pub fn all_demand_from_wire(from: wire::DemandResponse) -> Result<Demand, Conver
                 .insert(cluster.clone(), rate);
         }
     }
+
     Ok(demand)
 }
 
@@ -62,6 +64,7 @@ pub fn rooms_from_wire(from: Vec<wire::Room>) -> Result<Rooms, ConvertError> {
             it.millionths,
         ))
     })?;
+
     let mut rooms = Rooms::new();
     for (service, exporter, millionths) in list {
         rooms
@@ -69,6 +72,7 @@ pub fn rooms_from_wire(from: Vec<wire::Room>) -> Result<Rooms, ConvertError> {
             .or_default()
             .insert(exporter, Utilization(millionths));
     }
+
     Ok(rooms)
 }
 

@@ -8,13 +8,13 @@ use crate::federation as wire;
 /// A drain, or the return of the traffic after one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveDrain {
-    /// The cluster.
     pub cluster: ClusterId,
     /// What the drain covers.
     pub scope: DrainScope,
     /// Its course.
     pub drain: Drain,
-    /// The connections that the east-west gateways still have to the drained endpoints, if the agent reports them.
+    /// The connections that the east-west gateways still have to the drained endpoints, if the
+    /// agent reports them.
     pub open_connections: Option<u32>,
 }
 
@@ -34,10 +34,10 @@ impl TryFrom<wire::ActiveDrain> for ActiveDrain {
             to: traffic("to_percent", from.to_percent)?,
             options: from.options.map(Into::into).unwrap_or_default(),
         };
-        let (cluster, scope) = (
-            field::parse("cluster", &from.cluster)?,
-            field::parse("scope", &from.scope)?,
-        );
+
+        let cluster = field::parse("cluster", &from.cluster)?;
+        let scope = field::parse("scope", &from.scope)?;
+
         Ok(Self {
             cluster,
             scope,

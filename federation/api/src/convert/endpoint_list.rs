@@ -1,7 +1,9 @@
 //! The endpoint lists of exports, and patches.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use federation_model::endpoint::MAX_ENDPOINTS;
 use federation_model::endpoint_list::{
     EndpointClass, EndpointId, EndpointList, EndpointState, ExportPatch, ListedEndpoint,
     MAX_ENDPOINT_LABELS, MAX_LISTED_ENDPOINTS,
@@ -40,16 +42,17 @@ fn endpoint(
         .and_then(|index| classes.get(index));
     let class = class
         .ok_or_else(|| ConvertError::new("class", Problem::Contradiction("is not in the list")))?;
+
     // An endpoint in a state of a later release gets no traffic.
     let state = match from.state() {
         wire::EndpointState::Ready => EndpointState::Ready,
         wire::EndpointState::Terminating => EndpointState::Terminating,
         wire::EndpointState::NotReady | wire::EndpointState::Unspecified => EndpointState::NotReady,
     };
-    let (zone, hostname) = (
-        field::optional("zone", &from.zone)?,
-        field::optional("hostname", &from.hostname)?,
-    );
+
+    let zone = field::optional("zone", &from.zone)?;
+    let hostname = field::optional("hostname", &from.hostname)?;
+
     Ok((
         EndpointId(from.id),
         ListedEndpoint {
@@ -69,6 +72,7 @@ impl From<&EndpointList> for wire::EndpointList {
             labels: class.labels.clone(),
             ports: class.ports.iter().map(|port| port.get().into()).collect(),
         });
+
         let endpoints = from
             .endpoints()
             .iter()
@@ -79,6 +83,7 @@ impl From<&EndpointList> for wire::EndpointList {
                     EndpointState::Terminating => wire::EndpointState::Terminating,
                     EndpointState::NotReady => wire::EndpointState::NotReady,
                 };
+
                 wire::ListedEndpoint {
                     id: id.0,
                     class: u32::try_from(class).unwrap_or(u32::MAX),
@@ -87,6 +92,7 @@ impl From<&EndpointList> for wire::EndpointList {
                     hostname: field::text_or_empty(endpoint.hostname.as_ref()),
                 }
             });
+
         Self {
             classes: classes.collect(),
             endpoints: endpoints.collect(),
@@ -97,11 +103,18 @@ impl From<&EndpointList> for wire::EndpointList {
 impl TryFrom<wire::ExportPatch> for ExportPatch {
     type Error = ConvertError;
     fn try_from(from: wire::ExportPatch) -> Result<Self, ConvertError> {
+        let addresses = |list: wire::AddressList| {
+            field::list("changed_addresses", list.addresses, MAX_ENDPOINTS, |text| {
+                field::ip::<IpAddr>("", &text)
+            })
+        };
+
         Ok(Self {
             export: field::nested("export", from.export)?,
             removed: field::list("removed", from.removed, MAX_LISTED_ENDPOINTS, |id| {
                 Ok(EndpointId(id))
             })?,
+            changed_addresses: from.changed_addresses.map(addresses).transpose()?,
         })
     }
 }
@@ -110,9 +123,17 @@ impl From<&ExportPatch> for wire::ExportPatch {
     /// Leaves the base generation zero.
     fn from(from: &ExportPatch) -> Self {
         let removed = from.removed.iter().map(|id| id.0).collect();
+        let changed_addresses =
+            from.changed_addresses
+                .as_ref()
+                .map(|addresses| wire::AddressList {
+                    addresses: addresses.iter().map(ToString::to_string).collect(),
+                });
+
         Self {
             export: Some((&from.export).into()),
             removed,
+            changed_addresses,
             base_generation: 0,
         }
     }

@@ -13,7 +13,6 @@ use federation_model::spiffe_id::InvalidSpiffeId;
 pub struct ConvertError {
     /// Path of the field, for example `ports[3].name`. Empty for the message itself.
     pub field: String,
-    /// The problem.
     pub problem: Problem,
 }
 
@@ -103,6 +102,7 @@ impl ConvertError {
         } else {
             format!("{parent}.{}", self.field)
         };
+
         Self {
             field,
             problem: self.problem,

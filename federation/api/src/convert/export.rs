@@ -17,12 +17,12 @@ use super::{ConvertError, Problem, field, recovery};
 use crate::federation as wire;
 use wire::export::{Mtls as WireMtls, Scope as WireScope};
 
-/// Maximum size of an encoded export in bytes. Leaves room for the rest of a message. Exports can exceed it although
-/// each of their lists is within its own limit.
+/// Maximum size of an encoded export in bytes. Leaves room for the rest of a message. Exports can
+/// exceed it although each of their lists is within its own limit.
 pub const MAX_EXPORT_BYTES: usize = 3 * 1024 * 1024;
 
-/// Checks that an export does not exceed [`MAX_EXPORT_BYTES`]. Agents call this before they send an export, because a
-/// message that is too large for the transport would end the stream.
+/// Checks that an export does not exceed [`MAX_EXPORT_BYTES`]. Agents call this before they send an
+/// export, because a message that is too large for the transport would end the stream.
 pub fn check_size(export: &wire::Export) -> Result<(), ConvertError> {
     match export.encoded_len() {
         given if given > MAX_EXPORT_BYTES => Err(ConvertError::new(
@@ -46,6 +46,7 @@ impl TryFrom<wire::Export> for Export {
                 ExportKind::ClusterSetIp
             }
         };
+
         Ok(Self {
             cluster: field::parse("cluster", &from.cluster)?,
             service: field::nested("service", from.service)?,
@@ -57,9 +58,10 @@ impl TryFrom<wire::Export> for Export {
                 None => SessionAffinity::None,
                 Some(timeout_seconds) => SessionAffinity::ClientIp { timeout_seconds },
             },
-            internal_traffic_policy: match from.internal_traffic_policy_local {
-                false => InternalTrafficPolicy::Cluster,
-                true => InternalTrafficPolicy::Local,
+            internal_traffic_policy: if from.internal_traffic_policy_local {
+                InternalTrafficPolicy::Local
+            } else {
+                InternalTrafficPolicy::Cluster
             },
             traffic_distribution: traffic_distribution(from.traffic_distribution)?,
             ip_families: ip_families(from.ipv4, from.ipv6),
@@ -112,7 +114,9 @@ fn policy(from: wire::SharedPolicy) -> Result<SharedPolicy, ConvertError> {
 
 fn ports(from: Vec<wire::ServicePort>) -> Result<Vec<ServicePort>, ConvertError> {
     let ports: Vec<ServicePort> = field::list("ports", from, MAX_PORTS, port)?;
-    let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut numbers = BTreeSet::new();
+
     for (index, port) in ports.iter().enumerate() {
         if port.name.is_none() && ports.len() > 1 {
             return Err(ConvertError::new(
@@ -120,12 +124,14 @@ fn ports(from: Vec<wire::ServicePort>) -> Result<Vec<ServicePort>, ConvertError>
                 Problem::Missing,
             ));
         }
+
         if !names.insert(&port.name) {
             return Err(ConvertError::new(
                 format!("ports[{index}].name"),
                 Problem::Duplicate,
             ));
         }
+
         if !numbers.insert((port.protocol, port.port)) {
             return Err(ConvertError::new(
                 format!("ports[{index}].port"),
@@ -133,6 +139,7 @@ fn ports(from: Vec<wire::ServicePort>) -> Result<Vec<ServicePort>, ConvertError>
             ));
         }
     }
+
     Ok(ports)
 }
 
@@ -142,6 +149,7 @@ fn port(from: wire::ServicePort) -> Result<ServicePort, ConvertError> {
         wire::Protocol::Sctp => Protocol::Sctp,
         wire::Protocol::Tcp | wire::Protocol::Unspecified => Protocol::Tcp,
     };
+
     let app_protocol = field::bounded("app_protocol", from.app_protocol, MAX_QUALIFIED_NAME)?;
     Ok(ServicePort {
         name: field::optional("name", &from.name)?,
@@ -163,7 +171,8 @@ fn ip_families(v4: bool, v6: bool) -> BTreeSet<IpFamily> {
         .collect()
 }
 
-/// Converts labels or annotations. Errors name an entry by its position, because its key is unchecked text.
+/// Converts labels or annotations. Errors name an entry by its position, because its key is
+/// unchecked text.
 pub(super) fn metadata(
     name: &str,
     from: BTreeMap<String, String>,
@@ -192,6 +201,7 @@ fn locality(from: wire::Locality) -> Result<Locality, ConvertError> {
             Problem::Contradiction("more endpoints are ready than exist"),
         ));
     }
+
     Ok(Locality {
         zone: field::optional("zone", &from.zone)?,
         ready: from.ready,
@@ -215,6 +225,7 @@ impl From<&Export> for wire::Export {
             ExportKind::ClusterSetIp => wire::ExportKind::ClusterSetIp,
             ExportKind::Headless => wire::ExportKind::Headless,
         };
+
         Self {
             cluster: from.cluster.to_string(),
             service: Some((&from.service).into()),
@@ -269,6 +280,7 @@ impl From<&ServicePort> for wire::ServicePort {
             Protocol::Udp => wire::Protocol::Udp,
             Protocol::Sctp => wire::Protocol::Sctp,
         };
+
         Self {
             name: field::text_or_empty(from.name.as_ref()),
             protocol: protocol.into(),

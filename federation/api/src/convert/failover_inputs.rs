@@ -31,6 +31,7 @@ fn link(from: wire::Link) -> Result<(ClusterId, Link), ConvertError> {
         p90: RoundTrip::from(from.p90_micros),
         p99: RoundTrip::from(from.p99_micros),
     };
+
     let loss_percent = field::range("lost_percent", from.lost_percent, 0, 100)?;
     let link = Link {
         round_trip: from.round_trips.map(percentiles),
@@ -64,6 +65,7 @@ impl From<&FailoverInputs> for wire::Outlook {
             recovery: recovery::to_wire(link.recovery),
             relays: link.relays.iter().map(ToString::to_string).collect(),
         };
+
         Self {
             cluster: String::new(),
             links: from.links.iter().map(link).collect(),

@@ -63,6 +63,7 @@ where
             },
         ));
     }
+
     let element =
         |(index, item)| convert(item).map_err(|e| e.under(format_args!("{field}[{index}]")));
     items.into_iter().enumerate().map(element).collect()
@@ -76,6 +77,7 @@ pub fn map<W, K: Ord, V>(
     convert: impl Fn(W) -> Result<(K, V)>,
 ) -> Result<BTreeMap<K, V>> {
     let entries: Vec<(K, V)> = list(field, items, max, convert)?;
+
     let mut map = BTreeMap::new();
     for (index, (key, value)) in entries.into_iter().enumerate() {
         if map.insert(key, value).is_some() {
@@ -85,6 +87,7 @@ pub fn map<W, K: Ord, V>(
             ));
         }
     }
+
     Ok(map)
 }
 
@@ -109,6 +112,7 @@ pub fn bounded(field: &str, text: String, max: usize) -> Result<String> {
             },
         ));
     }
+
     Ok(text)
 }
 
@@ -131,7 +135,10 @@ pub fn range(field: &str, given: u32, min: u32, max: u32) -> Result<u32> {
     if (min..=max).contains(&given) {
         return Ok(given);
     }
-    let (given, min, max) = (given.into(), min.into(), max.into());
+
+    let given = given.into();
+    let min = min.into();
+    let max = max.into();
     Err(ConvertError::new(
         field,
         Problem::OutOfRange { given, min, max },

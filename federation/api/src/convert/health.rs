@@ -55,6 +55,7 @@ impl From<wire::ProxyProblems> for ProxyProblems {
             error,
             failures,
         } = from;
+
         Self {
             cluster,
             pods_without_sidecar,
@@ -76,6 +77,7 @@ impl From<ProxyProblems> for wire::ProxyProblems {
             error,
             failures,
         } = from;
+
         Self {
             cluster,
             pods_without_sidecar,
@@ -87,13 +89,15 @@ impl From<ProxyProblems> for wire::ProxyProblems {
     }
 }
 
-/// Unknown kinds and oversized causes are left out, so that they do not invalidate the rest of a report.
+/// Unknown kinds and oversized causes are left out, so that they do not invalidate the rest of a
+/// report.
 pub(super) fn failures_from_wire(from: Vec<wire::LocalFailure>) -> LocalFailures {
     let failure = |wire::LocalFailure { code, mut causes }| {
         causes.retain(|cause| cause.len() <= MAX_TEXT_BYTES);
         causes.truncate(MAX_CAUSES);
         Some((FailureKind::from_code(&code)?, causes))
     };
+
     from.into_iter()
         .filter_map(failure)
         .filter(|(_, causes)| !causes.is_empty())

@@ -79,6 +79,7 @@ impl From<&ItemKey> for wire::ItemKey {
                 cluster: cluster.to_string(),
             }),
         };
+
         Self { key: Some(key) }
     }
 }

@@ -54,7 +54,12 @@ impl TryFrom<wire::Measurements> for Measurements {
             )?,
             proxies: field::map("proxies", from.proxies, MAX_PROXIES, |proxy| {
                 let problem = field::bounded("problem", proxy.problem, MAX_TEXT_BYTES)?;
-                let problem = (!problem.is_empty()).then_some(problem);
+                let problem = if problem.is_empty() {
+                    None
+                } else {
+                    Some(problem)
+                };
+
                 let state = ProxyState {
                     connected_ms: proxy.connected_millis,
                     problem,
@@ -108,21 +113,25 @@ impl From<&Measurements> for wire::Measurements {
             connected: state.connected,
             problems: state.problems.clone(),
         };
+
         let proxy = |(name, state): (&String, &ProxyState)| wire::ProxyState {
             name: name.clone(),
             connected_millis: state.connected_ms,
             problem: state.problem.clone().unwrap_or_default(),
         };
+
         let failing =
             |((service, cluster), millis): (&(ServiceId, ClusterId), &u64)| wire::FailingTarget {
                 service: Some(service.into()),
                 cluster: cluster.to_string(),
                 failing_millis: *millis,
             };
+
         let access = |(service, rules): (&ServiceId, &Vec<RouteRule>)| wire::AccessRules {
             service: Some(service.into()),
             rules: rules.iter().cloned().map(rule_to_wire).collect(),
         };
+
         let rules = |((service, port), rules): (&(ServiceId, NonZeroU16), &Vec<RouteRule>)| {
             wire::PortRules {
                 service: Some(service.into()),
@@ -130,6 +139,7 @@ impl From<&Measurements> for wire::Measurements {
                 rules: rules.iter().cloned().map(rule_to_wire).collect(),
             }
         };
+
         Self {
             cluster: String::new(),
             version: from.version.clone(),
@@ -166,6 +176,7 @@ fn agent_from_wire(from: wire::AgentReplica) -> Result<(String, AgentReplica), C
         is_leader,
         envoys,
     } = from;
+
     let version = field::bounded("version", version, MAX_TEXT_BYTES)?;
     Ok((
         field::bounded("name", name, MAX_TEXT_BYTES)?,
@@ -183,6 +194,7 @@ fn agent_to_wire((name, agent): (&String, &AgentReplica)) -> wire::AgentReplica 
         is_leader,
         envoys,
     } = agent.clone();
+
     wire::AgentReplica {
         name: name.clone(),
         version,
@@ -231,6 +243,7 @@ fn link_from_wire(from: wire::MeasuredLink) -> Result<(ClusterId, LinkSample), C
             retransmitted_segments: from.retransmitted_segments,
         },
     };
+
     Ok((field::parse("cluster", &from.cluster)?, sample))
 }
 

@@ -30,11 +30,13 @@ pub(super) fn from_wire(
             },
         )?),
     };
+
     let allowed = from
         .allowed_regions
         .map(|list| field::texts("allowed_regions", list.regions, MAX_NAMED));
     let min_clusters = field::range("min_clusters", from.min_clusters, 0, u8::MAX.into())?;
     let min_clusters = u8::try_from(min_clusters).unwrap_or(u8::MAX);
+
     let policy = FailoverPolicy {
         order,
         threshold: percent("threshold_percent", from.threshold_percent)?,
@@ -46,6 +48,7 @@ pub(super) fn from_wire(
             ramp_ms: from.ramp_millis,
         },
     };
+
     Ok((field::parse("scope", &from.scope)?, policy))
 }
 
@@ -55,6 +58,7 @@ fn percent(name: &str, given: u32) -> Result<u8, ConvertError> {
         min: 1,
         max: 100,
     };
+
     u8::try_from(given)
         .ok()
         .filter(|p| (1..=100).contains(p))

@@ -1,5 +1,5 @@
-//! Registrations of clusters. The message does not contain the cluster's name, which comes from the agent's
-//! certificate.
+//! Registrations of clusters. The message does not contain the cluster's name, which comes from the
+//! agent's certificate.
 
 use federation_model::ClusterId;
 use federation_model::command::Registration;
@@ -16,6 +16,7 @@ pub fn registration(
     from: wire::Registration,
 ) -> Result<Registration, ConvertError> {
     field::bounded("version", from.version, MAX_VERSION)?;
+
     Ok(Registration {
         cluster,
         instance: field::parse("instance", &from.instance)?,

@@ -12,6 +12,7 @@ impl From<&RequestCount> for wire::RequestCount {
             counter: Counter { id, ends },
             requests,
         } = *from;
+
         Self {
             counter: id.to_vec(),
             ends_unix_millis: ends.0,
@@ -25,7 +26,8 @@ impl TryFrom<wire::RequestCount> for RequestCount {
 
     fn try_from(from: wire::RequestCount) -> Result<Self, ConvertError> {
         let wrong_length = |id: Vec<u8>| {
-            let (given, max) = (id.len() as u64, 16);
+            let given = id.len() as u64;
+            let max = 16;
             ConvertError::new(
                 "counter",
                 Problem::OutOfRange {
@@ -35,11 +37,13 @@ impl TryFrom<wire::RequestCount> for RequestCount {
                 },
             )
         };
+
         let id = from.counter.try_into().map_err(wrong_length)?;
         let counter = Counter {
             id,
             ends: UnixMillis(from.ends_unix_millis),
         };
+
         Ok(Self {
             counter,
             requests: from.requests,

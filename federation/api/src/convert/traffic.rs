@@ -73,11 +73,13 @@ fn edges_from_wire(from: Vec<wire::Edge>) -> Result<Edges, ConvertError> {
             source: field::nested("source", from.source)?,
             destination: field::nested("destination", from.destination)?,
         };
+
         Ok((
             edge,
             stats_from_wire(field::required("calls", from.calls)?)?,
         ))
     })?;
+
     let mut edges = Edges::new();
     all.into_iter()
         .for_each(|(edge, stats)| edges.entry(edge.into()).or_default().add(&stats));
@@ -93,12 +95,14 @@ pub fn edges_to_wire(from: &Edges) -> Vec<wire::Edge> {
             TrafficProtocol::Tcp => wire::EdgeProtocol::Tcp,
             TrafficProtocol::Udp => wire::EdgeProtocol::Udp,
         };
+
         let security = match edge.security {
             Security::Plaintext => wire::EdgeSecurity::Plaintext,
             Security::Gateway => wire::EdgeSecurity::Gateway,
             Security::Mtls => wire::EdgeSecurity::Mtls,
             Security::Unknown => wire::EdgeSecurity::Unspecified,
         };
+
         wire::Edge {
             source: Some((&edge.source).into()),
             host: edge.host.as_str().to_owned(),
@@ -108,6 +112,7 @@ pub fn edges_to_wire(from: &Edges) -> Vec<wire::Edge> {
             calls: Some(stats_to_wire(stats)),
         }
     });
+
     edges.collect()
 }
 
@@ -145,11 +150,13 @@ pub fn import_from_wire(mut from: wire::Calls) -> Result<(ImportKey, TrafficStat
 }
 
 fn stats_from_wire(from: wire::Calls) -> Result<TrafficStats, ConvertError> {
-    let (buckets, counts) = (from.latency_buckets, from.latency_counts);
+    let buckets = from.latency_buckets;
+    let counts = from.latency_counts;
     if buckets.len() != counts.len() || buckets.len() > MAX_BUCKETS {
         let problem = Problem::Contradiction("not one bucket for each count");
         return Err(ConvertError::new("latency_buckets", problem));
     }
+
     Ok(TrafficStats {
         connections: from.connections,
         failed_connections: from.failed_connections,
@@ -175,6 +182,7 @@ pub fn import_to_wire(((service, target), stats): (&ImportKey, &TrafficStats)) -
 
 fn stats_to_wire(stats: &TrafficStats) -> wire::Calls {
     let (latency_buckets, latency_counts) = stats.latencies.buckets().unzip();
+
     let [opaque_connections, failed_opaque_connections] = stats.opaque_connections;
     wire::Calls {
         service: None,

@@ -391,6 +391,15 @@ pub struct ExportPatch {
     /// The generation that an agent's patch applies to. Zero in a watch.
     #[prost(uint64, tag = "3")]
     pub base_generation: u64,
+    /// If present, the headless endpoints of `export` replace only the endpoints with these addresses, and the result is
+    /// sorted. Requires FEATURE_ADDRESS_PATCH or `accepts_address_patches`.
+    #[prost(message, optional, tag = "4")]
+    pub changed_addresses: ::core::option::Option<AddressList>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressList {
+    #[prost(string, repeated, tag = "1")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharedPolicy {
@@ -1153,6 +1162,12 @@ pub struct JoinRequest {
     /// PKCS#10, DER. Only its public key is used.
     #[prost(bytes = "vec", tag = "3")]
     pub csr: ::prost::alloc::vec::Vec<u8>,
+    /// If the cluster has joined before: the agent's last certificate, which may have expired. DER.
+    #[prost(bytes = "vec", tag = "4")]
+    pub previous_certificate: ::prost::alloc::vec::Vec<u8>,
+    /// The signature of that certificate's key for the key in `csr`, see `endorse_key` in `federation-trust`.
+    #[prost(bytes = "vec", tag = "5")]
+    pub endorsement: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinResponse {
@@ -1369,6 +1384,8 @@ pub struct WatchRequest {
     pub resume_incarnation: u64,
     #[prost(bool, tag = "3")]
     pub accepts_patches: bool,
+    #[prost(bool, tag = "4")]
+    pub accepts_address_patches: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
@@ -1473,6 +1490,7 @@ pub enum Feature {
     Unspecified = 0,
     Offer = 1,
     Patch = 2,
+    AddressPatch = 3,
 }
 impl Feature {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1484,6 +1502,7 @@ impl Feature {
             Self::Unspecified => "FEATURE_UNSPECIFIED",
             Self::Offer => "FEATURE_OFFER",
             Self::Patch => "FEATURE_PATCH",
+            Self::AddressPatch => "FEATURE_ADDRESS_PATCH",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1492,6 +1511,7 @@ impl Feature {
             "FEATURE_UNSPECIFIED" => Some(Self::Unspecified),
             "FEATURE_OFFER" => Some(Self::Offer),
             "FEATURE_PATCH" => Some(Self::Patch),
+            "FEATURE_ADDRESS_PATCH" => Some(Self::AddressPatch),
             _ => None,
         }
     }
@@ -2483,6 +2503,9 @@ pub struct CreateTokenRequest {
     /// The trust domain that the cluster gets when it joins. Empty: it keeps its own, or gets `<cluster>.<clusterset>`.
     #[prost(string, tag = "3")]
     pub trust_domain: ::prost::alloc::string::String,
+    /// The agent that redeems the token replaces the cluster's agent, whose certificates and CAs then become invalid.
+    #[prost(bool, tag = "4")]
+    pub replace: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateTokenResponse {
@@ -2491,6 +2514,9 @@ pub struct CreateTokenResponse {
     pub token: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub expires_unix_millis: u64,
+    /// Confirms `replace`, which servers of release 0.3 ignore.
+    #[prost(bool, tag = "3")]
+    pub replace: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListTokensRequest {}
@@ -2516,6 +2542,8 @@ pub struct JoinToken {
     /// As in CreateTokenRequest.
     #[prost(string, tag = "5")]
     pub trust_domain: ::prost::alloc::string::String,
+    #[prost(bool, tag = "6")]
+    pub replace: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeTokenRequest {
@@ -2811,6 +2839,9 @@ pub struct CatalogResponse {
     /// Health of the requested cluster's calls. Absent without a requested cluster.
     #[prost(message, optional, tag = "5")]
     pub health: ::core::option::Option<CallsHealth>,
+    /// Clusters that have redeemed a join token, and that no agent has registered yet.
+    #[prost(string, repeated, tag = "6")]
+    pub unregistered_clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrafficRequest {

@@ -1,6 +1,8 @@
 //! The checked-in code matches the `.proto` files.
 
-use crate::generator::{assert_code_is_current, assert_lists_all_files, generate_files};
+use federation_testkit::protobuf::generator::{
+    assert_code_is_current, assert_lists_all_files, generate_files,
+};
 
 const PROTOS: [&str; 5] = [
     "isthmus/federation/v1/catalog.proto",

@@ -10,8 +10,8 @@ use federation_model::*;
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::damage::{damaged, damages, error_after};
-use crate::strategies;
+use federation_testkit::protobuf::damage::{damaged, damages, error_after};
+use federation_testkit::protobuf::strategies;
 
 /// Decodes and converts an item. A successful conversion must be reversible.
 fn check_item(bytes: &[u8]) -> Result<(), TestCaseError> {
@@ -92,6 +92,7 @@ fn valid_export() -> wire::Export {
 #[test]
 fn invalid_exports_are_rejected_with_the_field() {
     type Change = fn(&mut wire::Export);
+
     let cases: [(Change, &str); 27] = [
         (|_| {}, ""),
         (
@@ -212,6 +213,7 @@ fn invalid_exports_are_rejected_with_the_field() {
             "endpoints: has 10001 elements, more than 10000",
         ),
     ];
+
     for (change, expected) in cases {
         let error = error_after::<_, Export>(valid_export(), change);
         assert!(
@@ -235,12 +237,14 @@ fn port_names_and_numbers_must_be_unique_per_protocol() {
 #[test]
 fn export_larger_than_a_message_is_rejected() {
     let long = |n: usize| format!("spiffe://{}/{n:04}{}", "d".repeat(255), "p".repeat(1_700));
+
     let zone = "z".repeat(63);
     let error = error_after::<_, Export>(valid_export(), |e| {
         let identities = (0..1_024).map(long).collect();
         e.mtls = Some(wire::export::Mtls::EndToEnd(wire::EndToEndMtls {
             identities,
         }));
+
         let endpoint = wire::Endpoint {
             address: "::1".to_owned(),
             hostname: zone.clone(),
@@ -250,6 +254,7 @@ fn export_larger_than_a_message_is_rejected() {
         };
         e.endpoints = vec![endpoint; MAX_ENDPOINTS];
     });
+
     assert!(
         error.ends_with(&format!("more than {MAX_EXPORT_BYTES}")),
         "{error}"
@@ -263,6 +268,7 @@ fn registration_limits_gateways_and_version() {
         zone: String::new(),
         weight,
     };
+
     let hello = |gateways: Vec<wire::Gateway>| wire::Registration {
         instance: "0".repeat(32),
         network: "east".to_owned(),
@@ -270,15 +276,18 @@ fn registration_limits_gateways_and_version() {
         gateways,
         ..wire::Registration::default()
     };
+
     let convert = |hello: wire::Registration| -> Result<Registration, String> {
         registration("east".parse().unwrap(), hello).map_err(|e| e.to_string())
     };
     assert!(convert(hello(vec![gateway(1), gateway(1_000)])).is_ok());
+
     let error_of = |hello| convert(hello).unwrap_err();
     assert_eq!(
         error_of(hello(vec![gateway(0)])),
         "gateways[0].weight: 0 is not between 1 and 1000"
     );
+
     assert_eq!(
         error_of(hello(vec![gateway(1), gateway(1_001)])),
         "gateways[1].weight: 1001 is not between 1 and 1000"
@@ -287,6 +296,7 @@ fn registration_limits_gateways_and_version() {
         error_of(hello(vec![gateway(1); 65])),
         "gateways: has 65 elements, more than 64"
     );
+
     for address in ["", "127.0.0.1", "127.0.0.1:0", "localhost:1"] {
         let gateway = wire::Gateway {
             address: address.to_owned(),
@@ -298,6 +308,7 @@ fn registration_limits_gateways_and_version() {
             "{address}"
         );
     }
+
     let accepts_names = |host: &str, count| {
         let named = wire::NamedGateway {
             host: host.to_owned(),
@@ -305,15 +316,18 @@ fn registration_limits_gateways_and_version() {
             weight: 1,
             ..Default::default()
         };
+
         let hello = wire::Registration {
             named_gateways: vec![named; count],
             ..hello(Vec::new())
         };
         registration("east".parse().unwrap(), hello).is_ok()
     };
+
     assert!(accepts_names("lb.example.", 8));
     assert!(!accepts_names("lb.example.", 9));
     assert!(!accepts_names("lb example", 1));
+
     let long_version = wire::Registration {
         version: "v".repeat(65),
         ..hello(Vec::new())
@@ -334,6 +348,7 @@ fn bundle_limits_ca_certificates() {
         b.authorities = vec![vec![0; 8_192], vec![0; 8_193]]
     });
     assert_eq!(error, "authorities[1]: has 8193 bytes, more than 8192");
+
     let error = error_after::<_, Bundle>(valid(), |b| b.authorities = vec![Vec::new(); 17]);
     assert_eq!(error, "authorities: has 17 elements, more than 16");
 }

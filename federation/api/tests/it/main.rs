@@ -6,9 +6,6 @@
     reason = "the helpers of tests fail by panicking, too"
 )]
 
-mod damage;
 mod generated;
-mod generator;
 mod invalid_messages;
 mod round_trip;
-mod strategies;

@@ -10,7 +10,7 @@ use federation_model::{Bundle, Cluster, Export, FailoverInputs, Item, ItemKey, S
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::strategies;
+use federation_testkit::protobuf::strategies;
 
 /// Encodes and decodes a message.
 fn transfer<W: Message + Default>(message: &W) -> W {

@@ -16,11 +16,12 @@ pub struct AnalyzeArgs {
     /// Print SARIF 2.1.0, the format of code scanning tools.
     #[arg(long)]
     pub sarif: bool,
-    /// Also warn about clients that the PeerAuthentications would deny, because they sent plaintext within the last hour. Asks
-    /// the agent of the cluster.
+    /// Also warn about clients that the PeerAuthentications would deny, because they sent plaintext
+    /// within the last hour. Asks the agent of the cluster.
     #[arg(long)]
     pub live: bool,
-    /// A root namespace beside isthmus-system, as in the chart value sidecars.rootNamespaces. Can be repeated.
+    /// A root namespace beside isthmus-system, as in the chart value sidecars.rootNamespaces. Can
+    /// be repeated.
     #[arg(long, value_name = "NAMESPACE")]
     pub root_namespace: Vec<Namespace>,
     /// Read the resources with Istio's semantics, as with the chart value semantics=istio.

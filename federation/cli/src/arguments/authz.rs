@@ -37,8 +37,8 @@ pub enum AuthzCommand {
     /// Asks the agent of the destination cluster, with kubectl.
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
-        /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, none, or CLUSTER/none for a pod without a sidecar that uses
-        /// the clusterset name.
+        /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, none, or CLUSTER/none for
+        /// a pod without a sidecar that uses the clusterset name.
         #[arg(long, value_name = "CLIENT")]
         from: String,
         /// The IP address of the client, for rules with ipBlocks.
@@ -63,7 +63,8 @@ pub enum AuthzCommand {
     /// Show the authorized clients of each service of a cluster.
     #[command(after_help = MATRIX_EXAMPLES)]
     Matrix {
-        /// A client, as in `authz check`. Can be repeated. Default: those of the cluster with a sidecar, and none.
+        /// A client, as in `authz check`. Can be repeated. Default: those of the cluster with a
+        /// sidecar, and none.
         #[arg(long, value_name = "CLIENT")]
         from: Vec<String>,
         /// The destination cluster.

@@ -56,9 +56,9 @@ Example:
 pub enum CaCommand {
     /// Create a root CA, the clusterset's CA and the first operator's certificate.
     ///
-    /// OUT/root-cert.pem and OUT/root-key.pem: the root CA, which signs the clusters' CAs (`ca issue`). Store its key
-    /// offline. OUT/ca.pem and OUT/ca-key.pem: the clusterset's CA, for the federation servers. OUT/admin/: the
-    /// operator's certificate, for --identity.
+    /// OUT/root-cert.pem and OUT/root-key.pem: the root CA, which signs the clusters' CAs
+    /// (`ca issue`). Store its key offline. OUT/ca.pem and OUT/ca-key.pem: the clusterset's CA, for
+    /// the federation servers. OUT/admin/: the operator's certificate, for --identity.
     #[command(after_help = INIT_EXAMPLE)]
     Init {
         /// Name of the clusterset, which is also its trust domain.
@@ -73,8 +73,8 @@ pub enum CaCommand {
     },
     /// Issue a cluster's CA from a shared root CA, in the format of Istio's cacerts.
     ///
-    /// The CA can only sign leaf certificates of its own trust domain. Give OUT/cert-chain.pem and OUT/ca-key.pem to
-    /// the cluster's agent (`ca` in its configuration), or the Secret to istiod.
+    /// The CA can only sign leaf certificates of its own trust domain. Give OUT/cert-chain.pem and
+    /// OUT/ca-key.pem to the cluster's agent (`ca` in its configuration), or the Secret to istiod.
     #[command(after_help = ISSUE_EXAMPLE)]
     Issue {
         /// Directory or Secret with the signing CA's certificate and key.
@@ -93,10 +93,11 @@ pub enum CaCommand {
         #[command(flatten)]
         write: OutputArgs,
     },
-    /// Sign the certificate request of a cluster's CA and print the certificate chain up to the root.
+    /// Sign the certificate request of a cluster's CA and print the certificate chain up to the
+    /// root.
     ///
-    /// The CA's key stays in the cluster. The agent creates such requests itself and passes them to the command in
-    /// `ca.upstream` of its configuration.
+    /// The CA's key stays in the cluster. The agent creates such requests itself and passes them to
+    /// the command in `ca.upstream` of its configuration.
     #[command(after_help = SIGN_EXAMPLE)]
     Sign {
         /// Certificate request, PEM; - reads standard input. Only its public key is used.
@@ -160,7 +161,8 @@ pub enum CaCommand {
         #[arg(long, value_name = "SECONDS")]
         refresh_hint: Option<u32>,
     },
-    /// Verify a certificate chain against a trust domain's bundle, as servers, agents and gateways do.
+    /// Verify a certificate chain against a trust domain's bundle, as servers, agents and gateways
+    /// do.
     #[command(after_help = VERIFY_EXAMPLE)]
     Verify {
         /// Certificate chain, PEM, leaf certificate first.
@@ -183,7 +185,8 @@ pub struct CaOwnerArgs {
     /// Name of the clusterset.
     #[arg(long)]
     pub clusterset: TrustDomain,
-    /// Trust domain of the cluster, for example cluster.local for a default Istio [default: CLUSTER.CLUSTERSET].
+    /// Trust domain of the cluster, for example cluster.local for a default Istio [default:
+    /// CLUSTER.CLUSTERSET].
     #[arg(long)]
     pub trust_domain: Option<TrustDomain>,
 }

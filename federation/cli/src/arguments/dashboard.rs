@@ -13,7 +13,8 @@ pub struct DashboardArgs {
     /// The port on 127.0.0.1, if the command forwards one. 0: a free port.
     #[arg(long, default_value_t = 0)]
     pub port: u16,
-    /// Only print the link of the forwarded port. Otherwise, the program in BROWSER or the default browser opens it.
+    /// Only print the link of the forwarded port. Otherwise, the program in BROWSER or the default
+    /// browser opens it.
     #[arg(long)]
     pub no_browser: bool,
 }

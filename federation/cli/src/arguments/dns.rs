@@ -72,7 +72,8 @@ pub enum DnsCommand {
     },
     /// Set the clusters that may serve a global host.
     ///
-    /// Replaces the earlier grant of this host. The most specific grant applies, so a host can have other clusters than its wildcard.
+    /// Replaces the earlier grant of this host. The most specific grant applies, so a host can have
+    /// other clusters than its wildcard.
     #[command(after_help = GRANT_EXAMPLES)]
     Grant {
         /// A DNS name, or a wildcard such as *.global.example.com.
@@ -87,7 +88,8 @@ pub enum DnsCommand {
         /// The name or wildcard, as it was granted.
         host: GlobalHost,
     },
-    /// List the global hosts, the clusters that serve them, and the answers of each cluster's name server.
+    /// List the global hosts, the clusters that serve them, and the answers of each cluster's name
+    /// server.
     #[command(after_help = HOSTS_EXAMPLES)]
     Hosts,
     /// Print the records that delegate a zone to the clusters, for the parent zone.
@@ -99,7 +101,8 @@ pub enum DnsCommand {
         /// A name server with one of its addresses. Can be repeated.
         #[arg(long = "name-server", value_name = "NAME=ADDRESS", value_parser = parse_name_server)]
         name_servers: Vec<NameServerArg>,
-        /// Read the name server of this kubeconfig context from its Service isthmus-global-dns. Repeat it for each cluster.
+        /// Read the name server of this kubeconfig context from its Service isthmus-global-dns.
+        /// Repeat it for each cluster.
         #[arg(
             long = "context",
             value_name = "NAME",
@@ -112,8 +115,8 @@ pub enum DnsCommand {
     },
     /// Test the delegation of a zone, and each of its name servers over UDP and TCP.
     ///
-    /// A name server must be authoritative, list the same name servers as the delegation, and refuse recursion. It must answer for
-    /// each granted host with an address of a granted cluster.
+    /// A name server must be authoritative, list the same name servers as the delegation, and
+    /// refuse recursion. It must answer for each granted host with an address of a granted cluster.
     #[command(after_help = CHECK_EXAMPLES)]
     Check(ZoneArgs),
 }
@@ -139,10 +142,12 @@ pub struct ZoneArgs {
     /// The delegated zone.
     #[arg(value_parser = parse_name)]
     pub zone: GlobalHost,
-    /// Resolver that finds the parent zone and the addresses of name servers. Default: those in /etc/resolv.conf.
+    /// Resolver that finds the parent zone and the addresses of name servers. Default: those in
+    /// /etc/resolv.conf.
     #[arg(long, value_name = "IP[:PORT]", value_parser = parse_resolver, conflicts_with = "name_servers")]
     pub resolver: Option<SocketAddr>,
-    /// Test this name server instead of those in the parent zone, for example before the delegation exists. Can be repeated.
+    /// Test this name server instead of those in the parent zone, for example before the delegation
+    /// exists. Can be repeated.
     #[arg(long = "name-server", value_name = "NAME=IP[:PORT]", value_parser = parse_name_server)]
     pub name_servers: Vec<NameServerArg>,
     /// Port of the name servers, including those of the parent zone.
@@ -202,6 +207,7 @@ fn parse_weight(text: &str) -> Result<(ClusterId, u32), String> {
     let (cluster, weight) = text
         .split_once('=')
         .ok_or("use CLUSTER=WEIGHT, for example east=3")?;
+
     let weight = weight
         .parse()
         .ok()

@@ -28,7 +28,8 @@ Examples:
 /// Arguments of `drain`.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct DrainArgs {
-    /// Cluster name, or gateway address as shown by `isthmus clusters`. If clusters share a private address: CLUSTER/ADDRESS.
+    /// Cluster name, or gateway address as shown by `isthmus clusters`. If clusters share a private
+    /// address: CLUSTER/ADDRESS.
     #[arg(value_name = "CLUSTER|GATEWAY")]
     pub target: DrainTarget,
     /// The part of the cluster.
@@ -40,15 +41,17 @@ pub struct DrainArgs {
     /// End the drain this long after its start. The traffic then returns as slowly as it left.
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_seconds)]
     pub expires_after: Option<u64>,
-    /// Let the servers return the traffic at once if the failed calls of a service rise by more than this part of its calls, for
-    /// example 1%. The command waits 15 s longer, and fails after an abort.
+    /// Let the servers return the traffic at once if the failed calls of a service rise by more
+    /// than this part of its calls, for example 1%. The command waits 15 s longer, and fails after
+    /// an abort.
     #[arg(long, value_name = "PERCENT", value_parser = parse_thousandths)]
     pub abort_on_errors: Option<u32>,
-    /// Close the remaining connections through the cluster's east-west gateways this long after the last step, and wait until they
-    /// are closed.
+    /// Close the remaining connections through the cluster's east-west gateways this long after the
+    /// last step, and wait until they are closed.
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     pub close_after: Option<u64>,
-    /// Change nothing: show how the measured traffic would shift, and fail if the drain would be rejected.
+    /// Change nothing: show how the measured traffic would shift, and fail if the drain would be
+    /// rejected.
     #[arg(long)]
     pub dry_run: bool,
     /// Drain even if the clients in a cluster lose their last target for a service.

@@ -34,6 +34,7 @@ impl FromStr for DrainTarget {
         if let Some((cluster, address)) = text.split_once('/') {
             return Ok(Self::ClusterGateway(cluster.parse()?, address.parse()?));
         }
+
         // Cluster names have no colon; addresses with a port always do.
         if text.contains(':') {
             Ok(Self::Gateway(text.parse()?))
@@ -54,14 +55,17 @@ mod tests {
             "west".parse(),
             Ok(DrainTarget::Cluster("west".parse().unwrap()))
         );
+
         assert_eq!("192.0.2.7:15443".parse(), gateway("192.0.2.7:15443"));
         assert_eq!(
             "[2001:db8::7]:15443".parse(),
             gateway("[2001:db8::7]:15443")
         );
+
         let of_west =
             DrainTarget::ClusterGateway("west".parse().unwrap(), "10.0.0.5:15443".parse().unwrap());
         assert_eq!("west/10.0.0.5:15443".parse(), Ok(of_west));
+
         for invalid in [
             "",
             "West",

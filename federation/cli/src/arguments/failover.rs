@@ -46,12 +46,14 @@ pub enum FailoverCommand {
     },
     /// Show how traffic and load would shift in a scenario, without changing anything.
     ///
-    /// Uses the measured traffic, or assumes equal traffic if there is none. Fails if a service would have no healthy endpoints
-    /// for a client cluster. A cluster that would exceed its capacity is only a warning.
+    /// Uses the measured traffic, or assumes equal traffic if there is none. Fails if a service
+    /// would have no healthy endpoints for a client cluster. A cluster that would exceed its
+    /// capacity is only a warning.
     #[command(after_help = SIMULATE_EXAMPLES)]
     Simulate {
-        /// Events that happen at the same time: down(C), drained(C), drained(C/NS/NAME), drained(C/zone=Z), ready(C)=N%,
-        /// ready(C/NS/NAME)=N%, rtt(C,C)=Nms or cut(C,C). C is a cluster.
+        /// Events that happen at the same time: down(C), drained(C), drained(C/NS/NAME),
+        /// drained(C/zone=Z), ready(C)=N%, ready(C/NS/NAME)=N%, rtt(C,C)=Nms or cut(C,C). C is a
+        /// cluster.
         #[arg(value_name = "SCENARIO")]
         scenario: Scenario,
         /// Simulate this service only.
@@ -60,8 +62,8 @@ pub enum FailoverCommand {
     },
     /// Drain a cluster while a check runs, then undrain it.
     ///
-    /// Undrains the cluster immediately if the check fails or is too slow, or on Ctrl-C. If the command is killed, the drain
-    /// expires one minute after its planned end.
+    /// Undrains the cluster immediately if the check fails or is too slow, or on Ctrl-C. If the
+    /// command is killed, the drain expires one minute after its planned end.
     #[command(after_help = REHEARSE_EXAMPLE)]
     Rehearse(RehearseArgs),
 }
@@ -83,7 +85,8 @@ pub struct RehearseArgs {
     /// Number of failed checks to tolerate.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub failures: u32,
-    /// Highest acceptable 95th percentile of the check's duration, in milliseconds [default: no limit].
+    /// Highest acceptable 95th percentile of the check's duration, in milliseconds [default: no
+    /// limit].
     #[arg(long, value_name = "MILLIS")]
     pub slowest: Option<u64>,
 }

@@ -35,7 +35,8 @@ pub struct MachineTokenArgs {
     /// Address at which pods reach the machine.
     #[arg(long, value_name = "IP")]
     pub address: IpAddr,
-    /// Where the machine reaches the east-west gateways. Default: the addresses that other clusters use.
+    /// Where the machine reaches the east-west gateways. Default: the addresses that other clusters
+    /// use.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     pub gateways: Vec<String>,
     /// Time within which the machine must join.

@@ -109,6 +109,7 @@ mod tests {
             parse("members promote 4"),
             members(Some(MembersCommand::Promote { id: 4 }))
         );
+
         let add = MembersCommand::Add {
             id: 4,
             api: "a:1".to_owned(),
@@ -117,15 +118,18 @@ mod tests {
             promote: false,
             timeout: 300,
         };
+
         assert_eq!(
             parse("members add 4 --api a:1 --raft a:2 --wait"),
             members(Some(add))
         );
+
         let transfer = MembersCommand::TransferLeadership { to: Some(2) };
         assert_eq!(
             parse("members transfer-leadership --to 2"),
             members(Some(transfer))
         );
+
         for invalid in [
             "members add 4",
             "members add 4 --api a --raft a:2",

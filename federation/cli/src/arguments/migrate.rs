@@ -12,7 +12,8 @@ Examples:
 /// What to compare.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct MigrateArgs {
-    /// Files, or directories with all their subdirectories; `-` reads standard input. Without any, it reads the cluster.
+    /// Files, or directories with all their subdirectories; `-` reads standard input. Without any,
+    /// it reads the cluster.
     #[arg(value_name = "PATH")]
     pub paths: Vec<PathBuf>,
     /// The kubectl context of the cluster. Default: the current one.

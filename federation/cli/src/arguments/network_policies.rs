@@ -14,7 +14,8 @@ Examples:
 pub struct NetworkPoliciesArgs {
     /// The namespace with default deny.
     pub namespace: Namespace,
-    /// Pods without a proxy may reach only this import in other clusters. Can be repeated. Default: all imports.
+    /// Pods without a proxy may reach only this import in other clusters. Can be repeated. Default:
+    /// all imports.
     #[arg(long = "import", value_name = "NAMESPACE/NAME", value_parser = super::parse_service)]
     pub imports: Vec<ServiceId>,
     /// Print the policies of both directions, also if the namespace has no default deny yet.

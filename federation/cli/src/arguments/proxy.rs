@@ -35,7 +35,8 @@ pub struct InjectArgs {
     /// File with manifests; `-` reads standard input.
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     pub filename: PathBuf,
-    /// File with the settings of the cluster. Default: the ConfigMap isthmus-ca, where the agent publishes them.
+    /// File with the settings of the cluster. Default: the ConfigMap isthmus-ca, where the agent
+    /// publishes them.
     #[arg(long, value_name = "FILE")]
     pub settings: Option<PathBuf>,
     /// The cluster.

@@ -52,8 +52,8 @@ pub struct ChartArgs {
     /// Chart values, separated by commas. Can be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
-    /// Which networks reach new load balancers. Default: what the values of their Services say; else a question on a terminal; else
-    /// internal.
+    /// Which networks reach new load balancers. Default: what the values of their Services say;
+    /// else a question on a terminal; else internal.
     #[arg(long, value_name = "EXPOSURE")]
     pub load_balancer: Option<Exposure>,
     /// Maximum time to wait for each step.
@@ -70,7 +70,8 @@ pub struct ChartArgs {
 /// Selects several clusters.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct ClustersArgs {
-    /// Context of the kubeconfig. Can be repeated. Default: all clusters in --home, or else the current context.
+    /// Context of the kubeconfig. Can be repeated. Default: all clusters in --home, or else the
+    /// current context.
     #[arg(long = "context", value_name = "NAME")]
     pub contexts: Vec<String>,
     /// System namespace. Default: that of the clusters in --home, or isthmus-system.
@@ -87,18 +88,20 @@ pub struct NewClusterArgs {
     /// Name of the cluster in the clusterset. Default: taken from the context.
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<ClusterId>,
-    /// System namespace, the same in all clusters. Default: that of the clusters in --home, or isthmus-system.
+    /// System namespace, the same in all clusters. Default: that of the clusters in --home, or
+    /// isthmus-system.
     #[arg(long, value_name = "NAMESPACE", value_parser = parse_dns_label)]
     pub system_namespace: Option<String>,
-    /// Host name or IP address at which all clusters reach the federation server of this one. Default: that of its load balancer,
-    /// or of a node.
+    /// Host name or IP address at which all clusters reach the federation server of this one.
+    /// Default: that of its load balancer, or of a node.
     #[arg(long, value_name = "HOST")]
     pub server_address: Option<String>,
-    /// The platform, which selects default values; several are separated by commas. Default: detected. See docs/operations/platforms.md.
+    /// The platform, which selects default values; several are separated by commas. Default:
+    /// detected. See docs/operations/platforms.md.
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = PossibleValuesParser::new(platforms::names()))]
     pub platform: Vec<String>,
-    /// Your root CA with its key, as a directory or a Secret manifest. It signs the CA of this cluster; after `install`, also those
-    /// of later clusters. Its key stays on this machine.
+    /// Your root CA with its key, as a directory or a Secret manifest. It signs the CA of this
+    /// cluster; after `install`, also those of later clusters. Its key stays on this machine.
     #[arg(long, value_name = "PATH")]
     pub root_ca: Option<PathBuf>,
     /// Use a copy of this Secret as the CA of the cluster, such as Istio's cacerts.
@@ -107,7 +110,8 @@ pub struct NewClusterArgs {
     /// Relay connections to the clusters that name this one with --relays.
     #[arg(long)]
     pub relay: bool,
-    /// Clusters that may relay connections to this one if no other path works, separated by commas. They need --relay.
+    /// Clusters that may relay connections to this one if no other path works, separated by commas.
+    /// They need --relay.
     #[arg(long, value_name = "CLUSTER", value_delimiter = ',')]
     pub relays: Vec<ClusterId>,
     /// The chart.
@@ -122,7 +126,8 @@ pub struct InstallArgs {
     /// Name of the clusterset. It is part of each SPIFFE ID, and cannot be changed. Default: mesh.
     #[arg(long, value_name = "NAME")]
     pub clusterset: Option<TrustDomain>,
-    /// Create a root CA in --home that signs the CA of each cluster. Default: each agent creates its own CA.
+    /// Create a root CA in --home that signs the CA of each cluster. Default: each agent creates
+    /// its own CA.
     #[arg(long, conflicts_with_all = ["root_ca", "ca_secret"])]
     pub shared_root: bool,
     /// The cluster.
@@ -137,12 +142,14 @@ pub struct JoinArgs {
     /// Also run a federation server in this cluster. Three servers tolerate the failure of one.
     #[arg(long)]
     pub with_server: bool,
-    /// Other clusters cannot connect to this one, as behind NAT. It only dials out, gets no load balancer, and still exports.
-    /// Default: detected; --set connectivity.inbound=true prevents that.
+    /// Other clusters cannot connect to this one, as behind NAT. It only dials out, gets no load
+    /// balancer, and still exports. Default: detected; --set connectivity.inbound=true prevents
+    /// that.
     #[arg(long, conflicts_with_all = ["with_server", "relay"])]
     pub no_inbound: bool,
-    /// Reach the servers and other clusters through this HTTP proxy: `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`. To keep a
-    /// password off the command line, use the chart value httpProxy.existingSecret.
+    /// Reach the servers and other clusters through this HTTP proxy: `http://HOST:PORT` or
+    /// `http://USER:PASSWORD@HOST:PORT`. To keep a password off the command line, use the chart
+    /// value httpProxy.existingSecret.
     #[arg(long, value_name = "URL")]
     pub http_proxy: Option<String>,
     /// The cluster.
@@ -160,7 +167,8 @@ pub struct UpgradeArgs {
     /// The chart. Releases keep the values that are not given.
     #[command(flatten)]
     pub chart: ChartArgs,
-    /// Continue although this release rejects mesh resources that are in use, or applies only a part of them.
+    /// Continue although this release rejects mesh resources that are in use, or applies only a
+    /// part of them.
     #[arg(long)]
     pub force: bool,
 }

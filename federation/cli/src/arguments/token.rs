@@ -10,6 +10,7 @@ Examples:
   isthmus token create --cluster north --ttl 1h > join-token
   isthmus token create --cluster north --format secret | kubectl apply -f -
   isthmus token create --cluster north --trust-domain corp.example > join-token
+  isthmus token create --cluster north --replace > join-token
   isthmus token list
   isthmus token revoke 3f9c02";
 
@@ -26,6 +27,10 @@ pub enum TokenCommand {
         /// Trust domain that the cluster gets when it joins [default: CLUSTER.CLUSTERSET].
         #[arg(long, value_name = "DOMAIN")]
         trust_domain: Option<TrustDomain>,
+        /// Let the agent that joins with the token replace the cluster's agent, whose certificates
+        /// and CA then become invalid.
+        #[arg(long)]
+        replace: bool,
         /// Lifetime of the token, for example 90s, 30m, 12h or 7d.
         #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_seconds)]
         ttl: u64,

@@ -96,7 +96,8 @@ pub enum TrustCommand {
         /// Name of the trust domain.
         trust_domain: TrustDomain,
     },
-    /// Federate with a trust domain outside the clusterset, for example a SPIRE server's (SPIFFE Federation).
+    /// Federate with a trust domain outside the clusterset, for example a SPIRE server's (SPIFFE
+    /// Federation).
     #[command(after_help = FEDERATE_EXAMPLES)]
     Federate {
         /// Name of the trust domain.
@@ -104,7 +105,8 @@ pub enum TrustCommand {
         /// URL of its bundle endpoint.
         #[arg(long, value_name = "URL")]
         endpoint: EndpointUrl,
-        /// SPIFFE ID of the endpoint (profile https_spiffe) [default: authenticate it by Web PKI, profile https_web].
+        /// SPIFFE ID of the endpoint (profile https_spiffe) [default: authenticate it by Web PKI,
+        /// profile https_web].
         #[arg(long, value_name = "SPIFFE-ID")]
         endpoint_id: Option<SpiffeId>,
         /// Initial bundle, used to authenticate the endpoint: a JWK set or PEM file.
@@ -117,10 +119,12 @@ pub enum TrustCommand {
         /// Name of the trust domain.
         trust_domain: TrustDomain,
     },
-    /// Revoke an identity or a certificate: connections that use it are closed and new ones rejected.
+    /// Revoke an identity or a certificate: connections that use it are closed and new ones
+    /// rejected.
     #[command(after_help = REVOKE_EXAMPLES)]
     Revoke {
-        /// SPIFFE ID (covers all its current and future certificates) or serial number of one certificate.
+        /// SPIFFE ID (covers all its current and future certificates) or serial number of one
+        /// certificate.
         #[arg(value_name = "SPIFFE-ID|SERIAL", value_parser = parse_revoked)]
         what: Revoked,
         /// Trust domain whose CA issued the certificate with this serial number.
@@ -141,8 +145,8 @@ pub enum ClustersCommand {
     List,
     /// Remove a cluster, connected or not.
     ///
-    /// Its exports are withdrawn, its certificates are no longer trusted and its connections are closed. It can join
-    /// again with a new token.
+    /// Its exports are withdrawn, its certificates are no longer trusted and its connections are
+    /// closed. It can join again with a new token.
     #[command(after_help = REMOVE_EXAMPLE)]
     Remove {
         /// Cluster to remove.
@@ -157,6 +161,7 @@ fn parse_revoked(text: &str) -> Result<Revoked, String> {
             .map(Revoked::Identity)
             .map_err(|error| format!("{error}"));
     }
+
     text.parse()
         .map(Revoked::Certificate)
         .map_err(|error| format!("neither a SPIFFE ID nor a serial number: {error}"))
@@ -176,6 +181,7 @@ mod tests {
             parse_revoked("4f:0a"),
             Ok(Revoked::Certificate(_))
         ));
+
         for invalid in ["spiffe://east.lab", "https://east.lab/a", "east.lab/a", ""] {
             assert!(parse_revoked(invalid).is_err(), "{invalid}");
         }

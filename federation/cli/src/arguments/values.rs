@@ -7,12 +7,14 @@ use federation_model::ServiceId;
 /// What may follow `name.namespace` in a DNS name.
 const SUFFIXES: [&str; 3] = [".svc.clusterset.local", ".svc.cluster.local", ".svc"];
 
-/// Parses `name.namespace`, `namespace/name` or a DNS name, in any letter case, with or without the final dot.
+/// Parses `name.namespace`, `namespace/name` or a DNS name, in any letter case, with or without the
+/// final dot.
 pub(crate) fn parse_service(text: &str) -> Result<ServiceId, String> {
     let text = text.trim().to_ascii_lowercase();
     if text.contains('/') {
         return text.parse().map_err(|error| format!("{error}"));
     }
+
     let host = text.strip_suffix('.').unwrap_or(&text);
     let short = SUFFIXES
         .iter()
@@ -21,6 +23,7 @@ pub(crate) fn parse_service(text: &str) -> Result<ServiceId, String> {
     let Some((name, namespace)) = short.split_once('.') else {
         return Err("the namespace is missing; use echo.demo or demo/echo".to_owned());
     };
+
     let namespace = namespace.parse().map_err(|error| format!("{error}"))?;
     let name = name.parse().map_err(|error| format!("{error}"))?;
     Ok(ServiceId { namespace, name })
@@ -49,15 +52,18 @@ pub(super) fn parse_dns_label(text: &str) -> Result<String, String> {
         && text.chars().all(allowed)
         && !text.starts_with('-')
         && !text.ends_with('-');
+
     valid.then(|| text.to_owned()).ok_or_else(|| {
         "use at most 63 lower-case letters, digits and dashes, with no dash at either end"
             .to_owned()
     })
 }
 
-/// Parses a duration like `90s`, `30m`, `12h` or `7d` into seconds: at least 1 second, at most 7 days.
+/// Parses a duration like `90s`, `30m`, `12h` or `7d` into seconds: at least 1 second, at most 7
+/// days.
 pub(super) fn parse_seconds(text: &str) -> Result<u64, String> {
     const MAX: u64 = 7 * 24 * 3600;
+
     let unit = text.chars().next_back().unwrap_or_default();
     let unit_seconds = match unit {
         's' => 1,
@@ -66,12 +72,14 @@ pub(super) fn parse_seconds(text: &str) -> Result<u64, String> {
         'd' => 24 * 3600,
         _ => return Err("use a number with the unit s, m, h or d, for example 30m".to_owned()),
     };
+
     let number: u64 = text
         .strip_suffix(unit)
         .and_then(|digits| digits.parse().ok())
         .ok_or_else(|| {
             "use a whole number with the unit s, m, h or d, for example 30m".to_owned()
         })?;
+
     match number.checked_mul(unit_seconds) {
         Some(0) => Err("the duration must be at least 1s".to_owned()),
         Some(seconds) if seconds <= MAX => Ok(seconds),
@@ -90,6 +98,7 @@ pub(super) fn parse_thousandths(text: &str) -> Result<u32, String> {
             None
         }
     };
+
     let thousandths = text.strip_suffix('%').map(str::trim_end).and_then(parse);
     thousandths
         .filter(|thousandths| (1..1_000).contains(thousandths))
@@ -126,6 +135,7 @@ mod tests {
                 "{text}"
             );
         }
+
         for text in [
             "",
             "echo",
@@ -160,6 +170,7 @@ mod tests {
         ] {
             assert_eq!(parse_thousandths(text), Ok(thousandths), "{text:?}");
         }
+
         for text in [
             "",
             "%",
@@ -193,6 +204,7 @@ mod tests {
             ("99999999999999999999d", None),
             ("18446744073709551615d", None),
         ];
+
         for (text, seconds) in cases {
             assert_eq!(parse_seconds(text).ok(), seconds, "{text:?}");
         }

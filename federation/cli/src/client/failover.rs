@@ -15,8 +15,8 @@ use super::Client;
 use crate::failure::{Failure, Kind};
 
 impl Client {
-    /// Reads the bytes per second from and to `cluster`, or between all clusters. Empty after an error, because servers of earlier
-    /// releases lack the method.
+    /// Reads the bytes per second from and to `cluster`, or between all clusters. Empty after an
+    /// error, because servers of earlier releases lack the method.
     pub async fn throughput(
         &self,
         cluster: Option<&ClusterId>,
@@ -26,6 +26,7 @@ impl Client {
             caller: cluster.map(ToString::to_string).unwrap_or_default(),
         };
         let flows = self.admin.traffic(request).await.unwrap_or_default().flows;
+
         let entry = |flow: Flow| {
             Some((
                 (flow.from.parse().ok()?, flow.to.parse().ok()?),
@@ -43,10 +44,12 @@ impl Client {
         if let Some(response) = self.call_if_supported(self.admin.demand(request)).await? {
             return all_demand_from_wire(response).map_err(invalid_response);
         }
+
         let request = TrafficRequest {
             service: service.map(Into::into),
             caller: String::new(),
         };
+
         demand_from_traffic(
             self.call_if_supported(self.admin.traffic(request))
                 .await?
@@ -54,7 +57,8 @@ impl Client {
         )
     }
 
-    /// Reads the drains of clusters, services and zones. `None` if the servers have an earlier release.
+    /// Reads the drains of clusters, services and zones. `None` if the servers have an earlier
+    /// release.
     pub async fn drains(&self) -> Result<Option<Vec<ActiveDrain>>, Failure> {
         let Some(response) = self.call_if_supported(self.admin.drains()).await? else {
             return Ok(None);
@@ -85,6 +89,7 @@ pub fn demand_from_traffic(traffic: TrafficResponse) -> Result<Demand, Failure> 
         let Ok(cluster) = caller.caller.parse::<ClusterId>() else {
             continue;
         };
+
         for import in caller.calls {
             let ((service, _), stats) = import_from_wire(import).map_err(invalid_response)?;
             let sum = demand
@@ -92,6 +97,7 @@ pub fn demand_from_traffic(traffic: TrafficResponse) -> Result<Demand, Failure> 
                 .or_default()
                 .entry(cluster.clone())
                 .or_default();
+
             *sum = [
                 *sum,
                 Rate::of(stats.calls().into(), caller.interval_millis.into()),
@@ -100,6 +106,7 @@ pub fn demand_from_traffic(traffic: TrafficResponse) -> Result<Demand, Failure> 
             .sum();
         }
     }
+
     Ok(demand)
 }
 

@@ -10,7 +10,8 @@ use crate::failure::{Failure, Kind};
 /// The port of the agent's pages.
 pub(crate) const AGENT_PORT: u16 = 15_014;
 
-/// The agent of a cluster. The first request finds its replicas. Each replica gets one forwarded port, when it is first needed.
+/// The agent of a cluster. The first request finds its replicas. Each replica gets one forwarded
+/// port, when it is first needed.
 #[derive(Debug)]
 pub(crate) struct Agent<'a> {
     pub(crate) cluster: &'a KubectlArgs,
@@ -43,12 +44,14 @@ impl<'a> Agent<'a> {
         .await
     }
 
-    /// Requests a page of each replica, and returns it with the name of the pod. Each replica knows only its own proxies.
+    /// Requests a page of each replica, and returns it with the name of the pod. Each replica knows
+    /// only its own proxies.
     pub(crate) async fn pages(&self, path: &str) -> Result<Vec<(String, String)>, Failure> {
         let replicas = self.replicas().await?;
         if replicas.is_empty() {
             return Err(no_agent(self.cluster));
         }
+
         let pages = try_join_all(replicas.iter().map(|replica| self.get(replica, path))).await?;
         Ok(replicas
             .iter()
@@ -67,10 +70,8 @@ impl<'a> Agent<'a> {
     }
 
     async fn get(&self, Replica { pod, pages }: &Replica, path: &str) -> Result<String, Failure> {
-        let (context, namespace) = (
-            self.cluster.context.as_deref(),
-            &self.cluster.system_namespace,
-        );
+        let context = self.cluster.context.as_deref();
+        let namespace = &self.cluster.system_namespace;
         let open = || Pages::open(pod, forward(context, namespace, pod, AGENT_PORT));
         pages.get_or_try_init(open).await?.get(path).await
     }
@@ -78,12 +79,11 @@ impl<'a> Agent<'a> {
 
 /// The pods of the agent: the ready ones, or all if none is ready.
 async fn pods(cluster: &KubectlArgs) -> Result<Vec<String>, Failure> {
-    let (context, namespace) = (
-        cluster.context.as_deref(),
-        cluster.system_namespace.as_str(),
-    );
+    let context = cluster.context.as_deref();
+    let namespace = cluster.system_namespace.as_str();
     let selector = "app.kubernetes.io/name=isthmus-agent";
     let columns = r#"jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
+
     let found = run(
         context,
         &[
@@ -98,6 +98,7 @@ async fn pods(cluster: &KubectlArgs) -> Result<Vec<String>, Failure> {
         ],
     )
     .await?;
+
     let has_ready = found.lines().any(|line| line.ends_with(" True"));
     let usable = found
         .lines()

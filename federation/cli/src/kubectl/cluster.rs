@@ -14,7 +14,8 @@ use crate::json::Fields;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cluster {
     pub(crate) context: String,
-    /// The paths in `KUBECONFIG` when the cluster was selected. Operators may have one file for each cluster.
+    /// The paths in `KUBECONFIG` when the cluster was selected. Operators may have one file for
+    /// each cluster.
     kubeconfig: Vec<PathBuf>,
     pub(crate) namespace: String,
 }
@@ -29,10 +30,12 @@ impl Cluster {
                 .trim()
                 .to_owned(),
         };
+
         let paths = std::env::var_os("KUBECONFIG").unwrap_or_default();
         let kubeconfig = std::env::split_paths(&paths)
             .filter_map(|path| std::path::absolute(path).ok())
             .collect();
+
         Ok(Self {
             context,
             kubeconfig,
@@ -73,10 +76,12 @@ impl Cluster {
         input: &str,
     ) -> Result<String, Failure> {
         let mut kubectl = self.configure(command(Some(&self.context)));
+
         // `kubectl delete` rejects the objects of other namespaces if it is given one.
         if arguments.contains(&"--all-namespaces") {
             kubectl.arg("--namespace=");
         }
+
         kubectl.args(arguments);
         execute(
             kubectl,
@@ -123,6 +128,7 @@ impl Cluster {
             "-f",
             "-",
         ];
+
         self.run_with(&apply, &list(items)).await.map(drop)
     }
 
@@ -163,10 +169,12 @@ fn objects(output: &str) -> Result<Vec<Value>, Failure> {
                 format!("kubectl printed invalid JSON: {error}"),
             )
         })?;
+
         match document.text("/kind") {
             "List" => objects.extend_from_slice(document.list("/items")),
             _ => objects.push(document),
         }
     }
+
     Ok(objects)
 }

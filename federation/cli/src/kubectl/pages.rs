@@ -1,4 +1,5 @@
-//! Reads the HTTP pages of a component. It serves most of them only inside its pod, so they need a forwarded port.
+//! Reads the HTTP pages of a component. It serves most of them only inside its pod, so they need a
+//! forwarded port.
 
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ impl Pages {
                 format!("cannot connect to pod/{pod}: timed out"),
             )
         };
+
         let port = tokio::time::timeout(TIMEOUT, forward)
             .await
             .map_err(timed_out)??;
@@ -37,6 +39,7 @@ impl Pages {
             .no_proxy()
             .timeout(TIMEOUT)
             .build();
+
         Ok(Self {
             pod: pod.to_owned(),
             port,
@@ -53,16 +56,19 @@ impl Pages {
             .send()
             .await
             .map_err(failed)?;
+
         let status = response.status();
         let text = response.text().await.map_err(failed)?;
         if status.is_success() {
             return Ok(text);
         }
+
         let kind = if status == StatusCode::NOT_FOUND {
             Kind::NotFound
         } else {
             Kind::Unreachable
         };
+
         Err(Failure::new(
             kind,
             format!("pod/{} responds with {status}: {}", self.pod, text.trim()),

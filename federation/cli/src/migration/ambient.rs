@@ -17,17 +17,20 @@ pub(super) fn enable(installation: &mut Installation) {
     }
 }
 
-/// With Istio's labels, the node proxies take over its pods. Both must not redirect the connections of a pod.
+/// With Istio's labels, the node proxies take over its pods. Both must not redirect the connections
+/// of a pod.
 pub(super) fn add_label(installation: &mut Installation) {
     if !installation.values.is_true("/ambient/enabled") {
         return;
     }
+
     let step = if installation.runs_ztunnel {
         "Istio's ambient mode runs: remove it before you set ambient.istioLabel=true"
     } else {
         installation.set("ambient/istioLabel", true);
         "if Istio's ambient mode still runs, install with --set ambient.istioLabel=false"
     };
+
     installation
         .warnings
         .push(format!("{step}; see docs/tasks/from-istio.md#ambient-mode"));
@@ -41,15 +44,17 @@ pub(super) fn labels(object: &Value, comparison: &mut Comparison, installation: 
     } else {
         comparison.namespace.clone()
     };
+
     for (name, value) in texts(object, "labels") {
         let mut unsupported =
             |detail: &str| comparison.add(Verdict::Unsupported, format!("{name}: {detail}"));
+
         match (name.as_str(), value.as_str()) {
             ("istio.io/dataplane-mode", "ambient") => {
                 enable(installation);
-                installation
-                    .ambient_namespaces
-                    .extend(is_namespace.then(|| namespace.clone()));
+                if is_namespace {
+                    installation.ambient_namespaces.insert(namespace.clone());
+                }
             }
             (USE_WAYPOINT, "none") => {}
             (USE_WAYPOINT, _) if object.text("/kind") == "ServiceEntry" => {
@@ -78,6 +83,7 @@ pub(super) fn waypoint(
     installation: &mut Installation,
 ) {
     enable(installation);
+
     for (index, listener) in gateway.list("/spec/listeners").iter().enumerate() {
         if matches!(
             listener.text("/allowedRoutes/namespaces/from"),
@@ -89,6 +95,7 @@ pub(super) fn waypoint(
             comparison.add(Verdict::Differs, detail);
         }
     }
+
     if matches!(
         gateway.text("/metadata/labels/istio.io~1waypoint-for"),
         "workload" | "none"
@@ -108,6 +115,7 @@ pub(super) fn request_authentication(
 ) {
     let has_target =
         policy.pointer("/spec/targetRef").is_some() || !policy.list("/spec/targetRefs").is_empty();
+
     let selects_gateway = policy
         .at("/spec/selector/matchLabels")
         .as_object()
@@ -116,12 +124,14 @@ pub(super) fn request_authentication(
                 .keys()
                 .any(|name| name == "istio" || name.ends_with("/gateway-name"))
         });
+
     let is_root = comparison.namespace == agent_policy::ISTIO_ROOT
         || installation
             .values
             .list("/sidecars/rootNamespaces")
             .iter()
             .any(|root| root.text("") == comparison.namespace);
+
     let ambient = &installation.ambient_namespaces;
     let reaches_ambient =
         ambient.contains(&comparison.namespace) || (is_root && !ambient.is_empty());

@@ -17,8 +17,10 @@ pub(super) fn compare(source: &Source, installation: &mut Installation) -> Optio
         let detail = "is not converted: pass the ConfigMap with its meshConfig, and the Deployments of its gateways";
         return Some(comparison.with(Verdict::Unsupported, detail));
     }
+
     let releases = releases::find(source);
     let first = releases.first()?;
+
     if object.get("apiVersion").is_none() && comparison.kind != "IstioOperator" {
         comparison.kind = if first.values.get("meshConfig").is_some() {
             "meshConfig"
@@ -27,6 +29,7 @@ pub(super) fn compare(source: &Source, installation: &mut Installation) -> Optio
         }
         .to_owned();
     }
+
     for release in &releases {
         for field in &release.unread {
             comparison.add(
@@ -34,10 +37,12 @@ pub(super) fn compare(source: &Source, installation: &mut Installation) -> Optio
                 format!("{field} is not read: also pass its values as a file"),
             );
         }
+
         for detail in convert(release, installation) {
             comparison.add(Verdict::Differs, detail);
         }
     }
+
     Some(comparison)
 }
 
@@ -63,6 +68,7 @@ fn convert(
             json!({"profile": "empty", "components": components, "values": values})
         }
     };
+
     operator::convert(spec, installation)
 }
 
@@ -85,6 +91,7 @@ fn gateway(release: &str, values: &Value, installation: &mut Installation) -> Ve
             "networkGateway: Isthmus has its own east-west gateway, so create a ServiceExport for each shared Service".to_owned(),
         ];
     }
+
     let name = [values.text("/name"), release]
         .into_iter()
         .find(|name| !name.is_empty());
@@ -94,13 +101,16 @@ fn gateway(release: &str, values: &Value, installation: &mut Installation) -> Ve
     installation
         .own_gateways
         .push(merged([&labels, values.at("/labels")]));
+
     let pod = json!({"metadata": {"annotations": values.at("/podAnnotations")}});
     let annotations = istio::unsupported(&texts(&pod, "annotations")).into_iter();
+
     let variables = values
         .at("/env")
         .as_object()
         .into_iter()
         .flat_map(|all| all.keys());
+
     let variables = variables
         .filter(|name| name.starts_with("ISTIO_"))
         .map(|name| format!("env.{name}"));

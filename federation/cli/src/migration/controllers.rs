@@ -42,12 +42,14 @@ impl<'a> Controllers<'a> {
                 .map(|source| &source.object)
                 .filter(move |object| gateway_kind(object) == kind)
         };
+
         let classes =
             of_kind("GatewayClass").map(|class| (class.name(), class.text("/spec/controllerName")));
         let mut controllers = Self {
             gateway_classes: classes.collect(),
             ..Self::default()
         };
+
         for kind in ["Gateway", "ListenerSet", "XListenerSet"] {
             for object in of_kind(kind) {
                 let is_foreign = matches!(controllers.owner(object), Owner::Other);
@@ -55,21 +57,25 @@ impl<'a> Controllers<'a> {
                 *controllers.parents.entry(parent).or_insert(true) &= is_foreign;
             }
         }
+
         let mut names = vec![CLASS];
         for config in &installation.mesh_configs {
             names.extend(config.at("/ingressClass").as_str());
-            names.extend((config.text("/ingressControllerMode") == "DEFAULT").then_some(""));
+            if config.text("/ingressControllerMode") == "DEFAULT" {
+                names.push("");
+            }
         }
+
         for Source { object: class, .. } in sources
             .iter()
             .filter(|source| is_istio_ingress_class(&source.object))
         {
             names.push(class.name());
-            names.extend(
-                (class.annotation("ingressclass.kubernetes.io/is-default-class") == "true")
-                    .then_some(""),
-            );
+            if class.annotation("ingressclass.kubernetes.io/is-default-class") == "true" {
+                names.push("");
+            }
         }
+
         Self {
             ingress_classes: names.into_iter().map(str::to_owned).collect(),
             ..controllers
@@ -79,6 +85,7 @@ impl<'a> Controllers<'a> {
     pub(super) fn owner(&self, object: &Value) -> Owner {
         let istio =
             |verdict, detail: &str| Owner::Istio(Comparison::same(object).with(verdict, detail));
+
         match (object.text("/kind"), gateway_kind(object)) {
             ("Ingress", _)
                 if self
@@ -106,6 +113,7 @@ impl<'a> Controllers<'a> {
                     .iter()
                     .chain(object.pointer("/spec/parentRef"));
                 let mut parents = parents.peekable();
+
                 if parents.peek().is_some()
                     && parents.all(|parent| self.is_foreign(parent, namespace))
                 {
@@ -126,7 +134,8 @@ impl<'a> Controllers<'a> {
         }
     }
 
-    /// A parent that is not in the input can belong to Istio. In files, a parent can lack its namespace.
+    /// A parent that is not in the input can belong to Istio. In files, a parent can lack its
+    /// namespace.
     fn is_foreign(&self, parent: &Value, own_namespace: &str) -> bool {
         let kind = parent.at("/kind").as_str().unwrap_or("Gateway");
         let namespace = parent.at("/namespace").as_str().unwrap_or(own_namespace);

@@ -18,6 +18,7 @@ const SERVICE_TYPE: &str = "networking.istio.io/service-type";
 pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mut Installation) {
     let spec = object.at("/spec");
     let applies = matches!(comparison.result, Verdict::Same | Verdict::Differs);
+
     match object.text("/kind") {
         "Gateway" if spec.get("gatewayClassName").is_some() => gateway(object, comparison, installation),
         _ if !applies => {}
@@ -54,10 +55,12 @@ fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Insta
     let uses_default = |rule: &Value| {
         !rule.list("/providers").is_empty() && rule.get("randomSamplingPercentage").is_none()
     };
+
     if installation.samples_all_requests && spec.list("/tracing").iter().any(uses_default) {
         let detail = "spec.tracing: 1 % of the requests are traced, and with the profile demo all; set randomSamplingPercentage";
         comparison.add(Verdict::Differs, detail);
     }
+
     for signal in ["/metrics", "/accessLogging", "/tracing"] {
         for provider in spec
             .list(signal)
@@ -68,6 +71,7 @@ fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Insta
             if has_telemetry_provider(installation, name) {
                 continue;
             }
+
             let message = missing_provider(name, installation);
             if is_defined(name, installation) {
                 comparison.add(Verdict::Differs, message);
@@ -115,6 +119,7 @@ fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Insta
             format!("the class {class} is not supported: use the class {CLASS}"),
         ),
     }
+
     let annotations = merged([
         object.at("/metadata/annotations"),
         object.at("/spec/infrastructure/annotations"),
@@ -123,11 +128,13 @@ fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Insta
         &json!({"metadata": {"annotations": annotations}}),
         "annotations",
     );
+
     let types: &[&str] = if class == ambient::WAYPOINT_CLASS {
         &["ClusterIP"]
     } else {
         &["ClusterIP", "LoadBalancer"]
     };
+
     annotations.retain(|name, value| {
         name != CONTROLLER_VERSION && !(name == SERVICE_TYPE && types.contains(&value.as_str()))
     });
@@ -143,6 +150,7 @@ fn selects_pods(spec: &Value, installation: &Installation) -> bool {
         .iter()
         .map(|gateway| gateway.at("/labels"))
         .chain(&installation.own_gateways);
+
     all.any(|labels| {
         spec.at("/selector")
             .as_object()

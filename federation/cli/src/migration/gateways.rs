@@ -38,6 +38,7 @@ pub(super) fn of_operator(
         "default" | "demo" | "openshift" | "preview" | "stable"
     );
     let mut differences = Vec::new();
+
     for (role, is_in_profile, service_type, ports) in [
         ("ingress", has_ingress, None, ingress_ports),
         (
@@ -47,11 +48,10 @@ pub(super) fn of_operator(
             WEB_PORTS.to_vec(),
         ),
     ] {
-        let (list, default_name) = (
-            format!("/components/{role}Gateways"),
-            format!("istio-{role}gateway"),
-        );
+        let list = format!("/components/{role}Gateways");
+        let default_name = format!("istio-{role}gateway");
         let listed = fields.0.list(&list);
+
         // The gateway of the profile has no fields.
         let count = listed.len()
             + usize::from(
@@ -59,20 +59,24 @@ pub(super) fn of_operator(
                     .iter()
                     .any(|gateway| gateway.text("/name") == default_name),
             );
+
         let value = |field: &str| format!("/values/gateways/{default_name}/{field}");
         let ports = ports
             .iter()
             .map(|(name, port, target)| json!({"name": name, "port": port, "targetPort": target}));
         let mut service = json!({"type": service_type, "ports": Vec::from_iter(ports)});
+
         for field in SERVICE_VALUES {
             if let Some(set) = fields.take(&value(field)).filter(is_set) {
                 service = merged([&service, &json!({ field: set })]);
             }
         }
+
         let annotations: Value = fields
             .take(&value("serviceAnnotations"))
             .unwrap_or_default();
         fields.accept(&value("injectionTemplate"), "gateway");
+
         for index in 0..count {
             let mut take = |field: &str| fields.take::<Value>(&format!("{list}/{index}{field}"));
             let name = take("/name").unwrap_or_else(|| json!(default_name));
@@ -82,6 +86,7 @@ pub(super) fn of_operator(
                 take("");
                 continue;
             }
+
             let labels = json!({"app": default_name, "istio": format!("{role}gateway")});
             let gateway = json!({
                 "name": name,
@@ -95,6 +100,7 @@ pub(super) fn of_operator(
                     "serviceAnnotations": Some(merged([&annotations, &take("/k8s/serviceAnnotations").unwrap_or_default()])).filter(is_set),
                 },
             });
+
             let spec = |field: &str| {
                 take(&format!("/k8s/service/{field}"))
                     .filter(is_set)
@@ -103,6 +109,7 @@ pub(super) fn of_operator(
             differences.extend(declare(gateway, spec, installation));
         }
     }
+
     differences
 }
 
@@ -123,11 +130,13 @@ pub(super) fn of_deployment(
         .as_object()
         .cloned()
         .unwrap_or_default();
+
     annotations.retain(|name, _| {
         !["kubectl.", "meta.helm.", "argocd."]
             .iter()
             .any(|tool| name.starts_with(tool))
     });
+
     let gateway = json!({
         "name": deployment.name(),
         "namespace": deployment.at("/metadata/namespace").as_str().unwrap_or(agent_policy::ISTIO_ROOT),
@@ -135,6 +144,7 @@ pub(super) fn of_deployment(
         "topology": topology(pod.annotation("proxy.istio.io/config")),
         "parameters": {"nodeSelector": pod.at("/spec/nodeSelector"), "serviceAnnotations": annotations, "serviceType": "ClusterIP"},
     });
+
     let spec = |field: &str| service.at("/spec").get(field).cloned();
     let defaults = [
         ("allocateLoadBalancerNodePorts", json!(true)),
@@ -144,6 +154,7 @@ pub(super) fn of_deployment(
         ("ipFamilyPolicy", json!("SingleStack")),
         ("sessionAffinity", json!("None")),
     ];
+
     let lost = defaults
         .into_iter()
         .filter(|(field, default)| spec(field).is_some_and(|it| it != *default));
@@ -153,7 +164,8 @@ pub(super) fn of_deployment(
     lost.chain(declare(gateway, spec, installation)).collect()
 }
 
-/// The gateways of the chart would serve the same Gateways as those of the installation, without the policies of their namespaces.
+/// The gateways of the chart would serve the same Gateways as those of the installation, without
+/// the policies of their namespaces.
 pub(super) fn remove_defaults(installation: &mut Installation) {
     installation.set(
         "ingress/gateways",
@@ -161,7 +173,8 @@ pub(super) fn remove_defaults(installation: &mut Installation) {
     );
 }
 
-/// `service` returns the fields in the `spec` of its Service. The result has the ports that the Service loses.
+/// `service` returns the fields in the `spec` of its Service. The result has the ports that the
+/// Service loses.
 fn declare(
     gateway: Value,
     mut service: impl FnMut(&str) -> Option<Value>,
@@ -172,11 +185,20 @@ fn declare(
         .list("")
         .iter()
         .partition(|port| matches!(port.text("/protocol"), "" | "TCP"));
-    let ports = (!listed.is_null()).then(|| Vec::from_iter(tcp.into_iter().map(port)));
+
+    let ports = if listed.is_null() {
+        None
+    } else {
+        Some(Vec::from_iter(tcp.into_iter().map(port)))
+    };
+
     let lost = others.into_iter().map(|port| {
-        let (protocol, number, name) = (port.text("/protocol"), port.number("/port"), gateway.text("/name"));
+        let protocol = port.text("/protocol");
+let number = port.number("/port");
+let name = gateway.text("/name");
         format!("the {protocol} port {number} of {name} has no equivalent: Istio Gateways serve no HTTP/3")
     });
+
     let lost: Vec<String> = lost.collect();
     let parameters = json!({
         "serviceType": service("type"),
@@ -185,16 +207,19 @@ fn declare(
         "loadBalancerClass": service("loadBalancerClass"),
         "loadBalancerSourceRanges": service("loadBalancerSourceRanges"),
     });
+
     let gateway = merged([
         &without_nulls(gateway),
         &without_nulls(json!({"ports": ports, "parameters": parameters})),
     ]);
     let mut all = installation.values.list("/ingress/gateways").to_vec();
+
     all.retain(|other| {
         ["/name", "/namespace"]
             .iter()
             .any(|field| other.at(field) != gateway.at(field))
     });
+
     installation.set("ingress/gateways", [all, vec![gateway]].concat());
     lost
 }
@@ -214,8 +239,12 @@ fn port(port: &Value) -> Value {
 
 fn topology(annotation: &str) -> Option<Value> {
     let topology = ProxyConfig::from(serde_saphyr::from_str::<Value>(annotation).ok()?).topology;
-    (topology != Default::default()).then(
-        || json!({"trustedProxies": topology.trusted_proxies, "proxyProtocol": topology.proxy_protocol}),
+    if topology == Default::default() {
+        return None;
+    }
+
+    Some(
+        json!({"trustedProxies": topology.trusted_proxies, "proxyProtocol": topology.proxy_protocol}),
     )
 }
 

@@ -28,6 +28,7 @@ impl Input {
     /// The objects of files, also those in lists.
     pub(crate) fn from_files(files: &[(String, Vec<u8>)]) -> Self {
         let mut input = Self::default();
+
         let mut empty = BTreeSet::new();
         for (name, bytes) in files {
             match yaml::documents(bytes) {
@@ -46,6 +47,7 @@ impl Input {
                 }
             }
         }
+
         input
             .warnings
             .extend(warning("these files are empty", &empty));
@@ -54,7 +56,7 @@ impl Input {
 }
 
 impl Source {
-    /// Without its directory.
+    /// The name of the file, without its directory.
     pub(super) fn file_name(&self) -> &str {
         self.file
             .as_deref()
@@ -84,7 +86,9 @@ pub(super) fn embedded(text: &str) -> Option<Value> {
 
 /// Warnings for documents without a result that can still lead to resources or settings of Istio.
 pub(super) fn not_understood(unrelated: &[&Source]) -> Vec<String> {
-    let (mut charts, mut others) = (BTreeSet::new(), BTreeSet::new());
+    let mut charts = BTreeSet::new();
+
+    let mut others = BTreeSet::new();
     for source in unrelated {
         let Source {
             file: Some(file),
@@ -93,13 +97,16 @@ pub(super) fn not_understood(unrelated: &[&Source]) -> Vec<String> {
         else {
             continue;
         };
+
         let is_for_helm = matches!(
             object.text("/kind"),
             "" | "HelmRelease" | "Application" | "ApplicationSet"
         );
         let text = object.to_string();
+
         // As in a Template of OpenShift.
         let embeds_resource = text.contains(".istio.io/v1");
+
         if source.file_name() == "Chart.yaml" {
             charts.insert(file.as_str());
         } else if embeds_resource
@@ -108,6 +115,7 @@ pub(super) fn not_understood(unrelated: &[&Source]) -> Vec<String> {
             others.insert(file.as_str());
         }
     }
+
     let charts = warning(
         "the templates of these Helm charts are not read, so pass the output of helm template",
         &charts,

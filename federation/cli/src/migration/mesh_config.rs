@@ -23,6 +23,7 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
     ] {
         fields.accept(always, true);
     }
+
     fields.take::<String>("/defaultConfig/discoveryAddress");
     if let Some(root) = fields
         .take::<String>("/rootNamespace")
@@ -30,19 +31,23 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
     {
         installation.add("sidecars/rootNamespaces", root.into());
     }
+
     // Each cluster has its own trust domain, so that of Istio becomes another name for it.
     let domains = fields.take("/trustDomain").into_iter().chain(
         fields
             .take::<Vec<String>>("/trustDomainAliases")
             .unwrap_or_default(),
     );
+
     for domain in domains.filter(|domain| domain != "cluster.local") {
         installation.add("sidecars/trustDomainAliases", domain.into());
     }
+
     installation.set(
         "sidecars/outboundTrafficPolicy",
         fields.take::<String>("/outboundTrafficPolicy/mode"),
     );
+
     for level in [
         "DEFAULT",
         "BASE",
@@ -56,6 +61,7 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             installation.set("sidecars/pathNormalization", level);
         }
     }
+
     for index in 0..providers {
         let at = format!("/extensionProviders/{index}");
         let name: String = fields.take(&format!("{at}/name")).unwrap_or_default();
@@ -63,6 +69,7 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             fields: &mut fields,
             at,
         };
+
         installation.set(
             &format!("sidecars/authorizers/{name}"),
             provider.authorizer().map(without_nulls),
@@ -72,15 +79,16 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             provider.telemetry().map(without_nulls),
         );
     }
+
     access_log(&mut fields, installation);
     for signal in ["metrics", "accessLogging", "tracing"] {
-        let (path, known) = (format!("/defaultProviders/{signal}"), |name: &Value| {
-            has_telemetry_provider(installation, name.text(""))
-        });
+        let path = format!("/defaultProviders/{signal}");
+        let known = |name: &Value| has_telemetry_provider(installation, name.text(""));
         if fields.0.list(&path).iter().all(known) {
             installation.set(&format!("telemetry{path}"), fields.take::<Value>(&path));
         }
     }
+
     let ProxyConfig {
         concurrency,
         topology,
@@ -89,13 +97,16 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
         .take::<Value>("/defaultConfig")
         .unwrap_or_default()
         .into();
+
     installation.set("ingress/topology/trustedProxies", topology.trusted_proxies);
     installation.set("ingress/topology/proxyProtocol", topology.proxy_protocol);
+
     unsupported.extend(
         concurrency
             .filter(|threads| threads.get() != 2)
             .map(|_| "concurrency".to_owned()),
     );
+
     fields
         .rest()
         .into_iter()
@@ -123,9 +134,11 @@ fn access_log(fields: &mut Fields, installation: &mut Installation) {
     let format = fields
         .take::<String>("/accessLogFormat")
         .filter(|format| !format.is_empty());
+
     if fields.accept("/accessLogFile", "") || !fields.accept("/accessLogFile", "/dev/stdout") {
         return;
     }
+
     let name = match format {
         None if is_json => "envoy-json",
         None => "envoy",
@@ -141,6 +154,7 @@ fn access_log(fields: &mut Fields, installation: &mut Installation) {
             "access-log"
         }
     };
+
     installation.set("telemetry/defaultProviders/accessLogging", [name]);
 }
 
@@ -186,6 +200,7 @@ impl Provider<'_> {
             .rsplit('/')
             .next()?
             .to_owned();
+
         let (name, namespace) = host.split_once(".svc")?.0.split_once('.')?;
         let port = self.take("service").and_then(|_| self.take("port"))?;
         Some(format!(
@@ -202,15 +217,18 @@ impl Provider<'_> {
         let status = self.convert("statusOnError", |status| {
             number::<u16>(status).filter(|status| Authorizer::is_known_status(*status))
         });
+
         let added = self.convert("includeAdditionalHeadersInCheck", |headers| {
             let headers: BTreeMap<String, String> = serde_json::from_value(headers.clone()).ok()?;
             check_headers(&headers).ok().map(|()| headers)
         });
+
         // The deprecated list counts only without the other one.
         let deprecated = self.take("includeHeadersInCheck");
         let included = self
             .take("includeRequestHeadersInCheck")
             .filter(|names| *names != json!([]));
+
         Some(json!({
             "service": self.service()?,
             "protocol": protocol,
@@ -238,19 +256,24 @@ impl Provider<'_> {
             ("envoyOtelAls", "otlp-grpc"),
             ("envoyFileAccessLog", "stdout"),
         ];
+
         let (_, mut protocol) = kinds.into_iter().find(|(kind, _)| self.is(kind))?;
         if self.is("http") {
             self.fields
                 .accept(&format!("{}/path", self.at), "/v1/traces");
-            (protocol, self.at) = ("otlp-http", self.at.trim_end_matches("/http").to_owned());
+            protocol = "otlp-http";
+            self.at = self.at.trim_end_matches("/http").to_owned();
         }
+
         self.fields
             .accept(&format!("{}/path", self.at), "/dev/stdout");
+
         let service = if protocol == "stdout" {
             None
         } else {
             Some(self.service()?)
         };
+
         let fields = self.take("logFormat/labels");
         let text = if fields.is_none() {
             self.take("logFormat/text")
@@ -274,10 +297,12 @@ mod tests {
             "includeRequestBodyInCheck": {"maxRequestBytes": 4096, "allowPartialMessage": true},
             "headersToUpstreamOnAllow": ["x-login-*"], "headersToDownstreamOnAllow": ["set-cookie"],
         });
+
         let odd = json!({
             "service": "odd.sso.svc.cluster.local", "port": 80,
             "statusOnError": "599", "includeAdditionalHeadersInCheck": {"a": "%UNKNOWN%"},
         });
+
         let providers = json!([{"name": "login", "envoyExtAuthzHttp": login}, {"name": "odd", "envoyExtAuthzHttp": odd}]);
         let config = json!({"pathNormalization": {"normalization": "MERGE_SLASHES"}, "extensionProviders": providers});
         let mut installation = Installation::default();
@@ -286,11 +311,13 @@ mod tests {
             rest.len() == 2 && rest.iter().all(|field| field.contains("[1]")),
             "{rest:?}"
         );
+
         let expected = json!({
             "service": "sso/login:80", "protocol": "http", "timeoutMillis": 2000, "statusOnFailure": 503,
             "requestHeaders": ["cookie"], "addedHeaders": added, "maxBodyBytes": 4096, "allowPartialBody": true,
             "forwardedHeaders": ["x-login-*"], "responseHeaders": ["set-cookie"],
         });
+
         assert_eq!(
             *installation.values.at("/sidecars/authorizers/login"),
             expected

@@ -61,14 +61,17 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         .or_else(|| fields.take("/values/global/istioNamespace"))
         .unwrap_or_else(|| ISTIO_ROOT.to_owned());
     remove_needless(&mut fields);
+
     let is_demo = ["/profile", "/values/profile"]
         .iter()
         .any(|pointer| fields.0.text(pointer) == "demo");
     installation.samples_all_requests |= is_demo;
+
     let mut differences = profiles(&mut fields, &namespace, installation);
     if take_switches(&mut fields, AMBIENT) {
         ambient::enable(installation);
     }
+
     installation.set(
         "ambient/cni/binDir",
         fields.take::<String>("/values/cni/cniBinDir"),
@@ -77,6 +80,7 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         "ambient/cni/confDir",
         fields.take::<String>("/values/cni/cniConfDir"),
     );
+
     installation.set("network", fields.take::<String>("/values/global/network"));
     installation.set(
         "clusterDomain",
@@ -86,6 +90,7 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         "sidecars/resources",
         fields.take::<Value>("/values/global/proxy/resources"),
     );
+
     installation.set(
         "sidecars/capture",
         take_switches(&mut fields, CNI).then_some("node"),
@@ -94,6 +99,7 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         "telemetry/defaultProviders/metrics",
         (fields.take("/values/telemetry/enabled") == Some(false)).then_some([""; 0]),
     );
+
     if fields
         .take::<Value>("/values/global/multiCluster")
         .is_some()
@@ -103,6 +109,7 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
             and add the trust domains of the other clusters to sidecars.trustDomainAliases";
         differences.push(format!("values.global.multiCluster: {steps}"));
     }
+
     let [of_chart, own] = ["/values/meshConfig", "/meshConfig"]
         .map(|pointer| fields.take(pointer).unwrap_or_default());
     let written = merged([&of_chart, &own]);
@@ -111,15 +118,18 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
             and the pods of headless Services outside of these ranges need a ServiceEntry";
         differences.push(format!("meshConfig.outboundTrafficPolicy.mode: {detail}"));
     }
+
     let defaults =
         json!({"rootNamespace": namespace, "extensionProviders": is_demo.then(demo_providers)});
     let config = merged([&without_nulls(defaults), &written]);
     if written != json!({}) && !installation.mesh_configs.contains(&written) {
         installation.mesh_configs.push(written);
     }
+
     let rest = mesh_config::convert(config, installation)
         .into_iter()
         .map(|field| format!("meshConfig.{field}"));
+
     differences.extend(
         fields
             .rest()
@@ -127,11 +137,13 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
             .chain(rest)
             .map(|field| describe(&field)),
     );
+
     differences.dedup();
     differences
 }
 
-/// The providers of the profile `demo` that have an equivalent. A `meshConfig` with providers replaces them.
+/// The providers of the profile `demo` that have an equivalent. A `meshConfig` with providers
+/// replaces them.
 fn demo_providers() -> Value {
     let at = |host: &str| json!({"service": format!("{host}.svc.cluster.local"), "port": 4_317});
     let collector = at("opentelemetry-collector.observability");
@@ -148,6 +160,7 @@ fn remove_needless(fields: &mut Fields) {
             .split_whitespace()
             .map(move |field| format!("{component}/{field}"))
     });
+
     for pointer in OF_ISTIO
         .split_whitespace()
         .map(str::to_owned)
@@ -155,9 +168,11 @@ fn remove_needless(fields: &mut Fields) {
     {
         fields.take::<Value>(&pointer);
     }
+
     for (pointer, default) in DEFAULTS {
         fields.accept(pointer, default);
     }
+
     fields.accept("/values/sidecarInjectorWebhook/rewriteAppHTTPProbe", true);
     fields.accept(
         "/values/sidecarInjectorWebhook/enableNamespacesByDefault",
@@ -165,7 +180,8 @@ fn remove_needless(fields: &mut Fields) {
     );
 }
 
-/// Only the profile of an IstioOperator has gateways. That in the values of a chart changes defaults.
+/// Only the profile of an IstioOperator has gateways. That in the values of a chart changes
+/// defaults.
 fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installation) -> Vec<String> {
     let mut differences = Vec::new();
     let of_operator = fields.take::<String>("/profile");
@@ -173,6 +189,7 @@ fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installatio
         installation.set("ingress/istioClass", true);
         differences = gateways::of_operator(fields, profile, namespace, installation);
     }
+
     let of_chart = fields.take::<String>("/values/profile");
     for profile in of_operator.iter().chain(&of_chart) {
         match profile.as_str() {
@@ -184,10 +201,12 @@ fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installatio
             )),
         }
     }
+
     differences
 }
 
-/// Removes all of these fields. Returns whether one is true, also as the text of an environment variable.
+/// Removes all of these fields. Returns whether one is true, also as the text of an environment
+/// variable.
 fn take_switches(fields: &mut Fields, pointers: &str) -> bool {
     let values: Vec<Value> = pointers
         .split_whitespace()

@@ -7,7 +7,8 @@ use super::input::{Source, embedded};
 use super::values::{self, Chart};
 use crate::json::{Fields, merged};
 
-/// The settings in the ConfigMap of the injection that affect pods. The others describe Istio's images and components.
+/// The settings in the ConfigMap of the injection that affect pods. The others describe Istio's
+/// images and components.
 const INJECTION: [&str; 9] = [
     "/global/proxy/clusterDomain",
     "/global/proxy/excludeIPRanges",
@@ -44,18 +45,18 @@ impl Release {
 /// Empty if the object does not configure Istio.
 pub(super) fn find(source: &Source) -> Vec<Release> {
     let object = &source.object;
-    let (group, spec) = (
-        object
-            .text("/apiVersion")
-            .split('/')
-            .next()
-            .unwrap_or_default(),
-        object.at("/spec"),
-    );
+    let group = object
+        .text("/apiVersion")
+        .split('/')
+        .next()
+        .unwrap_or_default();
+
+    let spec = object.at("/spec");
     let sail = |chart| {
         let values = merged([&json!({"profile": spec.at("/profile")}), spec.at("/values")]);
         vec![Release::new(chart, values)]
     };
+
     match (group, object.text("/kind")) {
         (_, "IstioOperator") => {
             vec![Release::new(
@@ -108,6 +109,7 @@ fn config_map(object: &Value) -> Vec<Release> {
             .and_then(Value::as_str)
             .map(embedded)
     };
+
     match data("mesh") {
         Some(Some(config)) if is_of_istio || values::is_mesh_config(&config) => {
             return vec![Release::new(
@@ -123,6 +125,7 @@ fn config_map(object: &Value) -> Vec<Release> {
         }
         _ => {}
     }
+
     if object.name().starts_with("istio-sidecar-injector")
         && let Some(Some(all)) = data("values")
     {
@@ -130,6 +133,7 @@ fn config_map(object: &Value) -> Vec<Release> {
             INJECTION.map(|pointer| nested(pointer.split('/').skip(1), all.at(pointer).clone()));
         return vec![Release::new(Chart::ControlPlane, merged(&parts))];
     }
+
     // The default key for `valuesFrom` of Flux.
     data("values.yaml")
         .flatten()
@@ -144,6 +148,7 @@ fn flux(object: &Value) -> Vec<Release> {
         ("", namespace) => format!("{namespace}-{}", object.name()),
         (name, _) => name.to_owned(),
     };
+
     let chart = spec
         .at("/chart/spec/chart")
         .as_str()
@@ -158,20 +163,30 @@ fn argo(application: &Value) -> Vec<Release> {
         .list("/spec/sources")
         .iter()
         .chain(application.pointer("/spec/source"));
+
     let releases = sources.flat_map(|source| {
         let helm = source.at("/helm");
         let mut unread = present(helm, &["valueFiles", "fileParameters"]);
+
         // Argo CD ignores the text if there is an object.
         let inline = helm
             .get("valuesObject")
             .cloned()
             .or_else(|| embedded(helm.text("/values")));
-        unread.extend(inline.is_none().then_some("values"));
+
+        if inline.is_none() {
+            unread.push("values");
+        }
+
         let (plain, others): (Vec<_>, Vec<_>) = helm
             .list("/parameters")
             .iter()
             .partition(|it| !it.text("/name").contains(['[', '\\']));
-        unread.extend(others.first().map(|_| "parameters"));
+
+        if !others.is_empty() {
+            unread.push("parameters");
+        }
+
         let layers: Vec<_> = inline
             .into_iter()
             .chain(plain.into_iter().map(parameter))
@@ -180,16 +195,19 @@ fn argo(application: &Value) -> Vec<Release> {
             .at("/releaseName")
             .as_str()
             .unwrap_or_else(|| application.name());
+
         // Without settings for Helm, a path such as `istio/base` can have plain manifests.
         let path = if helm.is_null() {
             ""
         } else {
             source.text("/path")
         };
+
         let chart = source.at("/chart").as_str().unwrap_or(path);
         let origin = format!("{name} {}", source.text("/repoURL"));
         of_chart(chart, &origin, name, &merged(&layers), &unread)
     });
+
     releases.collect()
 }
 
@@ -203,6 +221,7 @@ fn parameter(parameter: &Value) -> Value {
         Some(value) if !parameter.is_true("/forceString") => value,
         _ => text.into(),
     };
+
     // The depth of a value is bounded, as in a file.
     nested(parameter.text("/name").splitn(MAX_DEPTH, '.'), value)
 }
@@ -218,7 +237,8 @@ fn kustomize(chart: &Value) -> Vec<Release> {
     )
 }
 
-/// `origin` has the names of the repository and of the release. A chart with another name can include those of Istio.
+/// `origin` has the names of the repository and of the release. A chart with another name can
+/// include those of Istio.
 fn of_chart(
     chart: &str,
     origin: &str,
@@ -230,6 +250,7 @@ fn of_chart(
         Some(chart) => vec![(chart, values.clone())],
         None => values::recognize(values, chart),
     };
+
     let release = |(chart, values)| Release {
         chart,
         name: name.to_owned(),

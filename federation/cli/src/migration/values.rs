@@ -58,9 +58,11 @@ pub(super) enum Chart {
 }
 
 impl Chart {
-    /// `chart` can be a path. Names that other projects use too count only if `origin` mentions Istio.
+    /// `chart` can be a path. Names that other projects use too count only if `origin` mentions
+    /// Istio.
     pub(super) fn from_name(chart: &str, origin: &str) -> Option<Self> {
         let is_of_istio = chart.contains("istio") || origin.contains("istio");
+
         match chart
             .trim_end_matches('/')
             .rsplit('/')
@@ -77,17 +79,20 @@ impl Chart {
     }
 }
 
-/// The charts that a document configures, each with its values. `origin` is the path of the file, or a name.
+/// The charts that a document configures, each with its values. `origin` is the path of the file,
+/// or a name.
 pub(super) fn recognize(document: &Value, origin: &str) -> Vec<(Chart, Value)> {
     let values = document.get(DEFAULTS).unwrap_or(document);
     if is_mesh_config(values) {
         return vec![(Chart::Operator, json!({ "meshConfig": values }))];
     }
+
     // A chart has the values of its dependencies under their names, and shares `global` with them.
     let includes_istiod = values.at("/istiod").is_object() && values.get("meshConfig").is_none();
     if !includes_istiod && let Some(chart) = by_keys(values, origin) {
         return vec![(chart, values.clone())];
     }
+
     let context = if includes_istiod { "istio" } else { "" };
     let global = without_nulls(json!({"global": values.at("/global")}));
     let of_dependency = |(key, inner): (&String, &Value)| {
@@ -95,6 +100,7 @@ pub(super) fn recognize(document: &Value, origin: &str) -> Vec<(Chart, Value)> {
             .or_else(|| inner.get("meshConfig").map(|_| Chart::ControlPlane))?;
         Some((chart, merged([inner, &global])))
     };
+
     values
         .as_object()
         .into_iter()
@@ -107,21 +113,25 @@ pub(super) fn recognize(document: &Value, origin: &str) -> Vec<(Chart, Value)> {
 fn by_keys(values: &Value, origin: &str) -> Option<Chart> {
     // The name of a file or of its directory, as in `istio-cni/values.yaml`.
     let names = Vec::from_iter(origin.rsplit('/').take(2)).join("/");
+
     let has_any = |pointers: &str| {
         pointers
             .split_whitespace()
             .any(|pointer| values.pointer(pointer).is_some())
     };
+
     let is_named =
         |parts: &[&str]| names.contains("istio") && parts.iter().any(|part| names.contains(part));
     let has_status_port = values
         .list("/service/ports")
         .iter()
         .any(|port| port.number("/port") == 15_021);
+
     // Unlike most charts, that for gateways has no image.
     let is_gateway = is_named(&["gateway", "ingress", "egress"])
         && has_any("/service /autoscaling")
         && !has_any("/image");
+
     if names.contains("ztunnel")
         && has_any("/resources /env /hub /tag /variant /profile /network /multiCluster")
     {
@@ -157,6 +167,7 @@ pub(super) fn is_mesh_config(document: &Value) -> bool {
     let Some(entries) = document.as_object() else {
         return false;
     };
+
     let is_field = |key: &&String| {
         let key = key.replace('_', "");
         MESH_FIELDS
@@ -164,6 +175,7 @@ pub(super) fn is_mesh_config(document: &Value) -> bool {
             .chain(TYPICAL_MESH_FIELDS)
             .any(|field| field.eq_ignore_ascii_case(&key))
     };
+
     document.get("meshConfig").is_none()
         && (has_typical_mesh_field(document)
             || 2 * entries.keys().filter(is_field).count() > entries.len())

@@ -34,9 +34,13 @@ pub(super) fn compare(
     if has_containers && let Some(successor) = component(object, pod, installation) {
         return Some(comparison.with(Verdict::NotNeeded, successor));
     }
-    let (labels, mut annotations) = (texts(pod, "labels"), texts(pod, "annotations"));
+
+    let labels = texts(pod, "labels");
+    let mut annotations = texts(pod, "annotations");
+
     // Istio's CNI plugin writes it.
     annotations.remove("ambient.istio.io/redirection");
+
     let mut differences: Vec<_> = istio::unsupported(&annotations)
         .iter()
         .map(|name| format!("{name} has no effect"))
@@ -46,6 +50,7 @@ pub(super) fn compare(
         .into_iter()
         .flatten()
         .find(|container| container.text("/name") == "istio-proxy");
+
     match proxy {
         Some(proxy) if istio::is_gateway(&annotations) && proxy.text("/image") == "auto" => {
             gateways::remove_defaults(installation);
@@ -62,11 +67,13 @@ pub(super) fn compare(
                         .iter()
                         .all(|it| other.at(it) == object.at(it))
             };
+
             let service = all
                 .iter()
                 .map(|source| &source.object)
                 .find(is_service)
                 .unwrap_or(&Value::Null);
+
             differences.push(
                 "ingress.gateways replaces it once you delete it with its Service and ServiceAccount"
                     .to_owned(),
@@ -79,11 +86,13 @@ pub(super) fn compare(
         }
         _ => {}
     }
+
     let present = LABELS.iter().filter(|(name, _)| labels.contains_key(*name));
     differences.extend(present.map(|(name, instead)| format!("{name} has no effect: {instead}")));
     for detail in differences {
         comparison.add(Verdict::Differs, detail);
     }
+
     let is_of_istio = |name: &String| name.contains("istio.io/") || name == "istio-injection";
     let has_labels = match comparison.kind.as_str() {
         "Service" => labels
@@ -91,11 +100,17 @@ pub(super) fn compare(
             .any(|name| is_of_istio(name) && name.contains("use-waypoint")),
         kind => (kind == "Namespace" || has_containers) && labels.keys().any(is_of_istio),
     };
+
     if has_labels {
         ambient::labels(pod, &mut comparison, installation);
     }
+
     let concerns_istio = proxy.is_some() || has_labels || annotations.keys().any(is_of_istio);
-    (concerns_istio || comparison.result != Verdict::Same).then_some(comparison)
+    if concerns_istio || comparison.result != Verdict::Same {
+        Some(comparison)
+    } else {
+        None
+    }
 }
 
 /// What replaces a component of Istio.

@@ -1,4 +1,5 @@
-//! Server-side dry runs: admission control decides about the real objects, and the API server stores nothing.
+//! Server-side dry runs: admission control decides about the real objects, and the API server
+//! stores nothing.
 
 mod objects;
 
@@ -40,22 +41,26 @@ impl DryRun<'_> {
             progress,
             ..
         } = self;
+
         let objects = objects::parse(manifests)?;
         if objects.is_empty() {
             return Ok(Verdict::default());
         }
+
         let found = kubectl(
             cluster,
             &["get", "--ignore-not-found", "-o=json"],
             &objects::with_namespaces(&objects),
         )
         .await?;
+
         let found: Value = serde_json::from_str(&found).unwrap_or_default();
         let existing = if found.text("/kind") == "List" {
             found.list("/items")
         } else {
             std::slice::from_ref(&found)
         };
+
         let plan = Plan::new(&objects, existing, &cluster.namespace);
         if plan.namespace != cluster.namespace {
             progress.step(format_args!(
@@ -63,11 +68,13 @@ impl DryRun<'_> {
                 cluster.namespace
             ));
         }
+
         for namespace in &plan.untested_namespaces {
             progress.step(format_args!(
                 "{namespace} does not exist yet, so its objects get no dry run"
             ));
         }
+
         let test = async |check: Check, objects: &[Value]| {
             if skipped.contains(&check) || objects.is_empty() {
                 None
@@ -75,11 +82,13 @@ impl DryRun<'_> {
                 rejection(cluster, &[], objects).await
             }
         };
+
         let (of_chart, of_pods, of_agent) = tokio::join!(
             test(Check::Objects, &plan.new_objects),
             test(Check::Pods, &plan.pods),
             self.write_as_agent(&plan.namespace)
         );
+
         let rejections = [
             (
                 Check::Objects,
@@ -101,10 +110,12 @@ impl DryRun<'_> {
                 "allow them for the ServiceAccount isthmus-agent; only imports.addresses=vip needs load balancers",
             ),
         ];
+
         let mut verdict = Verdict {
             used_stand_in: plan.namespace != cluster.namespace,
             ..Verdict::default()
         };
+
         for (check, rejection, what, next) in rejections {
             let Some(reasons) = rejection else { continue };
             let stand_in = if verdict.used_stand_in {
@@ -115,11 +126,14 @@ impl DryRun<'_> {
             } else {
                 String::new()
             };
+
             let failure = problem(
                 format!("{} rejects {what}: {reasons}", cluster.context),
                 format!("{next}{stand_in}"),
             );
-            // The pods that run already count against the quota, and may stay or be replaced one by one.
+
+            // The pods that run already count against the quota, and may stay or be replaced one by
+            // one.
             if check == Check::Pods
                 && plan.is_installed
                 && reasons.lines().all(|line| line.contains("exceeded quota"))
@@ -129,11 +143,12 @@ impl DryRun<'_> {
                 verdict.problems.push(check.failed(failure));
             }
         }
+
         Ok(verdict)
     }
 
-    /// The agent has no permissions before the installation, and some platforms forbid impersonation. So this uses the closest
-    /// identity that passes authorization, and names it.
+    /// The agent has no permissions before the installation, and some platforms forbid
+    /// impersonation. So this uses the closest identity that passes authorization, and names it.
     async fn write_as_agent(&self, namespace: &str) -> Option<String> {
         let Self {
             cluster,
@@ -145,22 +160,27 @@ impl DryRun<'_> {
         if skipped.contains(&Check::AgentWrites) || !values.is_true("/agent/write") {
             return None;
         }
+
         let import = objects::import(namespace, values, facts);
         let is_unauthorized = |result: &Option<String>| {
             result.as_ref().is_some_and(|text| {
                 text.contains("cannot create resource") || text.contains("cannot impersonate")
             })
         };
+
         let mut flags = vec![format!(
             "--as=system:serviceaccount:{}:{AGENT}",
             cluster.namespace
         )];
-        let (mut result, mut identity) = (rejection(cluster, &flags, &import).await, "the agent");
+        let mut result = rejection(cluster, &flags, &import).await;
+        let mut identity = "the agent";
+
         if is_unauthorized(&result) {
             let user = cluster
                 .run(&["auth", "whoami", "-o=json"])
                 .await
                 .unwrap_or_default();
+
             let user: Value = serde_json::from_str(&user).unwrap_or_default();
             let of_agent = [
                 "system:serviceaccounts".to_owned(),
@@ -170,22 +190,22 @@ impl DryRun<'_> {
                 .list("/status/userInfo/groups")
                 .iter()
                 .map(|group| group.text("").to_owned());
+
             flags.extend(
                 groups
                     .chain(of_agent)
                     .map(|group| format!("--as-group={group}")),
             );
-            (result, identity) = (
-                rejection(cluster, &flags, &import).await,
-                "the agent, with the permissions of your groups",
-            );
+
+            result = rejection(cluster, &flags, &import).await;
+            identity = "the agent, with the permissions of your groups";
         }
+
         if is_unauthorized(&result) {
-            (result, identity) = (
-                rejection(cluster, &[], &import).await,
-                "your user, because impersonation is not possible",
-            );
+            result = rejection(cluster, &[], &import).await;
+            identity = "your user, because impersonation is not possible";
         }
+
         progress.step(format_args!(
             "dry run of an import in the namespace {namespace} as {identity}"
         ));
@@ -193,7 +213,8 @@ impl DryRun<'_> {
     }
 }
 
-/// Whether a namespace without labels enforces at least the baseline pod security standard. No object shows the cluster's default.
+/// Whether a namespace without labels enforces at least the baseline pod security standard. No
+/// object shows the cluster's default.
 pub(crate) async fn enforces_baseline(cluster: &Cluster) -> bool {
     let container = json!({"name": "a", "image": "isthmus", "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}});
     let metadata = json!({"name": "isthmus-dry-run", "namespace": STAND_IN});
@@ -224,6 +245,7 @@ async fn kubectl(
         .args(["--context", &cluster.context, "--namespace="])
         .args(arguments)
         .arg("--filename=-");
+
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string();
     let action = arguments.first().unwrap_or(&"");
     execute(kubectl, &list, action)

@@ -1,5 +1,7 @@
-//! Installs the agents and east-west gateways of a cluster, and waits until other clusters know how to reach them.
+//! Installs the agents and east-west gateways of a cluster, and waits until other clusters know how
+//! to reach them.
 
+use federation_client::TokenOptions;
 use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
@@ -37,6 +39,7 @@ pub(crate) async fn install(
         progress,
         ..
     } = target;
+
     let all = with_defaults(values);
     let has_joined = identity(target)
         .await?
@@ -46,6 +49,7 @@ pub(crate) async fn install(
     inbound::unusable_relays(name, values, &view)
         .iter()
         .for_each(warn);
+
     let registered = view.clusters.get(name).map(|cluster| &cluster.trust_domain);
     let default = format!("{name}.{}", all.text("/clusterset"));
     let domain = domain_to_assign(
@@ -53,35 +57,47 @@ pub(crate) async fn install(
         &target.given,
         registered.map_or(&default, TrustDomain::as_str),
     )?;
+
     let create_token = async || {
         let client = Client::connect(connection).await?;
+
         // An agent that is a member redeems no token.
         if has_joined && let Some(domain) = &domain {
             assign(&client, name, domain).await?;
         }
+
         if has_joined && registered.is_some() {
             return Ok(None);
         }
-        let created = client
-            .admin
-            .create_token_with_domain(name, domain.as_ref(), TOKEN_SECONDS);
+
+        let options = TokenOptions {
+            ttl_seconds: TOKEN_SECONDS,
+            trust_domain: domain.clone(),
+            replace: false,
+        };
+
+        let created = client.admin.create_token_with(name, &options);
         Ok(Some(client.call(created).await?.token))
     };
+
     if let Some(token) = progress.retry(create_token).await? {
         cluster
             .apply_secret(all.text("/agent/join/secret"), json!({"token": token}))
             .await?;
     }
+
     progress.step(format_args!(
         "installing the agents and east-west gateways in {name}"
     ));
     create_node_namespace(cluster, &all).await?;
     helm.apply(cluster, &target.agent, values).await?;
     rollout::wait(cluster, AGENT, Until::Ready, progress).await?;
+
     if all.is_true("/gateway/enabled") {
         rollout::wait(cluster, GATEWAY, Until::Ready, progress).await?;
         inbound::establish(target, connection, values).await?;
     }
+
     rollout::wait_for_node_proxies(cluster, &all, progress).await?;
     target
         .home
@@ -89,7 +105,8 @@ pub(crate) async fn install(
         .await
 }
 
-/// Creates the namespace of the DaemonSets, if the chart `values` have one, with the pull secrets. An existing namespace keeps its pod security level.
+/// Creates the namespace of the DaemonSets, if the chart `values` have one, with the pull secrets.
+/// An existing namespace keeps its pod security level.
 pub(crate) async fn create_node_namespace(
     cluster: &Cluster,
     values: &Value,
@@ -103,8 +120,10 @@ pub(crate) async fn create_node_namespace(
     {
         return Ok(());
     }
+
     let metadata = json!({"name": name, "labels": {"pod-security.kubernetes.io/enforce": "privileged", NODE_NAMESPACE_LABEL: cluster.namespace}});
     let mut objects = vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})];
+
     for secret in values
         .list("/image/pullSecrets")
         .iter()
@@ -118,11 +137,13 @@ pub(crate) async fn create_node_namespace(
                 .map(|secret| merged([&without(secret, &["metadata"]), &metadata])),
         );
     }
+
     cluster.in_namespace(name).create(&objects).await.map(drop)
 }
 
-/// The trust domain in `values`, if the servers accept only `allowed` so far. The operator must have `given` it: the other
-/// values can come from the cluster's Helm release, which the cluster's own administrators control.
+/// The trust domain in `values`, if the servers accept only `allowed` so far. The operator must
+/// have `given` it: the other values can come from the cluster's Helm release, which the cluster's
+/// own administrators control.
 fn domain_to_assign(
     values: &Value,
     given: &Value,
@@ -132,6 +153,7 @@ fn domain_to_assign(
     if domain.is_empty() || domain == allowed {
         return Ok(None);
     }
+
     if given.text("/trustDomain") != domain {
         return Err(problem(
             format!(
@@ -140,6 +162,7 @@ fn domain_to_assign(
             format!("choose one: --set trustDomain={domain} or --set trustDomain={allowed}"),
         ));
     }
+
     let invalid = |error| {
         problem(
             format!("invalid trust domain: {error}"),
@@ -173,6 +196,7 @@ mod tests {
                 .ok()
                 .map(|domain| domain.map(String::from))
         };
+
         assert_eq!(decide("", ""), Some(None));
         assert_eq!(decide("west.lab", ""), Some(None));
         assert_eq!(

@@ -1,4 +1,5 @@
-//! Chooses the type and the annotations of the Services for other clusters. A load balancer becomes public only by an operator's choice.
+//! Chooses the type and the annotations of the Services for other clusters. A load balancer becomes
+//! public only by an operator's choice.
 
 use std::io::{IsTerminal, stderr, stdin};
 
@@ -48,12 +49,14 @@ impl<'a> Service<'a> {
         } else {
             "/gateway/service"
         };
+
         let values = merged([&release.values, given]);
         let own = if name == SERVER || exposes_gateways(&values) {
             values.at(pointer).clone()
         } else {
             json!({"type": "ClusterIP"})
         };
+
         Self {
             name,
             facts,
@@ -68,9 +71,11 @@ impl<'a> Service<'a> {
         let kind = self.own.text("/type");
         let mut existing =
             of_kind(&self.facts.objects, "Service").filter(|service| service.name() == self.name);
+
         let is_kept = |service: &Value| match service.text("/spec/type") {
             "LoadBalancer" => true,
-            // The cluster had no inbound address. The chart's default would give it a public load balancer.
+            // The cluster had no inbound address. The chart's default would give it a public load
+            // balancer.
             "ClusterIP" => false,
             _ => kind != "LoadBalancer",
         };
@@ -85,7 +90,8 @@ impl<'a> Service<'a> {
             .flatten()
     }
 
-    /// Whether its values say who reaches its load balancer. Most annotations are about something else.
+    /// Whether its values say who reaches its load balancer. Most annotations are about something
+    /// else.
     fn has_exposure(&self) -> bool {
         let known = self.platform.load_balancer();
         let is_about_exposure = |(key, value): (&String, &Value)| match &known {
@@ -96,12 +102,14 @@ impl<'a> Service<'a> {
                 .iter()
                 .any(|word| format!("{key}{value}").to_lowercase().contains(word)),
         };
+
         self.annotations().any(is_about_exposure)
             || !self.own.text("/loadBalancerClass").is_empty()
             || !self.own.list("/loadBalancerSourceRanges").is_empty()
     }
 
-    /// Whether it has one of the annotations for an internal load balancer. The controller of the cluster may read another one.
+    /// Whether it has one of the annotations for an internal load balancer. The controller of the
+    /// cluster may read another one.
     fn asks_for_internal(&self) -> bool {
         let known = self.platform.load_balancer().unwrap_or_default();
         self.annotations()
@@ -134,16 +142,24 @@ impl<'a> Service<'a> {
             && !(self.is_settled() || self.has_exposure() || self.facts.has_only_private_balancers)
     }
 
-    /// The values below its own. The `answer` to a question does not apply to a Service whose values choose.
+    /// The values below its own. The `answer` to a question does not apply to a Service whose
+    /// values choose.
     pub(crate) fn values(&self, chosen: Option<Exposure>, answer: Exposure) -> Value {
         if self.is_settled() {
             return json!({});
         }
-        let own = self.asks_for_internal().then_some(Exposure::Internal);
+
+        let own = if self.asks_for_internal() {
+            Some(Exposure::Internal)
+        } else {
+            None
+        };
+
         let exposure = own
             .or(chosen)
             .or_else(|| (!self.is_configured()).then_some(answer));
         let balancer = json!({"type": "LoadBalancer"});
+
         if let Some(known) = self.platform.load_balancer() {
             let by_exposure = match exposure {
                 Some(Exposure::Internal) => known.at("/internal"),
@@ -152,11 +168,13 @@ impl<'a> Service<'a> {
             };
             return merged([&balancer, known.at("/service"), by_exposure]);
         }
+
         let is_balanced = match exposure {
             Some(Exposure::Internal) => self.facts.has_only_private_balancers,
             Some(Exposure::Public) => true,
             None => self.has_balancers(),
         };
+
         if is_balanced {
             balancer
         } else {
@@ -165,7 +183,8 @@ impl<'a> Service<'a> {
     }
 }
 
-/// The exposure of the `services` whose values do not choose: `--load-balancer`, or the answer to a question.
+/// The exposure of the `services` whose values do not choose: `--load-balancer`, or the answer to a
+/// question.
 pub(crate) fn choose(
     services: &[Service<'_>],
     chosen: Option<Exposure>,
@@ -187,7 +206,8 @@ pub(crate) fn choose(
     }
 }
 
-/// The values for the Services that an upgrade of the `release` creates, or turns into load balancers.
+/// The values for the Services that an upgrade of the `release` creates, or turns into load
+/// balancers.
 pub(crate) fn of_upgrade(
     facts: &Facts,
     platform: &Platform,
@@ -202,6 +222,7 @@ pub(crate) fn of_upgrade(
         .map(|(key, name)| (key, Service::new(name, facts, platform, release, given)))
         .filter(|(key, service)| all.is_true(&format!("/{key}/enabled")) && !service.is_settled())
         .unzip();
+
     let answer = choose(&services, chosen, context)?;
     let values = services
         .iter()
@@ -220,10 +241,12 @@ fn ask(context: &str) -> Result<Exposure, Failure> {
         ));
         return Ok(Exposure::Internal);
     }
+
     note(format_args!(
         "Do the other clusters reach {context} through a private network, or over the internet?\n\
          Type internal or public (--load-balancer):"
     ));
+
     let mut answer = String::new();
     stdin().read_line(&mut answer).map_err(Failure::from_io)?;
     Exposure::from_str(answer.trim(), true).map_err(|error| {

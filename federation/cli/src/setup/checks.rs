@@ -1,4 +1,5 @@
-//! The names of the checks of `install`, `join` and `upgrade`. They are stable, because scripts pass them to `--skip-check`.
+//! The names of the checks of `install`, `join` and `upgrade`. They are stable, because scripts
+//! pass them to `--skip-check`.
 
 use std::fmt;
 
@@ -14,7 +15,8 @@ use crate::output::note;
 pub enum Check {
     /// The version of Kubernetes, and your permissions.
     Access,
-    /// A ready node has an internal address, if node ports need one. Warns about CPUs that the image may lack.
+    /// A ready node has an internal address, if node ports need one. Warns about CPUs that the
+    /// image may lack.
     Nodes,
     /// The StorageClass of the federation server exists.
     Storage,
@@ -55,6 +57,7 @@ impl Check {
         let next = failure
             .next_step()
             .map_or_else(|| skip.clone(), |next| format!("{next}; {skip}"));
+
         Failure::new(
             failure.kind(),
             format!("{} (check {self})", failure.cause()),
@@ -63,8 +66,8 @@ impl Check {
     }
 }
 
-/// Prints the notes of a platform, and returns those that end the command. None does in an existing installation, which may need
-/// the command for a repair.
+/// Prints the notes of a platform, and returns those that end the command. None does in an existing
+/// installation, which may need the command for a repair.
 pub(crate) fn triage(
     notes: Vec<(Option<Check>, Failure)>,
     skipped: &[Check],
@@ -78,6 +81,7 @@ pub(crate) fn triage(
             _ => warn(&note),
         }
     }
+
     problems
 }
 

@@ -1,4 +1,5 @@
-//! Provides the CA of a cluster as a Secret: issued by a shared root, or copied from another Secret.
+//! Provides the CA of a cluster as a Secret: issued by a shared root, or copied from another
+//! Secret.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -31,7 +32,8 @@ pub(crate) enum ClusterCa {
 }
 
 impl ClusterCa {
-    /// Validates the CA, and changes nothing. `root` is the shared root of the clusterset, for clusters without another CA.
+    /// Validates the CA, and changes nothing. `root` is the shared root of the clusterset, for
+    /// clusters without another CA.
     pub(crate) async fn plan(
         target: &TargetCluster<'_>,
         clusterset: &TrustDomain,
@@ -39,11 +41,15 @@ impl ClusterCa {
     ) -> Result<Self, Failure> {
         let values = target.all_values();
         let domain = trust_domain(target, clusterset)?;
-        let (namespace, configured) = (&target.cluster.namespace, values.text("/agent/ca/secret"));
+        let namespace = &target.cluster.namespace;
+        let configured = values.text("/agent/ca/secret");
+
         if let Some(key) = &target.arguments.ca_secret {
             return Ok(Self::Store(read(target, key, &domain).await?.0.into()));
         }
+
         let key = format!("{namespace}/{configured}");
+
         if let Some(root) = &target.arguments.root_ca {
             let issued = issue(root, &domain)?;
             let present = if configured == SECRET {
@@ -51,17 +57,20 @@ impl ClusterCa {
             } else {
                 None
             };
+
             let stays = present.is_some_and(|(ca, format)| {
                 format == "istio"
                     && ca.chain().root() == issued.chain().root()
                     && !is_due(&ca, &issued)
             });
+
             return Ok(if stays {
                 Self::Unchanged
             } else {
                 Self::Store(issued.into())
             });
         }
+
         if values
             .at("/agent/ca/issuerRef")
             .as_object()
@@ -78,8 +87,10 @@ impl ClusterCa {
                     "install it, or omit agent.ca.issuerRef",
                 ));
             }
+
             return Ok(Self::Unchanged);
         }
+
         if !configured.is_empty() {
             let (_, format) = read(target, &key, &domain).await?;
             if format != values.text("/agent/ca/format") {
@@ -90,6 +101,7 @@ impl ClusterCa {
             }
             return Ok(Self::Unchanged);
         }
+
         root.map_or(Ok(Self::Unchanged), |root| {
             Ok(Self::Store(issue(root, &domain)?.into()))
         })
@@ -114,6 +126,7 @@ impl ClusterCa {
             "storing the CA of {} in the Secret {SECRET}",
             ca.domain()
         ));
+
         let files = json!({
             "ca-cert.pem": ca.cert_pem(),
             "ca-key.pem": *ca.key_pem(),
@@ -144,6 +157,7 @@ fn trust_domain(
             .parse::<TrustDomain>()
             .map_err(|error| error.to_string()),
     };
+
     domain.map_err(|error| {
         Failure::new(Kind::Usage, format!("invalid trust domain: {error}"))
             .hint("choose one with --set trustDomain=NAME")
@@ -157,6 +171,7 @@ fn issue(root: &Path, domain: &TrustDomain) -> Result<DomainCa, Failure> {
         key_kind: KeyKind::EcdsaP256,
         secret_namespace: None,
     };
+
     ca::sign_new_ca(root, &options).map_err(|failure| {
         failure.hint(
             "name the root CA and its key with --root-ca; to check it: isthmus ca inspect PATH",
@@ -186,6 +201,7 @@ async fn read(
             next,
         ));
     };
+
     let unusable = |cause: &str| {
         let next =
             format!("kubectl -n {namespace} get secret {name} -o yaml | isthmus ca inspect -");
@@ -194,11 +210,13 @@ async fn read(
             next,
         )
     };
+
     let ca = ca::ca_in_secret(&secret.to_string(), domain)
         .map_err(|failure| unusable(failure.cause()))?;
     ca.chain()
         .check_validity(SystemTime::now())
         .map_err(|error| unusable(&error.to_string()))?;
+
     Ok((
         ca,
         if secret.text("/data/ca-key.pem").is_empty() {

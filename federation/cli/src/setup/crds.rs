@@ -21,12 +21,14 @@ pub(crate) async fn own(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
                 .collect::<Vec<_>>(),
         )
         .await?;
+
     found.retain(is_own);
     Ok(found)
 }
 
-/// Release 0.1 left no owner in its CRDs, and Istio leaves our annotations in those that it overwrites. So the description decides:
-/// ours begin with an article and the kind, those of the Kubernetes SIGs with the kind, and Istio's have none.
+/// Release 0.1 left no owner in its CRDs, and Istio leaves our annotations in those that it
+/// overwrites. So the description decides: ours begin with an article and the kind, those of the
+/// Kubernetes SIGs with the kind, and Istio's have none.
 fn is_own(crd: &Value) -> bool {
     let description = crd.text("/spec/versions/0/schema/openAPIV3Schema/description");
     ["A", "An"].iter().any(|article| {
@@ -45,10 +47,12 @@ pub(crate) async fn adopt(cluster: &Cluster, release: &Release) -> Result<(), Fa
     if names.is_empty() {
         return Ok(());
     }
+
     let metadata = serde_json::json!({"metadata": {
         "labels": {"app.kubernetes.io/managed-by": "Helm"},
         "annotations": {RELEASE_NAME: release.name, RELEASE_NAMESPACE: cluster.namespace, "helm.sh/resource-policy": "keep"},
     }});
+
     cluster
         .run(
             &[
@@ -83,6 +87,7 @@ mod tests {
                 "{file:?}"
             );
         }
+
         for description in [
             json!(
                 "ServiceExport declares that the Service should be consumable from other clusters."

@@ -46,7 +46,8 @@ pub(crate) struct Facts {
     pub(crate) objects: Vec<Value>,
     /// The uid of `kube-system`.
     pub(crate) uid: String,
-    /// Internal addresses of the ready nodes. Nodes that are least likely to be replaced come first: the control plane, then by age.
+    /// Internal addresses of the ready nodes. Nodes that are least likely to be replaced come
+    /// first: the control plane, then by age.
     pub(crate) node_addresses: Vec<IpAddr>,
     /// All addresses of each ready node, in the same order.
     ranked_nodes: Vec<Vec<String>>,
@@ -56,7 +57,8 @@ pub(crate) struct Facts {
     pub(crate) service_ranges: Vec<IpNet>,
     /// Whether a Service has an address from a load balancer.
     pub(crate) has_load_balancers: bool,
-    /// Whether there are load balancers, and all have private addresses or those of nodes, without an annotation that asks for that.
+    /// Whether there are load balancers, and all have private addresses or those of nodes, without
+    /// an annotation that asks for that.
     pub(crate) has_only_private_balancers: bool,
     /// The Service (`namespace/name`) of each node port in use.
     pub(crate) node_ports: BTreeMap<u64, String>,
@@ -65,7 +67,8 @@ pub(crate) struct Facts {
     enforces_baseline: bool,
 }
 
-/// The uid of `kube-system`, which identifies a cluster. Fails with a next step if the API server does not answer.
+/// The uid of `kube-system`, which identifies a cluster. Fails with a next step if the API server
+/// does not answer.
 pub(crate) async fn uid(cluster: &Cluster) -> Result<String, Failure> {
     let found = cluster
         .get(&["namespace/kube-system", "--request-timeout=20s"])
@@ -86,7 +89,8 @@ fn unreachable(failure: Failure) -> Failure {
     }
 }
 
-/// Returns the version of Kubernetes. Fails if the cluster is too old, or the operator lacks permissions.
+/// Returns the version of Kubernetes. Fails if the cluster is too old, or the operator lacks
+/// permissions.
 pub(crate) async fn check_access(cluster: &Cluster, skipped: &[Check]) -> Result<String, Failure> {
     let version = cluster
         .run(&["get", "--raw", "/version", "--request-timeout=20s"])
@@ -96,9 +100,11 @@ pub(crate) async fn check_access(cluster: &Cluster, skipped: &[Check]) -> Result
         .unwrap_or_default()
         .text("/gitVersion")
         .to_owned();
+
     if skipped.contains(&Check::Access) {
         return Ok(version);
     }
+
     if parse_version(&version) < OLDEST_KUBERNETES {
         let next = format!(
             "upgrade it to {}.{} or newer",
@@ -110,27 +116,32 @@ pub(crate) async fn check_access(cluster: &Cluster, skipped: &[Check]) -> Result
         );
         return Err(Check::Access.failed(problem(cause, next)));
     }
+
     let reviews = PERMISSIONS.map(|(verb, group, resource)| {
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
         let attributes = json!({"verb": verb, "group": group, "resource": resource, "subresource": subresource});
         json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}})
     });
+
     let answers = cluster.create(&reviews).await?;
     let denied = PERMISSIONS
         .iter()
         .zip(&answers)
         .filter(|(_, answer)| !answer.is_true("/status/allowed"));
+
     let denied: Vec<String> = denied
         .map(|((verb, _, resource), _)| format!("{verb} {resource}"))
         .collect();
     if denied.is_empty() {
         return Ok(version);
     }
+
     let cause = format!(
         "the user of {} lacks permissions: {}",
         cluster.context,
         denied.join(", ")
     );
+
     Err(Check::Access.failed(problem(
         cause,
         "use a context with the ClusterRole cluster-admin",
@@ -157,16 +168,19 @@ impl Facts {
             // Since Kubernetes 1.33.
             vec!["servicecidrs"],
         ];
+
         let reads = try_join_all(
             own.into_iter()
                 .chain(platforms::queries())
                 .map(async |query| cluster.get(&query).await),
         );
+
         let (objects, enforces_baseline) = tokio::join!(reads, enforces_baseline(cluster));
         let mut facts = Self {
             enforces_baseline,
             ..Self::new(objects?.concat())
         };
+
         let kubelets = of_kind(&facts.objects, "Node")
             .map(|node| node.text("/status/nodeInfo/kubeletVersion"));
         let versions: BTreeSet<&str> = kubelets.chain([version]).collect();
@@ -183,15 +197,18 @@ impl Facts {
                 .filter_map(|range| range.as_str()?.parse().ok())
                 .collect()
         };
+
         let mut ready: Vec<&Value> = all("Node")
             .filter(|node| node.condition("Ready", "True").is_some())
             .collect();
+
         ready.sort_by_key(|node| {
             let is_worker = node
                 .at("/metadata/labels/node-role.kubernetes.io~1control-plane")
                 .is_null();
             (is_worker, node.text("/metadata/creationTimestamp"))
         });
+
         let internal = ready
             .iter()
             .flat_map(|node| node.list("/status/addresses"))
@@ -201,6 +218,7 @@ impl Facts {
         let of_pods = endpoints
             .filter(|it| it.text("/targetRef/kind") == "Pod")
             .map(|it| it.text("/addresses/0"));
+
         // The agent sets the addresses of imported services itself.
         let balanced: Vec<&Value> = all("Service")
             .filter(|it| {
@@ -208,11 +226,13 @@ impl Facts {
                     && it.at("/spec/loadBalancerClass").is_null()
             })
             .collect();
+
         let node_ports = all("Service").flat_map(|it| {
             it.list("/spec/ports")
                 .iter()
                 .map(|port| (port.number("/nodePort"), it.key()))
         });
+
         let is_default = |class: &&Value| {
             class.annotation("storageclass.kubernetes.io/is-default-class") == "true"
         };
@@ -221,6 +241,7 @@ impl Facts {
             .chain(all("StorageClass").find(is_default).map(|_| ""));
         let of_volumes =
             all("PersistentVolume").map(|volume| volume.text("/spec/storageClassName"));
+
         Self {
             uid: all("Namespace")
                 .map(|namespace| namespace.text("/metadata/uid"))
@@ -245,14 +266,16 @@ impl Facts {
         }
     }
 
-    /// The rank of the node with this address; 0 is least likely to be replaced. `None` if no node has the address.
+    /// The rank of the node with this address; 0 is least likely to be replaced. `None` if no node
+    /// has the address.
     pub(crate) fn node_rank(&self, address: &str) -> Option<usize> {
         self.ranked_nodes
             .iter()
             .position(|node| node.iter().any(|own| own == address))
     }
 
-    /// The address of a node proves nothing. A cluster without pods has at least the Service `kubernetes`.
+    /// The address of a node proves nothing. A cluster without pods has at least the Service
+    /// `kubernetes`.
     fn has_ipv6(&self) -> bool {
         let mut of_services =
             of_kind(&self.objects, "Service").flat_map(|it| it.list("/spec/clusterIPs"));
@@ -273,9 +296,11 @@ impl Facts {
                     .take_while(|word| !word.starts_with(['{', '#']))
                     .map(|zone| zone.trim_end_matches('.'))
             });
+
         let zones: Vec<&str> = zones
             .filter(|zone| !zone.is_empty() && !zone.ends_with(".arpa") && !zone.contains('/'))
             .collect();
+
         if zones.contains(&"cluster.local") {
             None
         } else {
@@ -308,18 +333,21 @@ fn addresses(node: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Whether the load balancer of a Service shows that a new one would be no more public than the nodes.
+/// Whether the load balancer of a Service shows that a new one would be no more public than the
+/// nodes.
 fn is_private(service: &Value, of_nodes: &BTreeSet<String>) -> bool {
     let annotations = service
         .at("/metadata/annotations")
         .to_string()
         .to_lowercase();
+
     let is_private_address = |entry: &Value| match entry.text("/ip").parse() {
         _ if of_nodes.contains(entry.text("/ip")) => true,
         Ok(IpAddr::V4(address)) => address.is_private(),
         Ok(IpAddr::V6(address)) => address.is_unique_local(),
         Err(_) => false,
     };
+
     !["internal", "private"]
         .iter()
         .any(|word| annotations.contains(word))

@@ -69,7 +69,8 @@ pub(crate) fn has_ambient(values: &Value) -> bool {
     .any(|path| values.is_true(path))
 }
 
-/// Whether these values run the webhook that adds sidecars, as `isthmus.hasSidecars` of the chart decides.
+/// Whether these values run the webhook that adds sidecars, as `isthmus.hasSidecars` of the chart
+/// decides.
 pub(crate) fn has_webhook(values: &Value) -> bool {
     has_ambient(values)
         || [
@@ -81,12 +82,14 @@ pub(crate) fn has_webhook(values: &Value) -> bool {
         .any(|path| values.is_true(path))
 }
 
-/// Whether other clusters can connect to a cluster with these values, as `isthmus.hasInbound` of the chart decides.
+/// Whether other clusters can connect to a cluster with these values, as `isthmus.hasInbound` of
+/// the chart decides.
 pub(crate) fn has_inbound(values: &Value) -> bool {
     values.at("/connectivity/inbound").as_bool().unwrap_or(true)
 }
 
-/// Whether the values of the gateways' Service apply, as `isthmus.exposesGateways` of the chart decides.
+/// Whether the values of the gateways' Service apply, as `isthmus.exposesGateways` of the chart
+/// decides.
 pub(crate) fn exposes_gateways(values: &Value) -> bool {
     has_inbound(values) || values.is_true("/connectivity/keepServiceType")
 }
@@ -114,6 +117,7 @@ impl Helm {
                 format!("install Helm {}.{} or newer", OLDEST.0, OLDEST.1),
             ));
         }
+
         let directory = tempfile::tempdir().map_err(Failure::from_io)?;
         CHART.extract(directory.path()).map_err(Failure::from_io)?;
         Ok(Self {
@@ -131,14 +135,17 @@ impl Helm {
                 chart.path().join("Chart.yaml"),
                 "{apiVersion: v2, name: values, version: 1.0.0}",
             )?;
+
             fs::write(
                 chart.path().join("templates/values.yaml"),
                 "values: {{ toJson .Values }}",
             )
         };
+
         write().map_err(Failure::from_io)?;
         let mut helm = Command::new("helm");
         helm.arg("template").arg(chart.path());
+
         for (index, file) in arguments.files.iter().enumerate() {
             let converted = chart.path().join(format!("istio-{index}.json"));
             let values = migration::values_of_file(file)
@@ -150,10 +157,12 @@ impl Helm {
                     .map_or(file, |()| &converted),
             );
         }
+
         helm.args(arguments.set.iter().flat_map(|values| ["--set", values]));
         let output = execute(helm, "", "template")
             .await
             .map_err(|failure| failure.with_kind(Kind::Usage))?;
+
         parse(
             output
                 .lines()
@@ -162,7 +171,8 @@ impl Helm {
         )
     }
 
-    /// The release that has installed a workload, such as `deployment/isthmus-agent`, or else the one named `default`.
+    /// The release that has installed a workload, such as `deployment/isthmus-agent`, or else the
+    /// one named `default`.
     pub(crate) async fn release(
         &self,
         cluster: &Cluster,
@@ -183,9 +193,11 @@ impl Helm {
                 "change it with the tool that has applied it, such as Argo CD",
             ));
         }
+
         let get = async |part| {
             parse(&run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await?)
         };
+
         let metadata = match get("metadata").await {
             Err(failure) if failure.cause().contains("release: not found") => {
                 return Ok(Release {
@@ -195,6 +207,7 @@ impl Helm {
             }
             result => result?,
         };
+
         Ok(Release {
             name: name.to_owned(),
             version: Some(metadata.text("/version").to_owned()),
@@ -222,11 +235,13 @@ impl Helm {
             "--show-only",
             template,
         ];
+
         let invalid = |failure: Failure| {
             failure
                 .with_kind(Kind::Usage)
                 .hint("correct the values; see docs/reference/chart-values.md")
         };
+
         let manifests = run(Command::new("helm"), &arguments, &values.to_string())
             .await
             .map_err(invalid)?;
@@ -247,6 +262,7 @@ impl Helm {
                 "discarding the interrupted revision {revision} of the release {}",
                 release.name
             ));
+
             cluster
                 .delete(&[
                     "secret",
@@ -254,18 +270,21 @@ impl Helm {
                 ])
                 .await?;
         }
+
         // Helm 3 also overwrites the fields that others have changed.
         let force: &[&str] = if self.major_version > 3 {
             &["--force-conflicts"]
         } else {
             &[]
         };
+
         self.upgrade(cluster, release, values, force)
             .await
             .map(drop)
     }
 
-    /// The manifests that [`Self::apply`] would apply, without Secrets. Empty after an interrupted operation, which only `apply` may discard.
+    /// The manifests that [`Self::apply`] would apply, without Secrets. Empty after an interrupted
+    /// operation, which only `apply` may discard.
     pub(crate) async fn manifests(
         &self,
         cluster: &Cluster,
@@ -279,6 +298,7 @@ impl Helm {
             ));
             return Ok(String::new());
         }
+
         let output = self
             .upgrade(
                 cluster,
@@ -287,6 +307,7 @@ impl Helm {
                 &["--dry-run=server", "-o", "json"],
             )
             .await?;
+
         // Helm 3 first prints that the release does not exist.
         Ok(without_secrets(
             parse(output.lines().last().unwrap_or_default())?.text("/manifest"),
@@ -313,6 +334,7 @@ impl Helm {
             more,
         ]
         .concat();
+
         let result = run(in_cluster(cluster), &arguments, &values.to_string()).await;
         result.map_err(|failure| {
             failure
@@ -376,6 +398,7 @@ mod tests {
                 .unwrap(),
         )
         .unwrap();
+
         assert_eq!(
             [chart.text("/version"), chart.text("/appVersion")],
             [VERSION; 2]

@@ -1,4 +1,5 @@
-//! Waits until the other clusters know how to reach a new one, and lets it only dial out if they cannot connect to it.
+//! Waits until the other clusters know how to reach a new one, and lets it only dial out if they
+//! cannot connect to it.
 
 mod evidence;
 
@@ -22,7 +23,8 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::json::merged;
 
-/// How long an observation must last. Probes, kube-proxy and the controllers of load balancers react within seconds.
+/// How long an observation must last. Probes, kube-proxy and the controllers of load balancers
+/// react within seconds.
 const CONFIRMATION: Duration = Duration::from_secs(30);
 /// After this time, the command says what it waits for.
 const QUIET: Duration = Duration::from_secs(10);
@@ -41,6 +43,7 @@ pub(super) async fn establish(
         arguments,
         ..
     } = target;
+
     let mut is_inbound = has_inbound(values);
     if may_detect(values)
         && !target.with_server
@@ -57,6 +60,7 @@ pub(super) async fn establish(
                 cluster.context
             ),
         ));
+
         let (release, _) = releases(helm, cluster).await?;
         let services = cluster.get(&["service", GATEWAY]).await?;
         let detected = without_inbound(target.agent.version.is_some(), &services);
@@ -65,6 +69,7 @@ pub(super) async fn establish(
         rollout::wait(cluster, AGENT, Until::Replaced, progress).await?;
         is_inbound = false;
     }
+
     progress
         .retry(async || announce(target, &catalog(connection).await?, is_inbound))
         .await
@@ -74,7 +79,8 @@ async fn catalog(connection: &ConnectionArgs) -> Result<CatalogView, Failure> {
     Client::connect(connection).await?.catalog(None).await
 }
 
-/// What shows that the cluster has no inbound address. `None` leaves an unclear case to the requests at the end of the command.
+/// What shows that the cluster has no inbound address. `None` leaves an unclear case to the
+/// requests at the end of the command.
 async fn detect(
     target: &TargetCluster<'_>,
     connection: &ConnectionArgs,
@@ -86,14 +92,19 @@ async fn detect(
         progress,
         ..
     } = target;
-    let (started, mut since, mut last) = (Instant::now(), Instant::now(), Observation::Unclear);
+
+    let started = Instant::now();
+    let mut since = Instant::now();
+    let mut last = Observation::Unclear;
     let mut reported = String::new();
+
     while started.elapsed() < progress.timeout {
         let catalog = progress.retry(async || catalog(connection).await).await?;
         let observation = Observation::new(name, &catalog);
         if discriminant(&observation) != discriminant(&last) {
             since = Instant::now();
         }
+
         match &observation {
             Observation::Reachable => break,
             Observation::Unclear if since.elapsed() >= CONFIRMATION => break,
@@ -101,15 +112,19 @@ async fn detect(
                 if since.elapsed() >= QUIET =>
             {
                 let services = cluster.get(&["service", GATEWAY]).await?;
-                // The load balancer of a cloud can need minutes. The decision must still come before the timeout.
+
+                // The load balancer of a cloud can need minutes. The decision must still come
+                // before the timeout.
                 let is_slow = services
                     .iter()
                     .any(|service| may_be_starting(service, facts));
+
                 let patience = if is_slow {
                     progress.timeout * 4 / 5
                 } else {
                     Duration::ZERO
                 };
+
                 if since.elapsed() >= CONFIRMATION && started.elapsed() >= patience {
                     let observed = format!("for {} s, {observed}", since.elapsed().as_secs());
                     return match outdated(name, &catalog.view) {
@@ -120,6 +135,7 @@ async fn detect(
                         None => Ok(Some(observed)),
                     };
                 }
+
                 if reported != *observed {
                     let seconds = patience.max(CONFIRMATION).as_secs();
                     let reason = if is_slow {
@@ -127,6 +143,7 @@ async fn detect(
                     } else {
                         ""
                     };
+
                     progress.step(format_args!(
                         "{observed}; waiting up to {seconds} s before applying --no-inbound{reason}"
                     ));
@@ -135,9 +152,11 @@ async fn detect(
             }
             _ => {}
         }
+
         last = observation;
         sleep(POLL_INTERVAL).await;
     }
+
     Ok(None)
 }
 
@@ -149,6 +168,7 @@ fn announce(
 ) -> Result<(), Failure> {
     let TargetCluster { name, progress, .. } = target;
     let registered = catalog.view.clusters.get(name);
+
     // Servers of earlier releases drop the connectivity of a cluster.
     let is_current = |it: &&Cluster| it.connectivity.is_none() || it.has_no_inbound() != is_inbound;
     let Some(registered) = registered.filter(is_current) else {
@@ -158,7 +178,9 @@ fn announce(
             next,
         ));
     };
+
     let addresses = registered.gateway_host_ports();
+
     if !is_inbound {
         match outdated(name, &catalog.view) {
             Some(cause) => warn(&problem(
@@ -175,6 +197,7 @@ fn announce(
         } else {
             "; if the cluster has no inbound address, use --no-inbound"
         };
+
         return Err(problem(
             format!("the Service {GATEWAY} in {name} has no address for other clusters"),
             format!(
@@ -187,5 +210,6 @@ fn announce(
             abbreviate(&addresses)
         ));
     }
+
     Ok(())
 }

@@ -48,6 +48,7 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
         &["namespaces", "--selector=isthmus.dev/probe-expires"],
         &["persistentvolumeclaims", &of_server],
     ];
+
     try_join_all(deletions.map(|arguments| cluster.delete(arguments)))
         .await
         .map(drop)
@@ -57,8 +58,10 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
 pub(crate) async fn remove_node_namespaces(cluster: &Cluster) -> Result<(), Failure> {
     let of_nodes = format!("--selector={NODE_NAMESPACE_LABEL}={}", cluster.namespace);
     for namespace in cluster.get(&["namespaces", &of_nodes]).await? {
-        let (name, of_nodes) = (namespace.name(), cluster.in_namespace(namespace.name()));
+        let name = namespace.name();
+        let of_nodes = cluster.in_namespace(namespace.name());
         of_nodes.delete(&["secrets", OF_CLI]).await?;
+
         let kept = remove_namespace(&of_nodes).await?;
         if !kept.is_empty() {
             note(format_args!(
@@ -67,6 +70,7 @@ pub(crate) async fn remove_node_namespaces(cluster: &Cluster) -> Result<(), Fail
             ));
         }
     }
+
     Ok(())
 }
 
@@ -82,6 +86,7 @@ pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, F
             "name",
         ])
         .await?;
+
     let kinds: Vec<&str> = kinds
         .lines()
         .filter(|kind| !matches!(*kind, "events" | "events.events.k8s.io" | "endpoints"))
@@ -91,9 +96,11 @@ pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, F
     let kept: Vec<String> = kept
         .map(|object| format!("{}/{}", object.text("/kind"), object.name()))
         .collect();
+
     if kept.is_empty() {
         cluster.delete(&["namespace", &cluster.namespace]).await?;
     }
+
     Ok(kept)
 }
 

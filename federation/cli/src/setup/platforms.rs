@@ -1,4 +1,5 @@
-//! Recognizes the platform of a cluster from the rows of `platforms/table.yaml`, which also describes their fields. Pure.
+//! Recognizes the platform of a cluster from the rows of `platforms/table.yaml`, which also
+//! describes their fields. Pure.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -97,6 +98,7 @@ impl Platform {
     /// `chosen` rows replace the detection, except that of add-ons.
     pub(crate) fn detect(objects: &[Value], chosen: &[String]) -> Self {
         let mut rows: Vec<&Row> = Vec::new();
+
         // A base precedes the rows that name it.
         for row in TABLE.platforms.iter().rev() {
             let is_detected = (chosen.is_empty() || row.addon)
@@ -105,10 +107,12 @@ impl Platform {
             let is_base = rows
                 .iter()
                 .any(|later| later.base.as_ref() == Some(&row.name));
+
             if is_detected || is_base || chosen.contains(&row.name) {
                 rows.insert(0, row);
             }
         }
+
         Self(rows)
     }
 
@@ -119,12 +123,14 @@ impl Platform {
                 .iter()
                 .any(|other| other.base.as_ref() == Some(&row.name))
         };
+
         let names: Vec<&str> = self
             .0
             .iter()
             .filter(|row| !is_base(row))
             .map(|row| row.name.as_str())
             .collect();
+
         if names.is_empty() {
             vec!["generic"]
         } else {
@@ -139,9 +145,11 @@ impl Platform {
     /// The maps `service`, `internal` and `public`, if the platform creates load balancers.
     pub(crate) fn load_balancer(&self) -> Option<Value> {
         let layers = || self.0.iter().map(|row| &row.load_balancer);
-        layers()
-            .any(|layer| !layer.is_null())
-            .then(|| without_nulls(merged(layers())))
+        if layers().any(|layer| !layer.is_null()) {
+            Some(without_nulls(merged(layers())))
+        } else {
+            None
+        }
     }
 
     pub(crate) fn dns_backend(&self) -> Option<&'static str> {
@@ -158,6 +166,7 @@ impl Platform {
                 .is_none_or(|feature| feature.is_enabled(values))
                 && (note.when.is_empty() || any_holds(&note.when, objects))
         };
+
         let notes = self.0.iter().flat_map(|row| &row.notes).filter(applies);
         let mut notes: Vec<_> = notes
             .map(|note| (note.check, problem(&note.cause, &note.next)))
@@ -167,11 +176,13 @@ impl Platform {
     }
 }
 
-/// The `suggested` values that cannot disturb a release: all for a new one, and otherwise those of features that it does not use yet.
+/// The `suggested` values that cannot disturb a release: all for a new one, and otherwise those of
+/// features that it does not use yet.
 pub(crate) fn applicable(suggested: &Value, release: &Release) -> Value {
     if release.version.is_none() {
         return suggested.clone();
     }
+
     let current = with_defaults(&release.values);
     let parts = [
         ("ambient", has_ambient(&current)),
@@ -179,6 +190,7 @@ pub(crate) fn applicable(suggested: &Value, release: &Release) -> Value {
         ("nodeNamespace", has_webhook(&current)),
         ("nodeTolerations", has_webhook(&current)),
     ];
+
     let unused = parts.into_iter().filter(|(_, is_in_use)| !is_in_use);
     Value::Object(
         unused

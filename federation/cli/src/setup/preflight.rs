@@ -43,6 +43,7 @@ impl Preflight<'_> {
             ),
             (Check::NodePorts, self.node_ports()),
         ];
+
         self.namespace()
             .into_iter()
             .chain(self.server_without_inbound())
@@ -87,12 +88,18 @@ impl Preflight<'_> {
             && exposes_gateways(self.values)
             && has_node_port("gateway")
             && self.values.list("/agent/gateways").is_empty();
-        (self.facts.node_addresses.is_empty() && (for_server || for_gateways)).then(|| {
-            problem(
-                format!("{} has no ready node with an internal address, which a Service of type NodePort needs", self.name),
+
+        if self.facts.node_addresses.is_empty() && (for_server || for_gateways) {
+            Some(problem(
+                format!(
+                    "{} has no ready node with an internal address, which a Service of type NodePort needs",
+                    self.name
+                ),
                 "add a node, use --load-balancer public, or name the addresses with --server-address and the value agent.gateways",
-            )
-        })
+            ))
+        } else {
+            None
+        }
     }
 
     /// The CLI cannot read the image. `make images` builds it for the same CPU as the CLI.
@@ -102,6 +109,7 @@ impl Preflight<'_> {
         } else {
             "amd64"
         };
+
         let of_nodes = of_kind(&self.facts.objects, "Node")
             .map(|node| node.text("/status/nodeInfo/architecture"));
         let others: BTreeSet<&str> = of_nodes.filter(|it| !it.is_empty() && *it != own).collect();
@@ -109,12 +117,19 @@ impl Preflight<'_> {
             .values
             .at("/agent/nodeSelector/kubernetes.io~1arch")
             .is_null();
-        (!others.is_empty() && !is_selected).then(|| {
-            problem(
-                format!("{} has {} nodes, and an image from this machine is only for {own}", self.name, Vec::from_iter(others).join(" and ")),
+
+        if !others.is_empty() && !is_selected {
+            Some(problem(
+                format!(
+                    "{} has {} nodes, and an image from this machine is only for {own}",
+                    self.name,
+                    Vec::from_iter(others).join(" and ")
+                ),
                 "use an image for all their CPUs, or add kubernetes.io/arch to nodeSelector, and to the nodeSelector of agent, gateway and server",
-            )
-        })
+            ))
+        } else {
+            None
+        }
     }
 
     /// Other policies in the namespace may allow the traffic.
@@ -124,16 +139,18 @@ impl Preflight<'_> {
                 && policy.list("/spec/podSelector/matchExpressions").is_empty()
         };
         let policy = of_kind(&self.facts.objects, "NetworkPolicy").find(selects_all)?;
-        (!self.values.is_true("/networkPolicy/enabled")).then(|| {
-            problem(
-                format!(
-                    "the NetworkPolicy {} in {} isolates the pods of Isthmus",
-                    policy.key(),
-                    self.name
-                ),
-                "use --set networkPolicy.enabled=true",
-            )
-        })
+        if self.values.is_true("/networkPolicy/enabled") {
+            return None;
+        }
+
+        Some(problem(
+            format!(
+                "the NetworkPolicy {} in {} isolates the pods of Isthmus",
+                policy.key(),
+                self.name
+            ),
+            "use --set networkPolicy.enabled=true",
+        ))
     }
 
     /// The probes call each other in this namespace, and policies in it apply to the whole mesh.
@@ -143,6 +160,7 @@ impl Preflight<'_> {
             .clusters
             .values()
             .map(|saved| &saved.access.namespace);
+
         let other = others.find(|other| *other != self.namespace)?;
         Some(problem(
             format!("the other clusters use the system namespace {other}"),
@@ -151,12 +169,17 @@ impl Preflight<'_> {
     }
 
     fn server_without_inbound(&self) -> Option<Failure> {
-        (self.with_server && !has_inbound(self.values)).then(|| {
-            problem(
-                format!("{} cannot run a federation server without an inbound address", self.name),
+        if self.with_server && !has_inbound(self.values) {
+            Some(problem(
+                format!(
+                    "{} cannot run a federation server without an inbound address",
+                    self.name
+                ),
                 "run the server in a cluster that all others reach, or use --set connectivity.inbound=true",
-            )
-        })
+            ))
+        } else {
+            None
+        }
     }
 
     fn storage(&self) -> Option<Failure> {
@@ -164,15 +187,18 @@ impl Preflight<'_> {
         if !self.with_server || self.facts.storage_classes.contains(class) {
             return None;
         }
+
         let missing = if class.is_empty() {
             "default StorageClass".to_owned()
         } else {
             format!("StorageClass {class}")
         };
+
         let cause = format!(
             "{} has no {missing} for the volume of the federation server",
             self.name
         );
+
         Some(problem(
             cause,
             "choose one of `kubectl get storageclass` with --set server.storage.className=NAME",
@@ -185,16 +211,19 @@ impl Preflight<'_> {
             .clusters
             .iter()
             .filter(|(name, saved)| *name != self.name && saved.network == self.network());
+
         others.into_iter().find_map(|(other, saved)| {
             let range = self
                 .facts
                 .pod_ranges
                 .iter()
                 .find(|own| saved.pod_ranges.iter().any(|range| overlap(own, range)))?;
+
             let cause = format!(
                 "{} and {other} are both in the network {}, but have pods in {range}",
                 self.name, saved.network
             );
+
             Some(problem(
                 cause,
                 "omit the value `network`, so that traffic passes through the east-west gateways",
@@ -211,6 +240,7 @@ impl Preflight<'_> {
             .copied()
             .map(IpNet::from)
             .collect();
+
         let pods: Vec<IpNet> = self
             .facts
             .pod_ranges
@@ -218,18 +248,21 @@ impl Preflight<'_> {
             .copied()
             .chain(self.facts.pod_addresses.iter().copied().map(IpNet::from))
             .collect();
+
         let used = [
             ("pods", &pods),
             ("Services", &self.facts.service_ranges),
             ("nodes", &nodes),
         ];
         let mut problems = Vec::new();
+
         for (family, default) in [("v4", IpNet::from(defaults.v4)), ("v6", defaults.v6.into())] {
             let vips = self
                 .values
                 .text(&format!("/server/vips/{family}"))
                 .parse()
                 .unwrap_or(default);
+
             problems.extend(used.iter().filter_map(|(users, ranges)| {
                 let range = ranges.iter().find(|range| overlap(range, &vips))?;
                 Some(problem(
@@ -238,6 +271,7 @@ impl Preflight<'_> {
                 ))
             }));
         }
+
         problems
     }
 
@@ -247,6 +281,7 @@ impl Preflight<'_> {
             ("server", "raftNodePort", SERVER),
             ("gateway", "nodePort", GATEWAY),
         ];
+
         let conflict = |(component, key, service): (&str, &str, &str)| {
             let values = self.values.at(&format!("/{component}/service"));
             let port = values.number(&format!("/{key}"));
@@ -255,22 +290,27 @@ impl Preflight<'_> {
                 .node_ports
                 .get(&port)
                 .filter(|user| **user != format!("{}/{service}", self.namespace))?;
+
             let is_exposed = if service == SERVER {
                 self.with_server
             } else {
                 exposes_gateways(self.values)
             };
-            (values.text("/type") == "NodePort" && is_exposed).then(|| {
+
+            if values.text("/type") == "NodePort" && is_exposed {
                 let cause = format!(
                     "the Service {user} in {} already uses the node port {port}",
                     self.name
                 );
-                problem(
+                Some(problem(
                     cause,
                     format!("choose another one with --set {component}.service.{key}=PORT"),
-                )
-            })
+                ))
+            } else {
+                None
+            }
         };
+
         ports.into_iter().filter_map(conflict).collect()
     }
 }

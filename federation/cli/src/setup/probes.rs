@@ -1,4 +1,5 @@
-//! Pods that run `isthmus probe` with the image of the agent: in the system namespace, or with a proxy in a temporary namespace.
+//! Pods that run `isthmus probe` with the image of the agent: in the system namespace, or with a
+//! proxy in a temporary namespace.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -60,7 +61,8 @@ impl Probe {
         &self.name
     }
 
-    /// Its name in all clusters, after [`Self::export`]. The final dot prevents lookups in the search domains.
+    /// Its name in all clusters, after [`Self::export`]. The final dot prevents lookups in the
+    /// search domains.
     pub(crate) fn host(&self) -> String {
         format!(
             "{}.{}.svc.clusterset.local.",
@@ -72,13 +74,14 @@ impl Probe {
         json!({"app.kubernetes.io/name": self.name, "app.kubernetes.io/part-of": "isthmus"})
     }
 
-    /// Creates the temporary namespace, with the pull secrets of the `agent` Deployment. It has the default pod security level of the
-    /// cluster, as the namespace of a new application does.
+    /// Creates the temporary namespace, with the pull secrets of the `agent` Deployment. It has the
+    /// default pod security level of the cluster, as the namespace of a new application does.
     pub(crate) async fn create_namespace(&self, agent: &Value) -> Result<(), Failure> {
         let now = SystemTime::UNIX_EPOCH
             .elapsed()
             .unwrap_or_default()
             .as_secs();
+
         // No Job can own a namespace, so a killed command leaves it behind.
         self.cluster
             .delete(&[
@@ -87,15 +90,18 @@ impl Probe {
                 "--wait=false",
             ])
             .await?;
+
         let labels = json!({"app.kubernetes.io/part-of": "isthmus", EXPIRES_LABEL: (now + LIFETIME_SECONDS).to_string()});
         let mut objects = vec![
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name, "labels": labels}}),
         ];
+
         for reference in agent.list("/spec/template/spec/imagePullSecrets") {
             let secrets = self
                 .cluster
                 .get(&["secret", reference.text("/name")])
                 .await?;
+
             let copy = |secret: &Value| {
                 merged([
                     &without(secret, &["metadata"]),
@@ -104,6 +110,7 @@ impl Probe {
             };
             objects.extend(secrets.iter().map(copy));
         }
+
         self.has_namespace.store(true, Ordering::Relaxed);
         self.in_namespace().create(&objects).await.map(drop)
     }
@@ -123,6 +130,7 @@ impl Probe {
             "spec": {"activeDeadlineSeconds": LIFETIME_SECONDS, "ttlSecondsAfterFinished": 0, "template": self.template(agent)},
         });
         self.cluster.create(&[job]).await?;
+
         // For namespaces that deny all traffic by default.
         let selector = json!({"matchLabels": self.labels()});
         let policy = json!({"podSelector": selector, "policyTypes": ["Ingress", "Egress"], "ingress": [{}], "egress": [{}]});
@@ -135,7 +143,9 @@ impl Probe {
     /// The template of the pod.
     pub(crate) fn template(&self, agent: &Value) -> Value {
         let agent = agent.at("/spec/template/spec");
-        // OpenShift gives each namespace its own ids. Elsewhere, the pod runs as the user of the image.
+
+        // OpenShift gives each namespace its own ids. Elsewhere, the pod runs as the user of the
+        // image.
         let ids: &[&str] = match self.proxy_label {
             Some(_) => &[
                 "runAsUser",
@@ -146,6 +156,7 @@ impl Probe {
             ],
             None => &[],
         };
+
         let container = json!({
             "name": "probe",
             "image": agent.at("/containers/0/image"),
@@ -154,6 +165,7 @@ impl Probe {
             "command": ["/usr/local/bin/isthmus", "probe", "serve"],
             "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "1", "memory": "128Mi"}},
         });
+
         let pod = json!({
             "containers": [container],
             "restartPolicy": "OnFailure",
@@ -165,6 +177,7 @@ impl Probe {
             "nodeSelector": agent.at("/nodeSelector"),
             "tolerations": agent.at("/tolerations"),
         });
+
         let proxy = self
             .proxy_label
             .map(|(label, value)| json!({label: value}))
@@ -172,7 +185,8 @@ impl Probe {
         json!({"metadata": {"labels": merged([&self.labels(), &proxy])}, "spec": pod})
     }
 
-    /// Exports the pod. The PROXY protocol tells it the identity with which a connection has arrived.
+    /// Exports the pod. The PROXY protocol tells it the identity with which a connection has
+    /// arrived.
     pub(crate) async fn export(&self) -> Result<(), Failure> {
         let ports = ["TCP", "UDP"].map(
             |protocol| json!({"name": protocol.to_lowercase(), "port": PORT, "protocol": protocol}),
@@ -181,6 +195,7 @@ impl Probe {
             json!({"selector": self.labels(), "ports": ports, "ipFamilyPolicy": "PreferDualStack"});
         let metadata = json!({"annotations": {"isthmus.dev/proxy-protocol": "v2"}});
         let export = json!({"apiVersion": "multicluster.x-k8s.io/v1alpha1", "kind": "ServiceExport", "metadata": metadata});
+
         self.create_owned([
             json!({"apiVersion": "v1", "kind": "Service", "spec": spec}),
             export,
@@ -195,6 +210,7 @@ impl Probe {
             .await?
             .pop()
             .unwrap_or_default();
+
         let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": job.at("/metadata/uid"), "blockOwnerDeletion": true});
         let metadata = json!({"metadata": {"name": self.name, "labels": self.labels(), "ownerReferences": [owner]}});
         self.cluster
@@ -210,6 +226,7 @@ impl Probe {
         targets: &[String],
     ) -> Result<Vec<T>, Failure> {
         let job = format!("job/{}", self.name);
+
         let targets: Vec<&str> = targets.iter().map(String::as_str).collect();
         let output = self
             .cluster
@@ -229,6 +246,7 @@ impl Probe {
                 .concat(),
             )
             .await?;
+
         serde_json::from_str(&output).map_err(|error| {
             Failure::new(
                 Kind::Refused,
@@ -237,7 +255,8 @@ impl Probe {
         })
     }
 
-    /// Returns when all pods have ended. Kubernetes needs some more seconds for the empty namespace.
+    /// Returns when all pods have ended. Kubernetes needs some more seconds for the empty
+    /// namespace.
     async fn remove(&self) -> Result<(), Failure> {
         let with_proxies = async {
             // The operator may lack the permission to create the namespace.
@@ -250,16 +269,20 @@ impl Probe {
             {
                 return Ok(());
             }
-            // While the pods exist, the agent writes into their namespace, which a terminating one rejects.
+
+            // While the pods exist, the agent writes into their namespace, which a terminating one
+            // rejects.
             let jobs = self
                 .in_namespace()
                 .delete(&["jobs", "--all", "--cascade=foreground"])
                 .await;
+
             self.cluster
                 .delete(&["namespace", &self.name, "--wait=false"])
                 .await
                 .and(jobs)
         };
+
         let job = ["job", &self.name, "--cascade=foreground"];
         let (own, with_proxies) = tokio::join!(self.cluster.delete(&job), with_proxies);
         own.and(with_proxies)
@@ -280,6 +303,7 @@ pub(crate) async fn removing<T>(
         removed = futures::future::join_all(removals) => removed,
         () = interrupted() => Vec::new(),
     };
+
     result.and_then(|value| {
         removed
             .into_iter()

@@ -41,9 +41,12 @@ pub(crate) async fn wait(
     until: Until,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    let (started, mut reported) = (Instant::now(), String::new());
+    let started = Instant::now();
+    let mut reported = String::new();
+
     // Since when an obstacle with limited patience exists.
     let mut blocked_since = None;
+
     loop {
         let obstacle = match observe(cluster, name, until).await? {
             State::Done => return Ok(()),
@@ -53,9 +56,11 @@ pub(crate) async fn wait(
             }
             State::Waiting(obstacle) => obstacle,
         };
+
         blocked_since = obstacle
             .patience
             .map(|_| blocked_since.unwrap_or_else(Instant::now));
+
         let is_hopeless = obstacle
             .patience
             .zip(blocked_since)
@@ -63,6 +68,7 @@ pub(crate) async fn wait(
         if is_hopeless || started.elapsed() >= progress.timeout {
             return Err(explain(cluster, name, obstacle).await);
         }
+
         if started.elapsed() >= QUIET && reported != obstacle.cause {
             progress.step(format_args!(
                 "waiting for {name} in {}: {}",
@@ -70,6 +76,7 @@ pub(crate) async fn wait(
             ));
             reported = obstacle.cause;
         }
+
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -95,16 +102,19 @@ async fn explain(cluster: &Cluster, name: &str, obstacle: Obstacle) -> Failure {
     let kubectl = cluster.kubectl_text();
     let mut next = format!("{kubectl} get events --field-selector type=Warning");
     let mut detail = None;
+
     if let Some(pod) = &obstacle.pod_with_log {
         let log = cluster
             .run(&["logs", pod, "--tail=100"])
             .await
             .unwrap_or_default();
+
         let is_problem = |line: &&str| {
             ["ERROR", "WARN", "error"]
                 .iter()
                 .any(|level| line.contains(level))
         };
+
         detail = log
             .lines()
             .rev()
@@ -121,15 +131,18 @@ async fn explain(cluster: &Cluster, name: &str, obstacle: Obstacle) -> Failure {
             ])
             .await
             .unwrap_or_default();
+
         let is_own = |event: &&Value| event.text("/involvedObject/name").contains(name);
         detail = events
             .iter()
             .rfind(is_own)
             .map(|event| event.text("/message").to_owned());
     }
+
     let detail = detail
         .map(|text| format!(": {}", text.chars().take(MAX_DETAIL).collect::<String>()))
         .unwrap_or_default();
+
     problem(
         format!(
             "{name} in {} is not ready: {}{detail}",

@@ -23,7 +23,8 @@ use crate::verbs::{ca, members};
 
 /// Stands for the address of a load balancer until it has one.
 const PENDING: &str = "pending.invalid";
-/// How long to wait until a load balancer that lists nodes lists the preferred node. It may exclude that node.
+/// How long to wait until a load balancer that lists nodes lists the preferred node. It may exclude
+/// that node.
 const PREFERRED_NODE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Held while the membership changes.
 pub(crate) const MEMBERS_LOCK: &str = "members";
@@ -64,8 +65,8 @@ fn has_balancer(values: &Value) -> bool {
     values.text("/server/service/type") == "LoadBalancer"
 }
 
-/// The values that let an agent reach the server in its own cluster without the load balancer. An internal NLB of AWS drops a
-/// connection that returns to the node of its client.
+/// The values that let an agent reach the server in its own cluster without the load balancer. An
+/// internal NLB of AWS drops a connection that returns to the node of its client.
 pub(crate) fn local_server_values(of_server: &Value) -> Value {
     match own_member(of_server) {
         Some(own) if has_balancer(of_server) => json!({"localServer": own.api}),
@@ -93,24 +94,28 @@ impl Server<'_> {
             .clusters
             .get(&self.target.name)
             .and_then(|own| own.server.clone());
+
         let others = saved
             .clusters
             .values()
             .filter_map(|saved| saved.server.as_ref())
             .chain(self.group);
+
         self.installed().or(reserved).map_or_else(
             || others.map(|member| member.id).max().unwrap_or(0) + 1,
             |own| own.id,
         )
     }
 
-    /// The addresses, as far as they are known before the Service exists. Those of a member cannot change.
+    /// The addresses, as far as they are known before the Service exists. Those of a member cannot
+    /// change.
     fn member(&self, id: u64, balancer: Option<&str>) -> Member {
         let TargetCluster {
             arguments, facts, ..
         } = self.target;
         let values = self.target.all_values();
         let service = values.at("/server/service");
+
         let (found, api, raft) = match service.text("/type") {
             "NodePort" => (
                 facts.node_addresses.first().map(ToString::to_string),
@@ -123,16 +128,19 @@ impl Server<'_> {
                 7401,
             ),
         };
+
         let host = arguments
             .server_address
             .clone()
             .or(found)
             .unwrap_or_else(|| PENDING.to_owned());
+
         let host = if host.parse::<Ipv6Addr>().is_ok() {
             format!("[{host}]")
         } else {
             host
         };
+
         let is_in_group = |own: &Member| self.group.is_empty() || self.group.contains(own);
         self.installed()
             .filter(is_in_group)
@@ -148,12 +156,14 @@ impl Server<'_> {
         if self.installed().as_ref() == Some(own) {
             return values;
         }
+
         let members: Vec<&Member> = self
             .group
             .iter()
             .filter(|member| member.id != own.id)
             .chain([own])
             .collect();
+
         let replicas = u8::from(!own.api.starts_with(PENDING));
         merged([
             &values,
@@ -178,7 +188,8 @@ impl Server<'_> {
             .await
     }
 
-    /// Installs the release. The first server is ready afterwards; another one runs, and waits for [`Self::add`].
+    /// Installs the release. The first server is ready afterwards; another one runs, and waits for
+    /// [`Self::add`].
     pub(crate) async fn start(&self) -> Result<Member, Failure> {
         let TargetCluster {
             helm,
@@ -188,9 +199,11 @@ impl Server<'_> {
             progress,
             ..
         } = self.target;
+
         let save = |saved: &mut Clusterset, own: Member| {
             saved.clusters.entry(name.clone()).or_default().server = Some(own)
         };
+
         let reserve = |saved: &mut Clusterset| {
             let own = self.installed().unwrap_or_else(|| Member {
                 id: self.id(saved),
@@ -199,6 +212,7 @@ impl Server<'_> {
             save(saved, own.clone());
             own.id
         };
+
         let mut own = self.member(home.update(reserve).await?, None);
         progress.step(format_args!(
             "installing federation server {} in {name}",
@@ -207,16 +221,19 @@ impl Server<'_> {
         self.store_ca().await?;
         helm.apply(cluster, &self.target.server, &self.values(&own))
             .await?;
+
         if own.api.starts_with(PENDING) {
             progress.step("waiting for the address of its load balancer");
             own = self.member(own.id, Some(&self.wait_for_balancer().await?));
             let (_, release) = super::target::releases(helm, cluster).await?;
             helm.apply(cluster, &release, &self.values(&own)).await?;
         }
+
         let host = own
             .api
             .rsplit_once(':')
             .map_or("", |(host, _)| host.trim_matches(['[', ']']));
+
         if self.target.arguments.server_address.is_none()
             && self.installed().is_none()
             && self.target.facts.node_rank(host).is_some()
@@ -226,12 +243,14 @@ impl Server<'_> {
                  for a lasting address, install with --server-address"
             ));
         }
+
         home.update(|saved| save(saved, own.clone())).await?;
         let until = if self.group.is_empty() {
             Until::Ready
         } else {
             Until::Started
         };
+
         rollout::wait(cluster, SERVER, until, progress).await?;
         Ok(own)
     }
@@ -244,11 +263,13 @@ impl Server<'_> {
         if !cluster.get(&["secret", secret]).await?.is_empty() {
             return Ok(());
         }
+
         let read = |name| {
             ca::read(&home.ca().join(name)).map_err(|failure| {
                 failure.hint("a server needs the CA of the clusterset: copy it to this directory")
             })
         };
+
         cluster
             .apply_secret(
                 secret,
@@ -264,11 +285,13 @@ impl Server<'_> {
         } = self.target;
         let read = async || progress.retry(async || self.balancer().await).await;
         let mut host = read().await?;
+
         let deadline = Instant::now() + PREFERRED_NODE_TIMEOUT;
         while facts.node_rank(&host).is_some_and(|rank| rank > 0) && Instant::now() < deadline {
             sleep(Duration::from_secs(1)).await;
             host = read().await?;
         }
+
         Ok(host)
     }
 
@@ -284,6 +307,7 @@ impl Server<'_> {
                 Failure::new(Kind::Usage, cause).hint("name its address with --server-address")
             );
         }
+
         let addresses = services
             .iter()
             .flat_map(|service| service.list("/status/loadBalancer/ingress"));
@@ -291,6 +315,7 @@ impl Server<'_> {
             .flat_map(|it| [it.text("/hostname"), it.text("/ip")])
             .filter(|host| !host.is_empty())
             .min_by_key(|host| self.target.facts.node_rank(host));
+
         host.map(str::to_owned).ok_or_else(|| {
             let cause = format!(
                 "the Service {SERVER} in {} gets no address from a load balancer",
@@ -316,11 +341,13 @@ impl Server<'_> {
             progress,
             ..
         } = self.target;
+
         let _lock = home.lock(MEMBERS_LOCK).await?;
         progress.step(format_args!(
             "adding server {} at {} to the Raft group",
             own.id, own.api
         ));
+
         let Member { id, api, raft } = own.clone();
         let add = MembersCommand::Add {
             id,
@@ -330,15 +357,18 @@ impl Server<'_> {
             promote: true,
             timeout: progress.timeout.as_secs(),
         };
+
         let added = progress
             .retry(async || members::change(&Client::connect(connection).await?, add.clone()).await)
             .await;
+
         added.map_err(|failure| {
             failure.hint(format!(
                 "let the other servers reach {}, or choose another --server-address",
                 own.raft
             ))
         })?;
+
         rollout::wait(cluster, SERVER, Until::Ready, progress).await?;
         let group = progress
             .retry(async || members(&Client::connect(connection).await?).await)
@@ -347,18 +377,20 @@ impl Server<'_> {
     }
 }
 
-/// Gives each server the addresses of those that were added after it. A server that lost its data would otherwise found a second
-/// group, or wait for servers that no longer exist.
+/// Gives each server the addresses of those that were added after it. A server that lost its data
+/// would otherwise found a second group, or wait for servers that no longer exist.
 pub(crate) async fn announce(helm: &Helm, home: &Home, group: &[Member]) -> Result<(), Failure> {
     let saved = home.load()?;
     let servers = saved
         .servers()
         .into_iter()
         .filter(|(own, _)| group.iter().any(|member| member.id == own.id));
+
     let updates = servers.map(async |(_, cluster)| {
         let release = helm
             .release(cluster, &format!("statefulset/{SERVER}"), SERVER)
             .await?;
+
         let is_listed = |member: &&Member| {
             release
                 .values
@@ -366,18 +398,21 @@ pub(crate) async fn announce(helm: &Helm, home: &Home, group: &[Member]) -> Resu
                 .iter()
                 .any(|it| it.number("/id") == member.id)
         };
+
         let added = json!(
             group
                 .iter()
                 .filter(|member| !is_listed(member))
                 .collect::<Vec<_>>()
         );
+
         // Another version of the chart would upgrade the server.
         if added.list("") == release.values.list("/server/addedMembers")
             || release.version.as_deref() != Some(VERSION)
         {
             return Ok(());
         }
+
         helm.apply(
             cluster,
             &release,
@@ -385,13 +420,16 @@ pub(crate) async fn announce(helm: &Helm, home: &Home, group: &[Member]) -> Resu
         )
         .await
     });
-    // The membership has changed, and an unavailable cluster must not make that look like a failure.
+
+    // The membership has changed, and an unavailable cluster must not make that look like a
+    // failure.
     for failure in join_all(updates).await.into_iter().filter_map(Result::err) {
         note(format_args!(
             "warning: a server lacks the new list of members (server.addedMembers): {}",
             failure.cause()
         ));
     }
+
     Ok(())
 }
 
@@ -407,6 +445,7 @@ mod tests {
                 &json!({"server": {"id": 2, "members": members, "service": {"type": kind}}}),
             )
         };
+
         assert_eq!(
             values("LoadBalancer", "b:7400"),
             json!({"localServer": "b:7400"})

@@ -1,4 +1,5 @@
-//! The cluster that `install` or `join` adds: its name, its chart values, and the checks before the first change.
+//! The cluster that `install` or `join` adds: its name, its chart values, and the checks before the
+//! first change.
 
 mod name;
 mod verify;
@@ -64,10 +65,8 @@ pub(crate) async fn releases(
     helm: &Helm,
     cluster: &Cluster,
 ) -> Result<(Release, Release), Failure> {
-    let (agent, server) = (
-        format!("deployment/{AGENT}"),
-        format!("statefulset/{SERVER}"),
-    );
+    let agent = format!("deployment/{AGENT}");
+    let server = format!("statefulset/{SERVER}");
     tokio::try_join!(
         helm.release(cluster, &agent, "isthmus"),
         helm.release(cluster, &server, SERVER)
@@ -82,23 +81,27 @@ impl<'a> TargetCluster<'a> {
         adds_server: bool,
         flags: &[Option<Value>],
     ) -> Result<Self, Failure> {
-        let (progress, saved) = (Progress::new(arguments.chart.timeout), home.load()?);
+        let progress = Progress::new(arguments.chart.timeout);
+        let saved = home.load()?;
         let cluster = saved
             .open(
                 arguments.context.as_deref(),
                 arguments.system_namespace.as_deref(),
             )
             .await?;
+
         progress.step(format_args!("checking {}", cluster.context));
         let (helm, version) = tokio::try_join!(
             Helm::new(),
             check_access(&cluster, &arguments.chart.skipped)
         )?;
+
         let (given, facts, (agent, server)) = tokio::try_join!(
             helm.given_values(&arguments.chart),
             Facts::read(&cluster, &version),
             releases(&helm, &cluster)
         )?;
+
         let common = [
             arguments
                 .relay
@@ -106,16 +109,19 @@ impl<'a> TargetCluster<'a> {
             (!arguments.relays.is_empty())
                 .then(|| json!({"connectivity": {"relays": arguments.relays}})),
         ];
+
         let given = merged(
             [&given]
                 .into_iter()
                 .chain(common.iter().chain(flags).flatten()),
         );
+
         let known = saved
             .clusters
             .iter()
             .find(|(_, saved)| saved.uid == facts.uid)
             .map(|(name, _)| name.clone());
+
         let known = known.or_else(|| agent.values.text("/cluster").parse().ok());
         let name = choose_name(
             arguments
@@ -125,12 +131,16 @@ impl<'a> TargetCluster<'a> {
             known,
             &cluster.context,
         )?;
+
         let platform = Platform::detect(&facts.objects, &arguments.platform);
         progress.step(format_args!(
             "platform of {name}: {}",
             platform.names().join(", ")
         ));
-        let (with_server, exposure) = (adds_server || server.version.is_some(), Exposure::Internal);
+
+        let with_server = adds_server || server.version.is_some();
+
+        let exposure = Exposure::Internal;
         let mut target = Self {
             arguments,
             progress,
@@ -147,16 +157,19 @@ impl<'a> TargetCluster<'a> {
             with_server,
             exposure,
         };
+
         let has_gateways = target.all_values().is_true("/gateway/enabled");
         let names = [
             with_server.then_some(SERVER),
             has_gateways.then_some(GATEWAY),
         ];
+
         let services: Vec<_> = names
             .into_iter()
             .flatten()
             .map(|name| target.service(name))
             .collect();
+
         target.exposure = balancers::choose(
             &services,
             arguments.chart.load_balancer,
@@ -174,7 +187,8 @@ impl<'a> TargetCluster<'a> {
         Service::new(name, &self.facts, &self.platform, release, &self.given)
     }
 
-    /// The values of a release: those that suit the cluster, those of the first cluster, its own, and the command line.
+    /// The values of a release: those that suit the cluster, those of the first cluster, its own,
+    /// and the command line.
     fn values(&self, release: &Release) -> Value {
         let suggested = applicable(
             &merged([&self.facts.values(), &self.platform.values()]),
@@ -182,6 +196,7 @@ impl<'a> TargetCluster<'a> {
         );
         let service = |name| json!({"service": self.service(name).values(self.arguments.chart.load_balancer, self.exposure)});
         let services = json!({"server": service(SERVER), "gateway": service(GATEWAY)});
+
         merged([
             &suggested,
             &services,
@@ -225,6 +240,7 @@ impl<'a> TargetCluster<'a> {
             &server,
             &json!({"server": {"enabled": false}}),
         ]);
+
         let objects = self.helm.render(&values, "templates/agent.yaml").await?;
         Ok(of_kind(&objects, "Deployment")
             .next()
@@ -247,6 +263,7 @@ impl<'a> TargetCluster<'a> {
             saved.network = self.preflight(&values).network().to_owned();
             saved.pod_ranges = ipnet::IpNet::aggregate(&self.facts.pod_ranges);
         };
+
         self.home.update(save).await
     }
 }

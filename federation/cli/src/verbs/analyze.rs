@@ -1,4 +1,5 @@
-//! `analyze`: finds errors in manifests before they are applied. Needs no server, and a cluster only with `--live`.
+//! `analyze`: finds errors in manifests before they are applied. Needs no server, and a cluster
+//! only with `--live`.
 
 use std::fmt::Write as _;
 use std::io::Read;
@@ -33,15 +34,18 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     if let Some(domain) = arguments.cluster_domain.clone() {
         agent_policy::set_cluster_domain(domain);
     }
+
     let mut files = Vec::new();
     for path in &arguments.paths {
         add(path, &mut files)?;
     }
+
     let semantics = if arguments.istio {
         Semantics::Istio
     } else {
         Semantics::Isthmus
     };
+
     let root = arguments.root_namespace.iter().cloned().collect();
     let analysis = analyze(
         &files,
@@ -51,6 +55,7 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
             ..MeshSettings::default()
         },
     );
+
     let mut findings = analysis.problems.clone();
     if arguments.live {
         findings.extend(
@@ -59,19 +64,23 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
                 .refused_by(&analysis),
         );
     }
+
     let analysis = Analysis {
         files: files.len(),
         objects: analysis.objects,
         findings,
     };
+
     if analysis.objects == 0 && analysis.findings.is_empty() {
         note("warning: the input has no resource for Isthmus");
     }
+
     if arguments.sarif {
         write(format!("{:#}\n", analysis.to_sarif()).as_bytes())?;
     } else {
         print(&analysis, output)?;
     }
+
     match analysis.count(Severity::Error) {
         0 => Ok(()),
         count => Err(Failure::new(
@@ -86,6 +95,7 @@ pub(super) fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(),
     let name = path.display().to_string();
     let failed =
         |error: std::io::Error| Failure::new(Kind::Usage, format!("cannot read {name}: {error}"));
+
     if path == Path::new("-") {
         let mut bytes = Vec::new();
         std::io::stdin()
@@ -95,6 +105,7 @@ pub(super) fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(),
         files.push(("stdin".to_owned(), bytes));
         return Ok(());
     }
+
     let metadata = std::fs::metadata(path).map_err(failed)?;
     if metadata.is_dir() {
         return manifests(path)
@@ -102,20 +113,23 @@ pub(super) fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(),
             .iter()
             .try_for_each(|path| add(path, files));
     }
+
     if metadata.len() > MAX_FILE_BYTES {
         return Err(Failure::new(
             Kind::Usage,
             format!("{name} has more than {MAX_FILE_BYTES} bytes"),
         ));
     }
+
     files.push((name.clone(), std::fs::read(path).map_err(failed)?));
     Ok(())
 }
 
-/// The manifests and subdirectories of a directory, by name. Hidden ones and the templates of a Helm chart, which are no valid
-/// YAML, are left out.
+/// The manifests and subdirectories of a directory, by name. Hidden ones and the templates of a
+/// Helm chart, which are no valid YAML, are left out.
 fn manifests(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
     let is_chart = directory.join("Chart.yaml").is_file();
+
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let (entry, path) = entry.map(|entry| (entry.file_type(), entry.path()))?;
@@ -124,15 +138,18 @@ fn manifests(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
             .unwrap_or_default()
             .to_string_lossy()
             .to_lowercase();
+
         // A link to a directory could lead back to this one.
         let is_directory = entry?.is_dir() && !(is_chart && name == "templates");
         let is_manifest = [".yaml", ".yml", ".json"]
             .iter()
             .any(|extension| name.ends_with(extension));
+
         if !name.starts_with('.') && (is_directory || is_manifest && path.is_file()) {
             found.push(path);
         }
     }
+
     found.sort();
     Ok(found)
 }
@@ -153,6 +170,7 @@ impl Analysis {
                 .as_ref()
                 .map(|field| format!("{field}: "))
                 .unwrap_or_default();
+
             json!({
                 "ruleId": finding.reason.as_str(),
                 "level": if finding.severity == Severity::Error { "error" } else { "warning" },
@@ -163,6 +181,7 @@ impl Analysis {
                 } }],
             })
         };
+
         json!({
             "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
             "version": "2.1.0",
@@ -186,6 +205,7 @@ impl Report for Analysis {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "{severity}: {finding} [{}]", finding.reason.as_str());
         }
+
         let _ = writeln!(
             text,
             "{} with {} for Isthmus: {}, {}",
@@ -216,6 +236,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         };
+
         let policy =
             "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: a}\n";
         write(
@@ -225,29 +246,35 @@ mod tests {
         write("chart/Chart.yaml", "name: chart\n");
         write("chart/templates/a.yaml", "{{ if }}\n");
         write(".git/b.yaml", "{");
+
         let mut files = Vec::new();
         add(root.path(), &mut files).unwrap();
         assert_eq!(files.len(), 2);
+
         let agent_manifests::analysis::Analysis {
             objects,
             problems: findings,
             ..
         } = analyze(&files, MeshSettings::default());
+
         let analysis = Analysis {
             files: files.len(),
             objects,
             findings,
         };
+
         let text = analysis.to_text();
         assert!(
             text.starts_with("error: ")
                 && text.contains("shop/mtls.YAML:4:21: spec.mtls.mode: unknown variant `STRCT`"),
             "{text}"
         );
+
         assert!(
             text.ends_with("2 files with 0 objects for Isthmus: 1 error, 0 warnings\n"),
             "{text}"
         );
+
         let sarif = analysis.to_sarif();
         let region = &sarif["runs"][0]["results"][0]["locations"][0]["physicalLocation"]["region"];
         assert_eq!(region["startLine"], 4);

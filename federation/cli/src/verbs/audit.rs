@@ -20,7 +20,8 @@ pub struct AuditLog {
 /// One change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct AuditEntry {
-    /// Sequence number of the change. Numbers can be missing: endpoint changes are kept separately, for a shorter time.
+    /// Sequence number of the change. Numbers can be missing: endpoint changes are kept separately,
+    /// for a shorter time.
     pub number: u64,
     /// Revision that contains the change.
     pub revision: u64,
@@ -57,6 +58,7 @@ pub async fn fetch(client: &Client, after: u64, count: usize) -> Result<AuditLog
         last.push_back(AuditEntry::from(record));
         Ok(())
     };
+
     client.stream(client.admin.audit(after, keep)).await?;
     Ok(AuditLog {
         changes: last.into(),
@@ -75,6 +77,7 @@ pub async fn follow(client: &Client, after: u64, format: Format) -> Result<(), F
         };
         write(format!("{line}\n").as_bytes())
     };
+
     client.stream(client.admin.follow_audit(after, print)).await
 }
 

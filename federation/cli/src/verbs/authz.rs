@@ -82,19 +82,23 @@ pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
                 ("address", address.map(|address| address.to_string())),
                 ("tcp", tcp.then(String::new)),
             ];
+
             let client = client
                 .into_iter()
                 .filter_map(|(name, value)| Some((name, value?)));
+
             let mut check = check(&cluster, client, &to, &request).await?;
             if let Some(port) = port {
                 check.ports.retain(|known| known.port == port);
             }
+
             if check.ports.is_empty() {
                 let cause = format!("no Service {to} with this TCP port in this cluster");
                 return Err(
                     Failure::new(Kind::NotFound, cause).hint("list them: kubectl get services -A")
                 );
             }
+
             print(&check, output)?;
             check.to_result()
         }
@@ -156,6 +160,7 @@ impl Check {
         if !decisions.any(|decision| decision.verdict == "refused") {
             return Ok(());
         }
+
         let client = self.client.as_deref().unwrap_or("clients without mTLS");
         Err(Failure::new(
             Kind::Refused,
@@ -190,6 +195,7 @@ impl Report for Check {
                 ]);
             }
         }
+
         let client = self.client.as_deref().unwrap_or("a client without mTLS");
         format!(
             "Traffic from {client} to {}:\n\n{}",
@@ -213,6 +219,7 @@ impl Report for Matrix {
                     .iter()
                     .any(|decision| decision.verdict == *verdict)
             };
+
             let verdict = ["refused", "depends"]
                 .into_iter()
                 .find(|verdict| has(verdict))
@@ -220,6 +227,7 @@ impl Report for Matrix {
             let client = client
                 .as_deref()
                 .map_or(NONE, |id| id.strip_prefix("spiffe://").unwrap_or(id));
+
             services
                 .entry(service)
                 .or_default()
@@ -227,6 +235,7 @@ impl Report for Matrix {
                 .or_default()
                 .push(client);
         }
+
         let mut table = Table::new(&["SERVICE", "ALLOWED", "DEPENDS ON THE REQUEST", "REFUSED"]);
         for (service, clients) in services {
             let of = |verdict| match clients.get(verdict) {
@@ -234,6 +243,7 @@ impl Report for Matrix {
                 Some(some) => some.join(", "),
                 None => "-".to_owned(),
             };
+
             table.row([
                 service.to_owned(),
                 of("allowed"),
@@ -241,6 +251,7 @@ impl Report for Matrix {
                 of("refused"),
             ]);
         }
+
         table.to_text()
     }
 }

@@ -1,4 +1,5 @@
-//! `ca`: creates, inspects and converts CAs and certificates in local files. Contacts no server, prints no private key.
+//! `ca`: creates, inspects and converts CAs and certificates in local files. Contacts no server,
+//! prints no private key.
 
 mod admin;
 pub mod bundle;
@@ -157,6 +158,7 @@ fn trust_domain(owner: CaOwnerArgs) -> Result<TrustDomain, Failure> {
         clusterset,
         trust_domain,
     } = owner;
+
     trust_domain
         .map_or_else(|| TrustDomain::of_cluster(&cluster, &clusterset), Ok)
         .map_err(|error| {
@@ -168,15 +170,18 @@ fn trust_domain(owner: CaOwnerArgs) -> Result<TrustDomain, Failure> {
         })
 }
 
-/// Warns if the directory of `ca init` belongs to another clusterset. A shared root may sign for both.
+/// Warns if the directory of `ca init` belongs to another clusterset. A shared root may sign for
+/// both.
 fn warn_of_other_clusterset(ca: &Path, owner: &CaOwnerArgs) {
     let found = read(&ca.join("ca.pem"))
         .ok()
         .and_then(|text| domain_in_pem(&text).ok()?);
+
     if let Some(found) =
         found.filter(|found| owner.trust_domain.is_none() && *found != owner.clusterset)
     {
-        let (ca, asked) = (ca.display(), &owner.clusterset);
+        let ca = ca.display();
+        let asked = &owner.clusterset;
         note(format_args!(
             "warning: {ca} belongs to clusterset {found}, and --clusterset is {asked}"
         ));
@@ -198,19 +203,23 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
             format!("cannot read {}: {cause}", path.display()),
         )
     };
+
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())
     } else {
         Box::new(std::fs::File::open(path).map_err(|error| failed(error.to_string()))?)
     };
+
     let mut bytes = Vec::new();
     source
         .take(MAX_FILE_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| failed(error.to_string()))?;
+
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(failed(format!("it is larger than {MAX_FILE_BYTES} bytes")));
     }
+
     text_of_file(bytes).map_err(|error| failed(error.to_string()))
 }
 

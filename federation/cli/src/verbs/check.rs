@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::connectivity::{self, Experiment, Outcome, Path, Results};
 use super::status;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, counted, note};
@@ -34,14 +35,15 @@ pub struct Check {
     pub healthy: bool,
     /// The problems, worst first.
     pub problems: Vec<Finding>,
-    /// Headless services whose pod addresses are in another network than some of their clients. They are no problems, because routes
-    /// between the networks may exist.
+    /// Headless services whose pod addresses are in another network than some of their clients.
+    /// They are no problems, because routes between the networks may exist.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unreachable_headless: BTreeSet<String>,
-    /// The number of voting servers, if the failure of one stops the control plane. No problem, because labs have only one.
+    /// The number of voting servers, if the failure of one stops the control plane. No problem,
+    /// because labs have only one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub too_few_servers: Option<usize>,
-    /// Clusters that have a join token, but no agent yet.
+    /// Clusters that have a join token or have redeemed one, and that no agent has registered.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub not_joined: BTreeSet<String>,
     /// The requests between clusters, with `--connectivity`.
@@ -55,6 +57,7 @@ pub struct Check {
 /// Reads the problems of the clusterset, and waits until there are none if requested.
 pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> {
     let mut check = wait_for_health(client, options).await?;
+
     // The catalog may be unavailable during a critical problem.
     if !options.critical_only
         && check
@@ -62,8 +65,13 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
             .iter()
             .all(|finding| finding.severity != Severity::Critical)
     {
-        let view = client.catalog(None).await?.view;
+        let CatalogView {
+            view,
+            unregistered_clusters,
+            ..
+        } = client.catalog(None).await?;
         check.unreachable_headless = unreachable_headless(&view);
+
         // Servers of earlier releases do not list tokens.
         let tokens = client
             .admin
@@ -71,13 +79,16 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
             .await
             .map(|listed| listed.tokens)
             .unwrap_or_default();
+
         let has_joined = |cluster: &String| view.clusters.keys().any(|id| id.as_str() == cluster);
         check.not_joined = tokens
             .into_iter()
             .map(|token| token.cluster)
             .filter(|it| !has_joined(it))
             .collect();
+        check.not_joined.extend(unregistered_clusters);
     }
+
     Ok(check)
 }
 
@@ -87,6 +98,7 @@ fn unreachable_headless(view: &FederationView) -> BTreeSet<String> {
             .clusters
             .get(&export.cluster)
             .map(|cluster| &cluster.network);
+
         // Clusters on one machine share their loopback addresses.
         export
             .endpoints
@@ -97,10 +109,12 @@ fn unreachable_headless(view: &FederationView) -> BTreeSet<String> {
                 .values()
                 .any(|client| export.visible_to(&client.id) && Some(&client.network) != network)
     };
+
     let exports = view
         .exports
         .values()
         .flat_map(|exporters| exporters.values());
+
     exports
         .filter(is_unreachable)
         .map(|export| export.service.to_string())
@@ -109,6 +123,7 @@ fn unreachable_headless(view: &FederationView) -> BTreeSet<String> {
 
 async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Failure> {
     let deadline = options.wait.map(|wait| Instant::now() + wait);
+
     let mut last_note = String::new();
     loop {
         let result = status::fetch(client).await.map(|status| {
@@ -117,6 +132,7 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
                 .iter()
                 .filter(|server| server.role != "learner")
                 .count();
+
             let too_few_servers =
                 Some(voters).filter(|voters| *voters < 3 && !options.critical_only);
             Check {
@@ -124,7 +140,9 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
                 ..Check::new(status.problems, options)
             }
         });
+
         let remains = deadline.is_some_and(|deadline| Instant::now() < deadline);
+
         let waits_for = match &result {
             // Waiting does not help against wrong arguments or certificates.
             Err(failure) if failure.kind() != Kind::Unreachable => return result,
@@ -136,13 +154,16 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
                 .map(|finding| finding.text.clone())
                 .unwrap_or_default(),
         };
+
         if !remains {
             return result;
         }
+
         if waits_for != last_note {
             note(format_args!("waiting: {waits_for}"));
             last_note = waits_for;
         }
+
         sleep(INTERVAL).await;
     }
 }
@@ -161,7 +182,8 @@ impl Check {
     /// Adds the result of `--connectivity`.
     pub fn add_results(&mut self, results: Results) {
         self.healthy &= results.failures().is_empty();
-        (self.connectivity, self.experiments) = (results.connectivity, results.experiments);
+        self.connectivity = results.connectivity;
+        self.experiments = results.experiments;
     }
 
     /// Returns a failure if there are problems.
@@ -170,6 +192,7 @@ impl Check {
             .experiments
             .iter()
             .filter(|it| it.verdict.outcome == Outcome::Failed);
+
         match self.problems.len() + failed.count() {
             0 => Ok(()),
             count => Err(Failure::new(
@@ -195,11 +218,13 @@ impl Report for Check {
             (true, false) => "No problems in the clusters that have joined\n".to_owned(),
             (false, _) => status::describe(&self.problems),
         };
+
         for cluster in &self.not_joined {
             text.push_str(&format!(
                 "Note: {cluster} has a join token, but has not joined\n    next: read the log of its agent, or run `isthmus-agent check` there\n"
             ));
         }
+
         text.extend(self.too_few_servers.map(too_few_servers));
         for service in &self.unreachable_headless {
             text.push_str(&format!(
@@ -207,6 +232,7 @@ impl Report for Check {
                  set the chart value podVips; if pods can reach each other, give their clusters the same network\n"
             ));
         }
+
         text
     }
 }
@@ -226,10 +252,12 @@ mod tests {
                 network: testing::parse(network),
                 ..testing::cluster("east")
             }));
+
             let endpoints = vec![Endpoint {
                 vip_service: vip_service.map(testing::parse),
                 ..testing::endpoint("10.1.0.1")
             }];
+
             view.upsert(Item::Export(
                 Export {
                     endpoints,
@@ -239,6 +267,7 @@ mod tests {
             ));
             unreachable_headless(&view).len()
         };
+
         assert_eq!(
             [
                 count("east", None),

@@ -22,15 +22,20 @@ pub struct ClusterList {
 }
 
 /// One cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct ClusterRow {
     /// Name of the cluster.
     pub id: String,
+    /// Whether the cluster has redeemed a join token, but no agent has registered it. The other
+    /// fields are then empty.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unregistered: bool,
     /// Whether the cluster's agent holds a valid lease.
     pub alive: bool,
     /// Milliseconds until the lease expires, or since it expired.
     pub lease_millis: u64,
-    /// Share of its normal traffic that the cluster receives, in percent. Less than 100 during a drain.
+    /// Share of its normal traffic that the cluster receives, in percent. Less than 100 during a
+    /// drain.
     pub traffic: u8,
     /// Network of the cluster.
     pub network: String,
@@ -59,10 +64,12 @@ pub struct ClusterRow {
     /// The clusters that it names as its relays.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub relays: Vec<String>,
-    /// Share of its normal traffic that a gateway receives, in percent, for gateways that are drained.
+    /// Share of its normal traffic that a gateway receives, in percent, for gateways that are
+    /// drained.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub gateway_traffic: BTreeMap<SocketAddr, u8>,
-    /// Share of its normal traffic that a service (`namespace/name`) or zone (`zone=NAME`) receives, in percent, if it is drained.
+    /// Share of its normal traffic that a service (`namespace/name`) or zone (`zone=NAME`)
+    /// receives, in percent, if it is drained.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub partial_traffic: BTreeMap<String, u8>,
     /// Number of services that the cluster exports.
@@ -92,6 +99,7 @@ pub async fn remove(client: &Client, cluster: &ClusterId) -> Result<Removed, Fai
         .call(client.admin.remove_cluster(&request))
         .await?
         .revision;
+
     Ok(Removed {
         cluster: request.cluster,
         revision,
@@ -106,8 +114,10 @@ pub fn report(catalog: &CatalogView) -> ClusterList {
             Lease::Held { until, .. } => (true, until.since(catalog.now)),
             Lease::Expired { at } => (false, catalog.now.since(at)),
         };
+
         ClusterRow {
             id: cluster.id.to_string(),
+            unregistered: false,
             alive,
             lease_millis,
             traffic: cluster.traffic.get(),
@@ -154,13 +164,34 @@ pub fn report(catalog: &CatalogView) -> ClusterList {
                 .count(),
         }
     };
+
+    let mut clusters: Vec<ClusterRow> = view.clusters.values().map(row).collect();
+    for id in &catalog.unregistered_clusters {
+        clusters.push(ClusterRow {
+            id: id.clone(),
+            unregistered: true,
+            ..ClusterRow::default()
+        });
+    }
+    clusters.sort_by(|a, b| a.id.cmp(&b.id));
     ClusterList {
         revision: view.revision.0,
-        clusters: view.clusters.values().map(row).collect(),
+        clusters,
     }
 }
 
 impl ClusterRow {
+    fn lease_text(&self) -> String {
+        let age = format_age(self.lease_millis);
+        if self.unregistered {
+            "not registered".to_owned()
+        } else if self.alive {
+            format!("valid for {age}")
+        } else {
+            format!("expired {age} ago")
+        }
+    }
+
     /// `isthmus drains` lists the services and zones if there are several.
     fn traffic_text(&self) -> String {
         match Vec::from_iter(&self.partial_traffic).as_slice() {
@@ -184,6 +215,7 @@ impl ClusterRow {
             .iter()
             .map(|it| self.gateway_text(it))
             .collect();
+
         let parts = [
             self.no_inbound.then(|| "no inbound address".to_owned()),
             self.relay.then(|| "relay".to_owned()),
@@ -200,6 +232,7 @@ impl Report for ClusterList {
             return "No clusters found. To add one, create a join token: isthmus token create --cluster NAME\n"
                 .to_owned();
         }
+
         let mut headings = vec![
             "CLUSTER",
             "LEASE",
@@ -211,22 +244,22 @@ impl Report for ClusterList {
             "GATEWAYS",
             "EXPORTS",
         ];
+
         let has_connectivity = self
             .clusters
             .iter()
             .any(|row| !row.connectivity_text().is_empty());
-        headings.extend(has_connectivity.then_some("CONNECTIVITY"));
+
+        if has_connectivity {
+            headings.push("CONNECTIVITY");
+        }
+
         let mut table = Table::new(&headings);
         for row in &self.clusters {
-            let lease = format_age(row.lease_millis);
             let addresses = row.gateways.iter().map(|gateway| row.gateway_text(gateway));
             let cells = [
                 row.id.clone(),
-                if row.alive {
-                    format!("valid for {lease}")
-                } else {
-                    format!("expired {lease} ago")
-                },
+                row.lease_text(),
                 row.traffic_text(),
                 row.region.clone().unwrap_or_default(),
                 row.zone.clone().unwrap_or_default(),
@@ -240,12 +273,14 @@ impl Report for ClusterList {
                     .join(","),
                 row.exports.to_string(),
             ];
+
             table.row(
                 cells
                     .into_iter()
                     .chain(has_connectivity.then(|| row.connectivity_text())),
             );
         }
+
         table.to_text()
     }
 }

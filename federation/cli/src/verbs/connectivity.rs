@@ -1,6 +1,8 @@
-//! The experiments of `install`, `join` and `check --connectivity`: real requests through DNS, imports, the webhook and proxies.
+//! The experiments of `install`, `join` and `check --connectivity`: real requests through DNS,
+//! imports, the webhook and proxies.
 //!
-//! Reading order: [`site`] (what a cluster runs) → [`verdicts`] (pure) → [`paths`] (imports and DNS) → [`mesh`] (webhook and proxies).
+//! Reading order: [`site`] (what a cluster runs) → [`verdicts`] (pure) → [`paths`] (imports and
+//! DNS) → [`mesh`] (webhook and proxies).
 
 mod mesh;
 mod paths;
@@ -53,7 +55,8 @@ fn as_name<S: Serializer>(check: &Check, serializer: S) -> Result<S::Ok, S::Erro
 pub struct Results {
     /// The requests between clusters.
     pub connectivity: Vec<Path>,
-    /// The checks that apply to each cluster. A check of several paths appears once for each path with a problem.
+    /// The checks that apply to each cluster. A check of several paths appears once for each path
+    /// with a problem.
     pub experiments: Vec<Experiment>,
 }
 
@@ -95,6 +98,7 @@ async fn with_probes(
     let work = async {
         let sites = try_join_all(probes.iter().map(|probe| Site::read(probe, skipped))).await?;
         progress.step("starting a probe in each cluster");
+
         try_join_all(
             sites
                 .iter()
@@ -104,6 +108,7 @@ async fn with_probes(
         .await?;
         experiment(connection, &sites, &sites, progress).await
     };
+
     probes::removing(&probes.iter().collect::<Vec<_>>(), work).await
 }
 
@@ -112,7 +117,8 @@ pub(super) async fn start(probe: &Probe, progress: &Progress) -> Result<(), Fail
     Site::read(probe, &[]).await?.start(progress).await
 }
 
-/// The end of `join`: the paths between exported probes, and the webhook and the proxies in the cluster of the first probe.
+/// The end of `join`: the paths between exported probes, and the webhook and the proxies in the
+/// cluster of the first probe.
 pub(super) async fn test(
     connection: &ConnectionArgs,
     probes: &[(ClusterId, Probe)],
@@ -138,6 +144,7 @@ async fn experiment(
 ) -> Result<Results, Failure> {
     let names: Vec<String> = sites.iter().map(|site| site.name.to_string()).collect();
     progress.step(format_args!("sending requests in {}", abbreviate(&names)));
+
     let read_catalog = async || {
         let client = Client::connect(connection).await?;
         Ok(CatalogView {
@@ -145,6 +152,7 @@ async fn experiment(
             ..client.catalog(None).await?
         })
     };
+
     let between = async {
         let catalog = progress.retry(read_catalog).await?;
         let sent = try_join_all(
@@ -153,25 +161,30 @@ async fn experiment(
                 .map(|from| paths::send(from, sites, &catalog, progress)),
         )
         .await?;
+
         let catalog = progress.retry(read_catalog).await?;
         Ok(Vec::from_iter(
             sent.into_iter().map(|sent| sent.into_results(&catalog)),
         ))
     };
+
     let within = try_join_all(with_mesh.iter().map(|site| mesh::test(site, progress)));
     let (between, within) = tokio::try_join!(between, within)?;
+
     let mut all = Results::default();
     for results in between {
         all.connectivity.extend(results.connectivity);
         all.experiments.extend(results.experiments);
     }
+
     all.experiments.extend(within.into_iter().flatten());
     all.experiments.sort_by(|a, b| a.cluster.cmp(&b.cluster));
     Ok(all)
 }
 
 impl Results {
-    /// A step that needs the installation, such as the address of its DNS Service, does not fail that installation.
+    /// A step that needs the installation, such as the address of its DNS Service, does not fail
+    /// that installation.
     fn before_manual_steps(mut self) -> Self {
         for experiment in self
             .experiments
@@ -207,6 +220,7 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
             Some(_) => "failed".to_owned(),
             None => attempt.micros.map(format_micros).unwrap_or_default(),
         };
+
         let headings = [
             "FROM",
             "TO",
@@ -219,7 +233,9 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
             "UDP",
             "MTLS IDENTITY",
         ];
+
         let mut table = Table::new(&headings);
+
         for row @ Path {
             from, to, calls, ..
         } in paths
@@ -230,6 +246,7 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
             let [sent, received] = [row.sent_bytes_per_second, row.received_bytes_per_second]
                 .map(|bytes| bytes.map(format_bytes).unwrap_or_default());
             let identity = calls.identity.clone();
+
             table.row([
                 from.to_string(),
                 to.to_string(),
@@ -243,8 +260,10 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
                 identity,
             ]);
         }
+
         text += &(table.to_text() + "\n");
     }
+
     if !experiments.is_empty() {
         let mut table = Table::new(&["CLUSTER", "PASSED", "FAILED", "INCONCLUSIVE", "SKIPPED"]);
         for of_cluster in experiments.chunk_by(|a, b| a.cluster == b.cluster) {
@@ -254,6 +273,7 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
                 names.dedup();
                 names.join(", ")
             };
+
             let cells = [
                 Outcome::Passed,
                 Outcome::Failed,
@@ -261,6 +281,7 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
                 Outcome::Skipped,
             ]
             .map(names);
+
             table.row(
                 of_cluster
                     .iter()
@@ -269,8 +290,10 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
                     .chain(cells),
             );
         }
+
         text += &(table.to_text() + "\n");
     }
+
     let problems = experiments
         .iter()
         .filter_map(|Experiment { check, verdict, .. }| {
@@ -279,11 +302,14 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
             } else {
                 "Note: "
             };
-            let (problem, next) = (verdict.problem.as_ref()?, verdict.next.as_ref()?);
+
+            let problem = verdict.problem.as_ref()?;
+            let next = verdict.next.as_ref()?;
             Some(format!(
                 "{start}{problem} (check {check})\n    next: {next}\n"
             ))
         });
+
     text + &problems.collect::<String>()
 }
 
@@ -308,6 +334,7 @@ mod tests {
             problem: None,
             next: None,
         };
+
         let text = describe(
             &[
                 Path {
@@ -319,6 +346,7 @@ mod tests {
             ],
             &[],
         );
+
         assert!(text.contains("shop  none         -      12 kB"), "{text}");
         assert!(
             text.contains("shop  relay south  82 ms  12 kB   300 B"),
@@ -331,6 +359,7 @@ mod tests {
         let results = |is_managed| {
             let mut request = Request::default();
             request.calls.dns.error = Some("no such name".to_owned());
+
             let verdict = verdicts::dns(
                 &request,
                 &ForwardedZone {
@@ -338,26 +367,31 @@ mod tests {
                     ..ForwardedZone::default()
                 },
             );
+
             let experiment = Experiment {
                 cluster: testing::parse("east"),
                 check: Check::Dns,
                 verdict,
             };
+
             Results {
                 connectivity: Vec::new(),
                 experiments: vec![experiment],
             }
         };
+
         assert!(
             results(false).failures()[0]
                 .to_string()
                 .contains("--skip-check dns")
         );
         assert_eq!(results(true).before_manual_steps().failures().len(), 1);
+
         let installed = results(false).before_manual_steps();
         assert!(
             installed.failures().is_empty() && installed.describe().contains("\nNote: pods in")
         );
+
         let json = &serde_json::json!(installed)["experiments"][0];
         assert_eq!(
             [&json["cluster"], &json["check"], &json["outcome"]],

@@ -1,4 +1,5 @@
-//! `dashboard`: prints a link to the dashboard. For a server that `install` or `join` has started, it also forwards a port.
+//! `dashboard`: prints a link to the dashboard. For a server that `install` or `join` has started,
+//! it also forwards a port.
 
 mod forward;
 mod proxy;
@@ -52,6 +53,7 @@ pub(super) async fn run(
             result = forward::run(connection, arguments, output, location) => result,
         };
     }
+
     let link = DashboardLink::new(&location.address, location.response)?;
     note(link.note().trim_end());
     print(&link, output)
@@ -61,13 +63,16 @@ pub(super) async fn run(
 async fn locate(connection: &ConnectionArgs) -> Result<Location, Failure> {
     let client = Client::connect(connection).await?;
     let (address, response) = client.call(client.admin.open_dashboard()).await?;
+
     // With --servers and --identity, the command does not depend on the directory.
     let saved = Home::new(connection).load().unwrap_or_default();
+
     let cluster = saved
         .servers()
         .into_iter()
         .find(|(member, _)| member.api == address)
         .map(|(_, it)| it.clone());
+
     Ok(Location {
         address,
         response,
@@ -89,6 +94,7 @@ impl Location {
             );
             return Err(Failure::new(Kind::Unreachable, cause).hint("run the command again"));
         };
+
         cluster.forward(SERVER_POD, port).await
     }
 }
@@ -102,9 +108,11 @@ impl DashboardLink {
     pub fn new(address: &str, response: OpenDashboardResponse) -> Result<Self, Failure> {
         let server = response.server_id;
         let host = host(address);
+
         match (response.https_port, response.loopback_address.as_str()) {
             (Some(port), _) => {
-                // Browsers do not send the fragment, so the secret appears in no access log or proxy.
+                // Browsers do not send the fragment, so the secret appears in no access log or
+                // proxy.
                 let url = format!("https://{host}:{port}/dashboard/#link={}", response.secret);
                 Ok(Self { server, url, life_seconds: Some(response.life_seconds) })
             }
@@ -158,21 +166,25 @@ mod tests {
             life_seconds: 300,
             loopback_address: loopback.to_owned(),
         };
+
         let url = |address: &str, response| {
             DashboardLink::new(address, response)
                 .map(|link| link.url)
                 .map_err(drop)
         };
+
         let public = response(Some(7403), "127.0.0.1:7402");
         let expected = "https://s2.example:7403/dashboard/#link=s3";
         assert_eq!(
             url("s2.example:7400", public.clone()),
             Ok(expected.to_owned())
         );
+
         assert_eq!(
             url("[::1]:7400", public),
             Ok("https://[::1]:7403/dashboard/#link=s3".to_owned())
         );
+
         let local = Ok("http://127.0.0.1:7402/dashboard/".to_owned());
         assert_eq!(
             url("s2.example:7400", response(None, "127.0.0.1:7402")),

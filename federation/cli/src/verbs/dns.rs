@@ -21,6 +21,7 @@ pub async fn run(
     output: Format,
 ) -> Result<(), Failure> {
     let connect = || Client::connect(connection);
+
     match command {
         DnsCommand::Explain {
             name,

@@ -1,6 +1,7 @@
 //! `drain` and `undrain`: moves traffic away from a cluster, a part of it or a gateway, and back.
 //!
-//! Reading order: `request` → `progress` (when the command ends) → `status` → `preview` (`--dry-run`).
+//! Reading order: `request` → `progress` (when the command ends) → `status` → `preview`
+//! (`--dry-run`).
 
 mod preview;
 mod progress;
@@ -46,6 +47,7 @@ pub async fn drain(client: &Client, arguments: &DrainArgs, format: Format) -> Re
     let (cluster, gateway) = resolve(client, &arguments.target).await?;
     let scope = arguments.scope.to_scope();
     let request = Request::new(cluster, Traffic::NONE, arguments.over);
+
     let request = Request {
         gateway,
         scope,
@@ -53,13 +55,16 @@ pub async fn drain(client: &Client, arguments: &DrainArgs, format: Format) -> Re
         force: arguments.force,
         ..request
     };
+
     if !arguments.dry_run {
         return run(client, &request, arguments.detach, format).await;
     }
+
     let catalog = simulate::inputs(client, None).await?;
     if catalog.drains.is_none() && request.needs_start_drain() {
         return Err(outdated_servers());
     }
+
     let preview = Preview::new(&catalog, &request)?;
     request.warning(&catalog.view).into_iter().for_each(note);
     print(&preview, format)?;
@@ -76,6 +81,7 @@ pub async fn undrain(
     if scope != DrainScope::Cluster {
         require_cluster(&arguments.target, "--service and --zone")?;
     }
+
     let (cluster, gateway) = resolve(client, &arguments.target).await?;
     let request = Request {
         gateway,
@@ -108,6 +114,7 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
         max_error_increase: arguments.abort_on_errors,
         close_after_ms: arguments.close_after.map(millis),
     };
+
     if !options.is_default()
         || arguments.dry_run
         || arguments.scope.to_scope() != DrainScope::Cluster
@@ -115,9 +122,11 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
         let flags = "--service, --zone, --for, --abort-on-errors, --close-after and --dry-run";
         require_cluster(&arguments.target, flags)?;
     }
+
     let needed = arguments
         .over
         .saturating_add(arguments.close_after.unwrap_or_default());
+
     if arguments
         .expires_after
         .is_some_and(|seconds| seconds <= needed)
@@ -128,6 +137,7 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
             ),
         );
     }
+
     Ok(options)
 }
 
@@ -167,6 +177,7 @@ pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Fa
         .values()
         .filter(|it| it.all_gateways().any(is_at))
         .collect();
+
     match owners.as_slice() {
         [] => Err(Failure::new(
             Kind::NotFound,
@@ -196,13 +207,14 @@ pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Fa
 
 /// Sends the request, and returns the revision that contains it.
 pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
-    let (cluster, percent) = (
-        request.cluster.to_string(),
-        u32::from(request.traffic.get()),
-    );
-    let (over_seconds, force) = (request.over_seconds, request.force);
+    let cluster = request.cluster.to_string();
+    let percent = u32::from(request.traffic.get());
+    let over_seconds = request.over_seconds;
+    let force = request.force;
+
     let response = if request.needs_start_drain() {
-        let (scope, options) = (request.scope.to_string(), Some((&request.options).into()));
+        let scope = request.scope.to_string();
+        let options = Some((&request.options).into());
         let request = StartDrainRequest {
             cluster,
             scope,
@@ -211,12 +223,14 @@ pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
             force,
             options,
         };
+
         client.call(client.admin.start_drain(&request)).await?
     } else {
         let gateway = request
             .gateway
             .map(|gateway| gateway.to_string())
             .unwrap_or_default();
+
         let request = DrainRequest {
             cluster,
             percent,
@@ -226,6 +240,7 @@ pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
         };
         client.call(client.admin.drain(&request)).await?
     };
+
     Ok(response.revision)
 }
 
@@ -237,24 +252,31 @@ pub async fn wait(
     until: Wait,
 ) -> Result<DrainStatus, Failure> {
     let mut progress = Progress::new(request, revision, until);
-    let (started, mut printed, mut has_warned) = (Instant::now(), None, false);
+    let started = Instant::now();
+    let mut printed = None;
+    let mut has_warned = false;
+
     let unobserved = |failure: Failure| {
         failure.hint(
             "the servers have accepted the request and continue; follow it with: isthmus drains",
         )
     };
+
     loop {
         let mut catalog = client.catalog(None).await.map_err(unobserved)?;
         if !std::mem::replace(&mut has_warned, true) {
             request.warning(&catalog.view).into_iter().for_each(note);
         }
+
         if progress.needs_connections(&catalog) {
             catalog.drains = client.drains().await.map_err(unobserved)?;
         }
+
         // The audit log is read last, so that it explains everything that the catalog shows.
         let log = audit::fetch(client, progress.audit_position(), usize::MAX)
             .await
             .map_err(unobserved)?;
+
         match progress.advance(&catalog, &log.changes, started.elapsed())? {
             Step::Done(status) => return Ok(status),
             Step::Waiting(line) if line != printed => {
@@ -263,6 +285,7 @@ pub async fn wait(
             }
             Step::Waiting(_) => {}
         }
+
         sleep(POLL_INTERVAL).await;
     }
 }

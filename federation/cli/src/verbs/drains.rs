@@ -38,7 +38,8 @@ pub struct DrainRow {
     pub max_error_increase: Option<u32>,
     /// When the east-west gateways close the remaining connections.
     pub closes_unix_millis: Option<u64>,
-    /// The connections that the east-west gateways still have to the drained endpoints, if the agent reports them.
+    /// The connections that the east-west gateways still have to the drained endpoints, if the
+    /// agent reports them.
     pub open_connections: Option<u32>,
 }
 
@@ -59,6 +60,7 @@ pub fn report(catalog: &CatalogView) -> DrainList {
             .into_iter()
             .chain(&cluster.partial_traffic);
         traffic.extend(scopes.map(|(scope, now)| (Drained::new(&cluster.id, scope, None), *now)));
+
         let gateway = |address| Drained::new(&cluster.id, &DrainScope::Cluster, Some(address));
         traffic.extend(
             cluster
@@ -67,25 +69,33 @@ pub fn report(catalog: &CatalogView) -> DrainList {
                 .map(|(address, now)| (gateway(*address), *now)),
         );
     }
+
     let listed = catalog
         .drains
         .iter()
         .flatten()
         .map(|it| (Drained::new(&it.cluster, &it.scope, None), it));
+
     let listed: BTreeMap<_, _> = listed.collect();
     let row = |(target, now): (Drained, Traffic)| {
         let listed = listed.get(&target);
         let drain = listed.map(|listed| listed.drain);
-        (now != Traffic::ALL || listed.is_some()).then(|| DrainRow {
-            target,
-            percent: now.get(),
-            target_percent: drain.map(|drain| drain.to.get()),
-            expires_unix_millis: drain.and_then(|drain| drain.expires_at()).map(|at| at.0),
-            max_error_increase: drain.and_then(|drain| drain.options.max_error_increase),
-            closes_unix_millis: drain.and_then(|drain| drain.closes_at()).map(|at| at.0),
-            open_connections: listed.and_then(|listed| listed.open_connections),
-        })
+
+        if now != Traffic::ALL || listed.is_some() {
+            Some(DrainRow {
+                target,
+                percent: now.get(),
+                target_percent: drain.map(|drain| drain.to.get()),
+                expires_unix_millis: drain.and_then(|drain| drain.expires_at()).map(|at| at.0),
+                max_error_increase: drain.and_then(|drain| drain.options.max_error_increase),
+                closes_unix_millis: drain.and_then(|drain| drain.closes_at()).map(|at| at.0),
+                open_connections: listed.and_then(|listed| listed.open_connections),
+            })
+        } else {
+            None
+        }
     };
+
     let drains = traffic.into_iter().filter_map(row).collect();
     DrainList {
         revision: catalog.view.revision.0,
@@ -99,10 +109,12 @@ impl Report for DrainList {
         if self.drains.is_empty() {
             return "Nothing is drained.\n".to_owned();
         }
+
         let relative = |at: u64| match at.checked_sub(self.now_unix_millis) {
             Some(remaining) => format!("in {}", format_age(remaining)),
             None => format!("{} ago", format_age(self.now_unix_millis - at)),
         };
+
         let mut table = Table::new(&[
             "CLUSTER",
             "SCOPE",
@@ -113,6 +125,7 @@ impl Report for DrainList {
             "CLOSES",
             "CONNECTIONS",
         ]);
+
         for row in &self.drains {
             table.row([
                 row.target.cluster.clone(),
@@ -129,6 +142,7 @@ impl Report for DrainList {
                     .unwrap_or_default(),
             ]);
         }
+
         table.to_text()
     }
 }

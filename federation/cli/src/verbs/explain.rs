@@ -1,7 +1,7 @@
 //! `explain SERVICE --from CLUSTER`: how requests from a cluster to a service are routed, and why.
 //!
-//! Compares the whole catalog with the part that the client cluster may see: exports that are only in the first are
-//! out of scope.
+//! Compares the whole catalog with the part that the client cluster may see: exports that are only
+//! in the first are out of scope.
 
 mod capacity;
 mod endpoints;
@@ -38,8 +38,8 @@ pub struct Explanation {
     pub revision: u64,
     /// Whether the service is reachable.
     pub outcome: Outcome,
-    /// Health of the calls: `healthy`, `degraded`, `down` or `unknown`. Absent if the service is not exported to the
-    /// cluster.
+    /// Health of the calls: `healthy`, `degraded`, `down` or `unknown`. Absent if the service is
+    /// not exported to the cluster.
     pub health: Option<&'static str>,
     /// Why the calls are not healthy.
     pub health_reason: Option<String>,
@@ -106,8 +106,8 @@ pub struct ExporterRow {
 pub struct PortRouting {
     /// For example `http:8080/TCP`.
     pub port: String,
-    /// The application protocol that proxies assume: `HTTP/1.1`, `HTTP/2`, `TCP` or `undeclared`; `UDP` or `SCTP`
-    /// for such a port.
+    /// The application protocol that proxies assume: `HTTP/1.1`, `HTTP/2`, `TCP` or `undeclared`;
+    /// `UDP` or `SCTP` for such a port.
     pub application_protocol: String,
     /// Why no request can reach this port; absent if requests can.
     pub problem: Option<&'static str>,
@@ -124,7 +124,8 @@ pub struct ExporterRoute {
     pub share: u32,
     /// The share that it would have if no exporter declared a capacity.
     pub preferred_share: u32,
-    /// Failover tier; 0 is best. Clusters without a share are used in this order if all others are unreachable.
+    /// Failover tier; 0 is best. Clusters without a share are used in this order if all others are
+    /// unreachable.
     pub tier: u8,
     /// Name of the exporting cluster.
     pub cluster: String,
@@ -133,11 +134,13 @@ pub struct ExporterRoute {
     pub reason: String,
     /// Median round-trip time between the clusters' gateways in microseconds, if measured.
     pub round_trip_micros: Option<u32>,
-    /// Gateway addresses of the exporting cluster for the client cluster; empty for the client cluster itself.
+    /// Gateway addresses of the exporting cluster for the client cluster; empty for the client
+    /// cluster itself.
     pub gateways: Vec<String>,
     /// The paths to the exporting cluster that the policy allows, the active one first.
     pub paths: Vec<PathRow>,
-    /// Bytes per second to the exporting cluster, of all services within the last minute, if measured.
+    /// Bytes per second to the exporting cluster, of all services within the last minute, if
+    /// measured.
     pub sent_bytes_per_second: Option<u64>,
     /// Bytes per second from the exporting cluster.
     pub received_bytes_per_second: Option<u64>,
@@ -171,6 +174,7 @@ pub(super) async fn catalogs(
         );
         return Err(Failure::new(Kind::NotFound, cause).hint("list clusters: isthmus clusters"));
     }
+
     let visible = client.catalog(Some(from)).await?;
     Ok((all, visible))
 }
@@ -189,10 +193,12 @@ pub fn report(
         .into_iter()
         .flat_map(|e| e.values().map(AsRef::as_ref))
         .collect();
+
     exports.sort_by_key(|export| (export.first_seen, export.cluster.clone()));
     let visible_exports = visible.view.exports.get(service);
     let import =
         visible_exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
+
     let row = |export: &&Export| ExporterRow {
         cluster: export.cluster.to_string(),
         visible: visible_exports.is_some_and(|exports| exports.contains_key(&export.cluster)),
@@ -204,27 +210,33 @@ pub fn report(
         age_millis: all.now.since(export.first_seen),
         endpoints: endpoints::rows(export),
     };
+
     let headless = import
         .as_ref()
         .is_some_and(|import| import.kind == ExportKind::Headless);
+
     let loads = if headless {
         ClientLoads::new()
     } else {
         capacity::loads(all, service, from)
     };
+
     let ports: Vec<PortRouting> = import
         .iter()
         .flat_map(|import| &import.ports)
         .map(|port| routing(visible, &loads, from, service, port, headless))
         .collect();
+
     let unhealthy = visible.unhealthy_calls.get(service);
     let calls_fail = unhealthy.is_some_and(|health| health.state == HealthState::Down);
+
     let reason = |health: &CallHealth| {
         let since = health
             .since
             .map(|since| format!(" for {}", format_age(visible.now.since(since))));
         format!("{health}{}", since.unwrap_or_default())
     };
+
     Explanation {
         host: service.host(),
         from: from.to_string(),
@@ -282,10 +294,12 @@ fn routing(
         }
         _ => None,
     };
+
     let ranking = match not_forwarded {
         None => visible.rank_with(loads, from, service, port.port.port),
         Some(_) => Ranking::default(),
     };
+
     let is_usable = |ranked: &RankedExporter| {
         ranked.reason.ready_endpoints().is_some()
             && !matches!(ranked.reason, RankReason::NoPath { .. })
@@ -293,17 +307,20 @@ fn routing(
     let unusable =
         || (!ranking.exporters.iter().any(is_usable)).then_some("no exporter can take requests");
     let problem = not_forwarded.or_else(unusable);
+
     let route = |ranked: RankedExporter| {
         let cluster = visible.view.clusters.get(&ranked.cluster);
         let traffic = cluster
             .map(|cluster| cluster.traffic_of(service))
             .unwrap_or_default();
+
         // The client cluster reaches its own endpoints without a gateway.
         let remote = if ranked.cluster == *from {
             None
         } else {
             cluster
         };
+
         ExporterRoute {
             share: ranked.share,
             preferred_share: ranked.preferred_share,
@@ -317,6 +334,7 @@ fn routing(
             cluster: ranked.cluster.to_string(),
         }
     };
+
     PortRouting {
         port: port.port.to_string(),
         application_protocol: match port.port.protocol {
@@ -337,6 +355,7 @@ fn accepts_datagrams(visible: &CatalogView, service: &ServiceId) -> bool {
         .get(service)
         .into_iter()
         .flat_map(|exports| exports.values());
+
     exports
         .filter_map(|export| Some((export, visible.view.clusters.get(&export.cluster)?)))
         .any(|(export, cluster)| {
@@ -347,7 +366,9 @@ fn accepts_datagrams(visible: &CatalogView, service: &ServiceId) -> bool {
 impl Explanation {
     /// Returns a failure with a next step if the service is not reachable.
     pub fn to_result(&self) -> Result<(), Failure> {
-        let (host, from) = (&self.host, &self.from);
+        let host = &self.host;
+        let from = &self.from;
+
         match self.outcome {
             Outcome::Reachable => Ok(()),
             Outcome::NotExported => Err(Failure::new(

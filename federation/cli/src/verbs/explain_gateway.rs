@@ -1,4 +1,5 @@
-//! `explain HOST --gateway NAMESPACE/NAME`: what a Gateway does with a request from outside of the mesh.
+//! `explain HOST --gateway NAMESPACE/NAME`: what a Gateway does with a request from outside of the
+//! mesh.
 
 use std::fmt::Write as _;
 
@@ -37,6 +38,7 @@ pub async fn fetch(
     let page = Agent::new(cluster)
         .page(&format!("gateways/{gateway}?{query}"))
         .await;
+
     let page = page.map_err(|failure| match failure.kind() {
         Kind::NotFound => {
             let cause = format!("the agent of the cluster knows no Gateway {gateway}");
@@ -45,6 +47,7 @@ pub async fn fetch(
         }
         _ => failure,
     })?;
+
     let ports = serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?;
     Ok(GatewayExplanation {
         gateway: gateway.to_owned(),
@@ -60,6 +63,7 @@ impl Report for GatewayExplanation {
             host,
             ports,
         } = self;
+
         let mut text = format!("Requests for {host} to the Gateway {gateway}:\n");
         for ServicePortRoute {
             port,
@@ -75,11 +79,13 @@ impl Report for GatewayExplanation {
             // Writing to a String cannot fail.
             let _ = write!(text, "\nport {port}, {protocol}\n{result}");
         }
+
         if ports.is_empty() {
             text.push_str(
                 "\nIt accepts no connections. Its status says why: kubectl get gateways -A -o yaml\n",
             );
         }
+
         text
     }
 }

@@ -1,4 +1,5 @@
-//! `explain SERVICE --pod NAMESPACE/POD`: where the sidecar of a pod connects to for a service, and the HTTP routes.
+//! `explain SERVICE --pod NAMESPACE/POD`: where the sidecar of a pod connects to for a service, and
+//! the HTTP routes.
 
 use std::fmt::Write as _;
 
@@ -35,7 +36,6 @@ pub struct PodExplanation {
 pub struct ServicePortRoute {
     /// The name that clients use.
     pub host: String,
-    /// The port.
     pub port: u16,
     /// The addresses behind the name.
     pub addresses: Vec<String>,
@@ -43,10 +43,12 @@ pub struct ServicePortRoute {
     pub protocol: String,
     /// Where the sidecar connects to, best first.
     pub targets: Vec<RouteTarget>,
-    /// The resources that decide about the routes, the targets and mTLS, such as `DestinationRule shop/web`.
+    /// The resources that decide about the routes, the targets and mTLS, such as
+    /// `DestinationRule shop/web`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
-    /// The HTTP routes, in the order in which they are tried. Absent if the agent has an older release.
+    /// The HTTP routes, in the order in which they are tried. Absent if the agent has an older
+    /// release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<Rule>>,
     /// The Deployment of the waypoint that applies these routes for ambient clients.
@@ -62,11 +64,9 @@ pub struct ServicePortRoute {
 pub struct RouteTarget {
     /// Targets with a higher number are used if all with a lower number are unreachable.
     pub priority: u32,
-    /// Its address.
     pub address: String,
     /// Its share of the traffic among those with the same priority.
     pub weight: u32,
-    /// Its cluster.
     pub cluster: String,
     /// The identities that the sidecar accepts there; absent for connections without mTLS.
     pub mtls: Option<String>,
@@ -85,16 +85,19 @@ pub async fn fetch(
         .proxies
         .iter()
         .any(|proxy| proxy.name == pod);
+
     let ambient = if is_proxy {
         pod.contains(NAME_PREFIX)
     } else {
         is_redirected(cluster, pod).await
     };
+
     let mut routes = parse(&routes_page(&agent, service, pod, request).await?, request)?;
     if !request.is_present() {
         // For each named client, the agent also evaluates a default request.
         routes.iter_mut().for_each(|route| route.request = None);
     }
+
     if routes.is_empty() {
         let cause = format!(
             "no Service {} with a cluster IP and a TCP port in this cluster or its imports, and no ServiceEntry with this host",
@@ -103,6 +106,7 @@ pub async fn fetch(
         let hint = "list them: kubectl get services,serviceentries -A";
         return Err(Failure::new(Kind::NotFound, cause).hint(hint));
     }
+
     Ok(PodExplanation {
         pod: pod.to_owned(),
         sidecar: is_proxy && !ambient,
@@ -111,7 +115,8 @@ pub async fn fetch(
     })
 }
 
-/// The routes as the pod sees them. An agent that does not know the pod, or has an earlier release, gets its namespace and labels.
+/// The routes as the pod sees them. An agent that does not know the pod, or has an earlier release,
+/// gets its namespace and labels.
 async fn routes_page(
     agent: &Agent<'_>,
     service: &ServiceId,
@@ -127,6 +132,7 @@ async fn routes_page(
     {
         return Ok(page);
     }
+
     let query = match explain_request::query(agent.cluster, pod, request).await {
         // A virtual machine, or a pod that does not exist yet.
         Err(failure)
@@ -139,6 +145,7 @@ async fn routes_page(
         }
         query => query?,
     };
+
     page(query).await
 }
 
@@ -150,6 +157,7 @@ async fn is_redirected(cluster: &KubectlArgs, pod: &str) -> bool {
     let Ok(cluster) = Cluster::open(cluster.context.as_deref(), namespace).await else {
         return false;
     };
+
     cluster
         .get(&["pod", name])
         .await
@@ -197,6 +205,7 @@ impl Report for PodExplanation {
                 self.pod
             )
         };
+
         for route in &self.routes {
             let ServicePortRoute {
                 host,
@@ -204,6 +213,7 @@ impl Report for PodExplanation {
                 protocol,
                 ..
             } = route;
+
             let remark = match &route.waypoint {
                 Some(name) if self.ambient => format!(", through the waypoint {name}"),
                 None if self.ambient && route.rules.iter().any(|rules| !rules.is_empty()) => {
@@ -211,6 +221,7 @@ impl Report for PodExplanation {
                 }
                 _ => String::new(),
             };
+
             // Writing to a String cannot fail.
             let _ = write!(
                 text,
@@ -218,6 +229,7 @@ impl Report for PodExplanation {
                 route.to_text()
             );
         }
+
         text
     }
 }
@@ -227,6 +239,7 @@ impl ServicePortRoute {
         if let Some(request) = &self.request {
             return request.to_text();
         }
+
         let mut table = Table::new(&[
             "PRIORITY",
             "ADDRESS",
@@ -234,21 +247,26 @@ impl ServicePortRoute {
             "WEIGHT",
             "ACCEPTED IDENTITY",
         ]);
+
         self.targets
             .iter()
             .for_each(|target| table.row(target_cells(target)));
+
         let table = if self.targets.is_empty() {
             "no ready endpoint\n".to_owned()
         } else {
             table.to_text()
         };
+
         let rules = match &self.rules {
             Some(rules) => explain_request::rules_to_text(rules),
             None => "The agent has an older release, which does not list HTTP routes\n".to_owned(),
         };
+
         if self.sources.is_empty() {
             return table + &rules;
         }
+
         format!("{table}{rules}Resources: {}\n", self.sources.join(", "))
     }
 }

@@ -1,4 +1,5 @@
-//! `explain SERVICE --pod NAMESPACE/POD --path PATH`: which rule a request follows, and where it goes.
+//! `explain SERVICE --pod NAMESPACE/POD --path PATH`: which rule a request follows, and where it
+//! goes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -69,15 +70,18 @@ pub(super) async fn query(
     struct Pod {
         metadata: Metadata,
     }
+
     #[derive(Deserialize)]
     struct Metadata {
         #[serde(default)]
         labels: BTreeMap<String, String>,
     }
+
     let Some((namespace, name)) = pod.split_once('/') else {
         return Err(Failure::new(Kind::Usage, format!("{pod} has no namespace"))
             .hint("use --pod NAMESPACE/POD"));
     };
+
     let get = [
         "--namespace",
         namespace,
@@ -86,21 +90,25 @@ pub(super) async fn query(
         "-o",
         "json",
     ];
+
     let found = kubectl::run(cluster.context.as_deref(), &get).await;
     let found = found.map_err(|failure| match failure.kind() {
         Kind::NotFound => failure.hint(format!("list pods: kubectl get pods -n {namespace}")),
         _ => failure,
     })?;
+
     let Pod { metadata } = serde_json::from_str(&found).map_err(|error| {
         Failure::new(
             Kind::Refused,
             format!("cannot read the pod from kubectl: {error}"),
         )
     })?;
+
     let labels = metadata
         .labels
         .iter()
         .map(|(name, value)| ("label", format!("{name}={value}")));
+
     encode(
         std::iter::once(("namespace", namespace.to_owned())).chain(labels),
         request,
@@ -117,6 +125,7 @@ pub(super) fn encode(
         path,
         headers,
     } = request;
+
     let parameters = client
         .chain(method.iter().map(|method| ("method", method.clone())))
         .chain(path.iter().map(|path| ("path", path.clone())))
@@ -140,6 +149,7 @@ pub(super) fn rules_to_text(rules: &[Rule]) -> String {
     if rules.is_empty() {
         return String::new();
     }
+
     let mut table = Table::new(&["RULE", "CLIENTS", "CONDITIONS", "ACTION"]);
     for Rule {
         source,
@@ -150,6 +160,7 @@ pub(super) fn rules_to_text(rules: &[Rule]) -> String {
     {
         table.row([source, clients, conditions, action].map(Clone::clone));
     }
+
     format!("The first matching rule applies:\n{}", table.to_text())
 }
 
@@ -157,20 +168,24 @@ impl Evaluation {
     /// Human-readable text that ends with a newline.
     pub(super) fn to_text(&self) -> String {
         let mut text = String::new();
+
         // Writing to a String cannot fail.
         for SkippedRule { source, reason } in &self.skipped {
             let _ = writeln!(text, "no match: {source} {reason}");
         }
+
         if let Some(Rule {
             source, conditions, ..
         }) = &self.rule
         {
             let _ = writeln!(text, "match:    {source} ({conditions})");
         }
+
         let _ = writeln!(text, "action:   {}", self.action);
         if self.destinations.is_empty() {
             return text;
         }
+
         let mut table = Table::new(&[
             "SHARE",
             "DESTINATION",
@@ -180,6 +195,7 @@ impl Evaluation {
             "WEIGHT",
             "ACCEPTED IDENTITY",
         ]);
+
         for Destination {
             to,
             share,
@@ -191,14 +207,17 @@ impl Evaluation {
             for target in targets {
                 table.row(first.iter().cloned().chain(target_cells(target)));
             }
+
             let problem = match status {
                 Some(status) => format!("does not exist: status {status}"),
                 None => "no ready endpoint".to_owned(),
             };
+
             if targets.is_empty() {
                 table.row(first.into_iter().chain([String::new(), problem]));
             }
         }
+
         text + &table.to_text()
     }
 }

@@ -101,7 +101,9 @@ pub(super) async fn run(
             arguments.clusters.system_namespace.as_deref(),
         )
         .await;
+
     progress.step("reading the federation servers");
+
     let mut entries = of_servers(connection).await;
     match selected {
         Ok(clusters) => entries.extend(
@@ -117,7 +119,10 @@ pub(super) async fn run(
         // Clustersets without Kubernetes have no context.
         Err(failure) => entries.push(("clusters".to_owned(), Err(failure))),
     }
-    let (mut files, mut errors) = (Vec::new(), Vec::new());
+
+    let mut files = Vec::new();
+
+    let mut errors = Vec::new();
     for (path, content) in entries {
         match content {
             Ok(content) => files.push((path, content)),
@@ -127,10 +132,12 @@ pub(super) async fn run(
             ))),
         }
     }
+
     files.push((
         "errors.txt".to_owned(),
         errors.iter().map(|error| format!("{error}\n")).collect(),
     ));
+
     let seconds = SystemTime::UNIX_EPOCH
         .elapsed()
         .unwrap_or_default()
@@ -139,6 +146,7 @@ pub(super) async fn run(
         .file
         .clone()
         .unwrap_or_else(|| format!("isthmus-{seconds}.tar.gz").into());
+
     write(&file, &files, seconds).map_err(|error| {
         Failure::new(
             Kind::Usage,
@@ -146,6 +154,7 @@ pub(super) async fn run(
         )
         .hint("choose another path with --file")
     })?;
+
     Ok(Gathered {
         file,
         files: files.len(),
@@ -160,6 +169,7 @@ async fn of_servers(connection: &ConnectionArgs) -> Vec<Entry> {
             report.map(|report| redact::page(json!(report))),
         )
     }
+
     let mut entries = vec![entry("version", Ok(version::fetch(connection).await))];
     match Client::connect(connection).await {
         Ok(client) => entries.extend([
@@ -170,6 +180,7 @@ async fn of_servers(connection: &ConnectionArgs) -> Vec<Entry> {
         ]),
         Err(failure) => entries.push(("status.json".to_owned(), Err(failure))),
     }
+
     entries
 }
 
@@ -178,6 +189,7 @@ async fn of_cluster(cluster: &Cluster, progress: &Progress) -> Vec<Entry> {
     let directory = cluster
         .context
         .replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
+
     let pods = match async {
         facts::uid(cluster)
             .await
@@ -188,18 +200,21 @@ async fn of_cluster(cluster: &Cluster, progress: &Progress) -> Vec<Entry> {
         Ok(pods) => pods,
         Err(failure) => return vec![(directory, Err(failure))],
     };
+
     let list = async |arguments: &[&str]| cluster.get(arguments).await.map(redact::objects);
     let crds = crd_names();
     let mut reads: Vec<(String, LocalBoxFuture<'_, Result<String, Failure>>)> = Vec::new();
     reads.extend(
         OBJECTS.map(|(name, arguments)| (format!("{name}.json"), list(arguments).boxed_local())),
     );
+
     reads.extend(crds.iter().map(|crd| {
         (
             format!("{crd}.json"),
             async { list(&[crd, "--all-namespaces"]).await }.boxed_local(),
         )
     }));
+
     reads.extend(pods.iter().flat_map(|pod| of_pod(cluster, pod)));
     let entries = stream::iter(reads).map(async |(name, read)| {
         let content = tokio::time::timeout(FILE_TIMEOUT, read).await;
@@ -225,30 +240,36 @@ fn of_pod<'a>(
         }
         .boxed_local()
     };
+
     let mut reads = vec![(format!("{name}/log.txt"), log("--previous=false"))];
     if pod.number("/status/containerStatuses/0/restartCount") > 0 {
         reads.push((format!("{name}/previous-log.txt"), log("--previous")));
     }
+
     let admin = pod
         .list("/spec/containers/0/ports")
         .iter()
         .filter(|port| port.text("/name") == "http");
+
     for port in admin.filter_map(|port| u16::try_from(port.number("/containerPort")).ok()) {
         // The port closes when both pages are read.
         let pages = Pages::open(name, cluster.forward(name, port))
             .map_ok(Rc::new)
             .boxed_local()
             .shared();
+
         let get = |path| {
             pages
                 .clone()
                 .and_then(move |pages| async move { pages.get(path).await })
         };
+
         let status = get("status").map(|page| {
             let page = serde_json::from_str(&page?)
                 .map_err(|_| Failure::new(Kind::Refused, "the page is not JSON"))?;
             Ok(redact::page(page))
         });
+
         reads.push((format!("{name}/status.json"), status.boxed_local()));
         reads.push((
             format!("{name}/metrics.txt"),
@@ -257,6 +278,7 @@ fn of_pod<'a>(
                 .boxed_local(),
         ));
     }
+
     reads
 }
 
@@ -266,6 +288,7 @@ fn write(file: &Path, files: &[(String, String)], unix_seconds: u64) -> std::io:
         .create_new(true)
         .mode(0o600)
         .open(file)?;
+
     let mut archive = tar::Builder::new(GzEncoder::new(output, Compression::default()));
     for (path, content) in files {
         let mut header = tar::Header::new_gnu();
@@ -274,6 +297,7 @@ fn write(file: &Path, files: &[(String, String)], unix_seconds: u64) -> std::io:
         header.set_mtime(unix_seconds);
         archive.append_data(&mut header, format!("isthmus/{path}"), content.as_bytes())?;
     }
+
     archive.into_inner()?.finish().map(drop)
 }
 

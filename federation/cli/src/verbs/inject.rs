@@ -27,6 +27,7 @@ pub async fn run(arguments: &InjectArgs, output: Format) -> Result<(), Failure> 
             users(&arguments.cluster, &documents).await,
         ),
     };
+
     write(inject(documents, &settings, &users, output)?.as_bytes())
 }
 
@@ -38,12 +39,14 @@ fn parse(manifests: &str) -> Result<Vec<Value>, Failure> {
     serde_saphyr::from_multiple(manifests).map_err(|error| invalid(&error))
 }
 
-/// The users that the namespaces of the documents prescribe. A pipeline may create a namespace later, or lack the permission to read it.
+/// The users that the namespaces of the documents prescribe. A pipeline may create a namespace
+/// later, or lack the permission to read it.
 async fn users(cluster: &KubectlArgs, documents: &[Value]) -> BTreeMap<String, ProxyUser> {
     let items = documents
         .iter()
         .filter_map(|document| document.get("items")?.as_array())
         .flatten();
+
     let namespace = |object: &Value| {
         object
             .pointer("/metadata/namespace")?
@@ -51,23 +54,27 @@ async fn users(cluster: &KubectlArgs, documents: &[Value]) -> BTreeMap<String, P
             .parse()
             .ok()
     };
+
     let namespaces: BTreeSet<Namespace> = documents
         .iter()
         .chain(items)
         .filter_map(namespace)
         .collect();
     let mut users = BTreeMap::new();
+
     for name in namespaces {
         let get = ["get", "namespace", name.as_str(), "-o", "json"];
         let Ok(text) = kubectl::run(cluster.context.as_deref(), &get).await else {
             continue;
         };
+
         let annotations = texts(
             &serde_json::from_str(&text).unwrap_or_default(),
             "annotations",
         );
         users.extend(ProxyUser::of_namespace(&annotations).map(|user| (name.to_string(), user)));
     }
+
     users
 }
 
@@ -95,6 +102,7 @@ fn inject(
                 )),
             }
         }
+
         texts.push(match output {
             Format::Json => {
                 serde_json::to_string(&document).map_err(|error| invalid(&error))? + "\n"
@@ -102,6 +110,7 @@ fn inject(
             Format::Table => serde_saphyr::to_string(&document).map_err(|error| invalid(&error))?,
         });
     }
+
     Ok(texts.join(if output == Format::Json { "" } else { "---\n" }))
 }
 
@@ -112,6 +121,7 @@ fn read(file: &Path) -> Result<String, Failure> {
     } else {
         std::fs::read_to_string(file)
     };
+
     read.map_err(|error| {
         Failure::new(
             Kind::Usage,
@@ -134,6 +144,7 @@ async fn published_settings(cluster: &KubectlArgs) -> Result<Settings, Failure> 
         "jsonpath={{.data.{}}}",
         agent_inject::SETTINGS_FILE.replace('.', "\\.")
     );
+
     let get = [
         "--namespace",
         &cluster.system_namespace,
@@ -143,11 +154,13 @@ async fn published_settings(cluster: &KubectlArgs) -> Result<Settings, Failure> 
         "-o",
         &field,
     ];
+
     let text = kubectl::run(cluster.context.as_deref(), &get).await?;
     if text.is_empty() {
         return Err(Failure::new(Kind::Refused, "the cluster has no sidecars")
             .hint("enable them in the chart (sidecars.enabled=true), or give --settings FILE"));
     }
+
     parse_settings(&text, "the ConfigMap isthmus-ca")
 }
 
@@ -190,12 +203,14 @@ mod tests {
              kind: CronJob\nmetadata: {{name: clean}}\nspec: {{jobTemplate: {{spec: {{template: {pod}}}}}}}\n---\n\
              kind: List\nitems:\n- {{kind: Pod, spec: {{containers: []}}}}\n- {{kind: Service, metadata: {{name: web}}}}\n"
         );
+
         let injected = inject(&manifests).unwrap();
         assert_eq!(
             injected.matches("name: isthmus-proxy").count(),
             3,
             "{injected}"
         );
+
         let again = inject(&injected).unwrap();
         assert_eq!(again, injected, "a second run changes nothing");
     }
@@ -204,6 +219,7 @@ mod tests {
     fn pods_can_opt_out_and_errors_name_the_object() {
         let labeled = "kind: Pod\nmetadata: {name: a, labels: {isthmus.dev/inject: disabled}}\nspec: {containers: []}\n";
         assert!(!inject(labeled).unwrap().contains("isthmus-proxy"));
+
         let invalid = "kind: Pod\nmetadata: {name: a, annotations: {isthmus.dev/exclude-inbound-ports: x}}\nspec: {}\n";
         let failure = inject(invalid).unwrap_err();
         assert!(

@@ -126,10 +126,8 @@ pub(super) async fn run(
     )
     .await?;
     target.explain_dns().await?;
-    let (clusters, skipped) = (
-        std::slice::from_ref(&target.cluster),
-        &arguments.target.chart.skipped,
-    );
+    let clusters = std::slice::from_ref(&target.cluster);
+    let skipped = &arguments.target.chart.skipped;
     let results = connectivity::run(&connection, clusters, skipped, &target.progress).await?;
     report_all(results.failures())?;
     let installed = Installed {
@@ -153,6 +151,7 @@ fn name(target: &TargetCluster<'_>, arguments: &InstallArgs) -> Result<TrustDoma
         .clusterset
         .clone()
         .map_or_else(|| name.parse(), Ok);
+
     name.map_err(|error| {
         Failure::new(
             Kind::Usage,
@@ -169,12 +168,15 @@ fn check_home(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<()
         cluster,
         ..
     } = target;
-    let (directory, context) = (home.0.display(), &cluster.context);
+
+    let directory = home.0.display();
+    let context = &cluster.context;
     let elsewhere = "for another clusterset, select another directory with --home";
     let has_first_server = saved
         .servers()
         .first()
         .is_some_and(|(_, first)| first.context == *context);
+
     let is_own = saved.clusters.get(&target.name).is_some_and(|own| {
         own.uid == target.facts.uid && (has_first_server || saved.clusters.len() == 1)
     });
@@ -187,6 +189,7 @@ fn check_home(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<()
             next,
         ));
     }
+
     match ca::read(&home.ca().join("ca.pem"))
         .ok()
         .and_then(|text| domain_in_pem(&text).ok()?)
@@ -211,10 +214,12 @@ fn create_ca(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<(),
     if directory.exists() {
         return Ok(());
     }
+
     target.progress.step(format_args!(
         "creating the CA of the clusterset {clusterset} in {}",
         directory.display()
     ));
+
     let new = directory.with_extension("new");
     ca::init(
         clusterset,
@@ -225,7 +230,10 @@ fn create_ca(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<(),
         CA_DAYS,
         KeyKind::EcdsaP256,
     )?;
-    std::fs::rename(&new, &directory).map_err(Failure::from_io)
+
+    std::fs::rename(&new, &directory).map_err(Failure::from_io)?;
+    crate::home::sync_parents(&directory);
+    Ok(())
 }
 
 impl Report for Installed {
@@ -238,6 +246,7 @@ impl Report for Installed {
             results,
             ..
         } = self;
+
         format!(
             "{}{cluster} is the first cluster of the clusterset {clusterset}, with a federation server at {server}\n\
              Back up {} and keep it secret: its CA gives full control over the clusterset\n\

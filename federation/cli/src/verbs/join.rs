@@ -8,6 +8,7 @@ use super::check::too_few_servers;
 use super::connectivity::{self, Results};
 use super::probe::Attempt;
 use crate::arguments::{ConnectionArgs, Format, JoinArgs};
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::home::{Home, Member};
@@ -40,7 +41,7 @@ struct Joined {
 struct Federation {
     name: TrustDomain,
     group: Vec<Member>,
-    view: FederationView,
+    catalog: CatalogView,
 }
 
 impl Federation {
@@ -53,10 +54,11 @@ impl Federation {
                 format!("the servers name an invalid clusterset: {error}"),
             )
         })?;
+
         Ok(Self {
             name,
             group: server::members(&client).await?,
-            view: client.catalog(None).await?.view,
+            catalog: client.catalog(None).await?,
         })
     }
 }
@@ -93,7 +95,7 @@ pub(super) async fn run(
     problems.extend(inbound::needs_inbound(
         &target.name,
         &target.given,
-        &federation.view,
+        &federation.catalog.view,
     ));
     report_all(problems)?;
     let cluster_ca = ClusterCa::plan(&target, clusterset, target.saved.root_ca.as_deref()).await?;
@@ -106,11 +108,15 @@ pub(super) async fn run(
         &target.agent_values(clusterset, &addresses),
         &cluster_ca.values(),
     ]);
-    let server = target.with_server.then_some(Server {
-        target: &target,
-        clusterset,
-        group: &federation.group,
-    });
+    let server = if target.with_server {
+        Some(Server {
+            target: &target,
+            clusterset,
+            group: &federation.group,
+        })
+    } else {
+        None
+    };
     let of_server = async {
         if let Some(server) = server {
             server.manifests().await
@@ -138,7 +144,7 @@ pub(super) async fn run(
     }
 
     let own = Probe::new(&target.cluster);
-    let peer = peer(&target, &federation.view).await;
+    let peer = peer(&target, &federation.catalog.view).await;
     let probes: Vec<(ClusterId, Probe)> = [(target.name.clone(), own.clone())]
         .into_iter()
         .chain(peer.clone())
@@ -148,20 +154,25 @@ pub(super) async fn run(
         check_servers(&target, &own, &deployment, &values).await?;
         target.save(clusterset).await?;
         cluster_ca.store(&target).await?;
+
         let start_peer = async {
             let Some((_, peer)) = &peer else {
                 return Ok(());
             };
             connectivity::start(peer, &target.progress).await.map(drop)
         };
+
         let (started, ()) =
             tokio::try_join!(install(&target, server, connection, &values), start_peer)?;
+
         // A quorum of two needs the new server, so it becomes a voter only in a cluster that works.
         if let Some((server, member)) = server.zip(started) {
             server.add(&member, connection).await?;
         }
+
         own.export().await?;
         target.explain_dns().await?;
+
         connectivity::test(
             connection,
             &probes,
@@ -176,14 +187,15 @@ pub(super) async fn run(
     )
     .await?;
     report_all(results.failures())?;
-    let Federation { group, view, .. } = Federation::read(connection).await?;
+    let Federation { group, catalog, .. } = Federation::read(connection).await?;
     print(
         &Joined {
             clusterset: clusterset.to_string(),
             cluster: target.name.to_string(),
             servers: group.len(),
             platform,
-            inbound: !view
+            inbound: !catalog
+                .view
                 .clusters
                 .get(&target.name)
                 .is_some_and(Cluster::has_no_inbound),
@@ -205,6 +217,7 @@ async fn install(
             .await
             .map(|()| None);
     };
+
     if server.has_balancer() {
         // The agent's values need the address of the load balancer.
         let own = server.start().await?;
@@ -216,6 +229,7 @@ async fn install(
         .await?;
         return Ok(Some(own));
     }
+
     let ((), own) = tokio::try_join!(agent::install(target, connection, values), server.start())?;
     Ok(Some(own))
 }
@@ -227,6 +241,7 @@ async fn conflict(
     let TargetCluster {
         name, saved, home, ..
     } = target;
+
     if !saved.clusters.is_empty() && saved.name != federation.name.as_str() {
         let cause = format!(
             "the servers belong to the clusterset {}, and {} to {}",
@@ -234,33 +249,39 @@ async fn conflict(
             home.0.display(),
             saved.name
         );
+
         return Ok(Some(problem(
             cause,
             "omit --servers, or select another directory with --home",
         )));
     }
-    let is_registered = federation.view.clusters.contains_key(name);
+
+    let is_taken = federation.catalog.has_joined(name);
     let is_other = saved
         .clusters
         .get(name)
         .is_some_and(|saved| saved.uid != target.facts.uid);
-    Ok((is_registered && (is_other || agent::identity(target).await?.is_none())).then(|| {
+
+    Ok((is_taken && (is_other || agent::identity(target).await?.is_none())).then(|| {
         let next = format!("choose another name with --cluster; if that cluster no longer exists: isthmus clusters remove {name}");
         problem(format!("another cluster already has the name {name}"), next)
     }))
 }
 
-/// A probe for the first other cluster whose API server answers. It prefers those that also reach a cluster without inbound address.
+/// A probe for the first other cluster whose API server answers. It prefers those that also reach a
+/// cluster without inbound address.
 async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(ClusterId, Probe)> {
     let others = target
         .saved
         .clusters
         .iter()
         .filter(|(name, saved)| **name != target.name && saved.is_installed);
+
     let mut others: Vec<_> = others
         .filter_map(|(name, saved)| Some((view.clusters.get(name)?, saved)))
         .collect();
     others.sort_by_key(|(other, _)| (other.has_no_inbound(), other.connectivity.is_none()));
+
     for (Cluster { id: name, .. }, saved) in others {
         match facts::uid(&saved.access).await {
             Ok(uid) if uid == saved.uid => return Some((name.clone(), Probe::new(&saved.access))),
@@ -270,6 +291,7 @@ async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(Clus
             )),
         }
     }
+
     note(format_args!(
         "no other cluster is available for requests, so {} calls itself",
         target.name
@@ -277,7 +299,8 @@ async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(Clus
     None
 }
 
-/// Starts the probe, which also proves that the nodes get the image, and connects to the servers from there.
+/// Starts the probe, which also proves that the nodes get the image, and connects to the servers
+/// from there.
 async fn check_servers(
     target: &TargetCluster<'_>,
     probe: &Probe,
@@ -289,9 +312,11 @@ async fn check_servers(
         target.name
     ));
     probe.start(deployment, &target.progress).await?;
+
     if target.arguments.chart.skipped.contains(&Check::Servers) {
         return Ok(());
     }
+
     if ["/httpProxy/url", "/httpProxy/existingSecret"]
         .iter()
         .any(|key| !values.text(key).is_empty())
@@ -301,22 +326,26 @@ async fn check_servers(
         );
         return Ok(());
     }
+
     let servers: Vec<String> = values
         .list("/servers")
         .iter()
         .map(|server| server.text("").to_owned())
         .collect();
+
     let attempts: Vec<Attempt> = probe.run(&["connect"], &servers).await?;
     let errors = servers
         .iter()
         .zip(attempts)
         .filter_map(|(server, attempt)| Some(format!("{server} ({})", attempt.error?)));
     let errors: Vec<String> = errors.collect();
+
     let cause = format!(
         "pods in {} cannot reach the federation server at {}",
         target.name,
         errors.join(", ")
     );
+
     if errors.len() == servers.len() {
         return Err(Check::Servers.failed(problem(
             cause,
@@ -324,9 +353,11 @@ async fn check_servers(
              an internal load balancer needs a private network between the clusters; behind an HTTP proxy, use --http-proxy",
         )));
     }
+
     if !errors.is_empty() {
         note(format_args!("warning: {cause}"));
     }
+
     Ok(())
 }
 
@@ -337,10 +368,15 @@ impl Report for Joined {
             "{} has joined the clusterset {}\n",
             self.cluster, self.clusterset
         ));
+
         if !self.inbound {
             text.push_str("It has no inbound address (--no-inbound). Clusters without one, and virtual machines, reach it only through --relays\n");
         }
-        text.extend((self.servers < 3).then(|| too_few_servers(self.servers)));
+
+        if self.servers < 3 {
+            text.push_str(&too_few_servers(self.servers));
+        }
+
         text
     }
 }

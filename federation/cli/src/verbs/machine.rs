@@ -66,6 +66,7 @@ pub(super) async fn token(
             other.text("/metadata/namespace"),
             other.name()
         );
+
         return Err(Failure::new(
             Kind::Refused,
             format!("the machine {} has this address", other.key()),
@@ -114,22 +115,26 @@ async fn register(
         group.at("/spec/metadata/labels"),
         &json!({GROUP_LABEL: group.name()}),
     ]);
+
     let entry = json!({
         "apiVersion": API_VERSION,
         "kind": "WorkloadEntry",
         "metadata": {"name": name, "labels": labels, "annotations": {TOKEN_HASH: token_hash}},
         "spec": merged([group.at("/spec/template"), &json!({"address": address, "serviceAccount": account})]),
     });
+
     let entry = cluster.create(&[entry]).await?.pop().unwrap_or_default();
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
         .as_secs();
+
     let grant = Grant {
         token_hash,
         service_account: account.to_owned(),
         expires: now.saturating_add(*ttl),
     };
+
     let owner = json!({"apiVersion": API_VERSION, "kind": "WorkloadEntry", "name": name, "uid": entry.at("/metadata/uid")});
     let metadata = json!({"name": secret_name(name.as_str()), "ownerReferences": [owner]});
     cluster.apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {GRANT_KEY: json!(grant).to_string()}})]).await
@@ -148,13 +153,12 @@ async fn get(cluster: &Cluster, kind: &str, name: &str) -> Result<Value, Failure
 
 /// The east-west gateways of the cluster with this CA, as `host:port`.
 async fn gateways(connection: &ConnectionArgs, ca: &str) -> Result<Vec<String>, Failure> {
-    let (view, domain) = (
-        Client::connect(connection).await?.catalog(None).await?.view,
-        domain_in_pem(ca).ok().flatten(),
-    );
+    let view = Client::connect(connection).await?.catalog(None).await?.view;
+    let domain = domain_in_pem(ca).ok().flatten();
     let cluster = view.clusters.values().find(|cluster| {
         Some(&cluster.trust_domain) == domain.as_ref() && !cluster.gateways.is_empty()
     });
+
     let cluster = cluster.ok_or_else(|| {
         Failure::new(
             Kind::NotFound,
@@ -162,6 +166,7 @@ async fn gateways(connection: &ConnectionArgs, ca: &str) -> Result<Vec<String>, 
         )
         .hint("use --gateways")
     })?;
+
     // A machine keeps this list, and the addresses behind a host name change.
     if cluster.named_gateways.is_empty() {
         Ok(cluster

@@ -66,6 +66,7 @@ impl From<Vec<Member>> for MemberList {
                 matched_index: member.matched_index,
             })
             .collect();
+
         members.sort_by_key(|member| member.id);
         Self { members }
     }
@@ -86,6 +87,7 @@ impl Report for MemberList {
                     .unwrap_or_default(),
             ]);
         }
+
         table.to_text()
     }
 }

@@ -18,17 +18,21 @@ use crate::output::{Report, Table, note, print, write};
 const BUILT_IN: &str = "namespaces,services,deployments,statefulsets,daemonsets,cronjobs,pods,\
     ingresses.networking.k8s.io,ingressclasses.networking.k8s.io";
 
-/// Prints the comparison and the chart values. Fails if a file does not parse, or if a resource is unsupported.
+/// Prints the comparison and the chart values. Fails if a file does not parse, or if a resource is
+/// unsupported.
 pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure> {
     let input = if arguments.paths.is_empty() {
         read_cluster(arguments.context.as_deref()).await?
     } else {
         read_files(&arguments.paths)?
     };
+
     let migration = Migration::new(input);
     print(&migration, output)?;
+
     let values = serde_saphyr::to_string(&migration.values)
         .map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
+
     if let Some(path) = &arguments.write_values {
         let name = path.display();
         std::fs::write(path, values)
@@ -39,6 +43,7 @@ pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure>
     } else if output != Format::Json {
         write(format!("\nChart values:\n{values}").as_bytes())?;
     }
+
     if let Some(first) = migration.unreadable.first() {
         let cause = format!(
             "files that do not parse: {}; the first is {first}",
@@ -48,6 +53,7 @@ pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure>
             "the result and the values lack their content; correct them, or pass the rendered templates",
         ));
     }
+
     match migration.count(Verdict::Unsupported) {
         0 => Ok(()),
         count => Err(
@@ -73,13 +79,16 @@ async fn read_cluster(context: Option<&str>) -> Result<Input, Failure> {
         .filter(|name| is_mesh_api(name));
     let kinds = kinds.chain([BUILT_IN]).collect::<Vec<_>>().join(",");
     let mut objects = list(context, &kinds, "--selector=").await?;
+
     // The template of a pod is in its controller.
     objects
         .retain(|it| it.text("/kind") != "Pod" || it.list("/metadata/ownerReferences").is_empty());
+
     // The ConfigMap of istiod takes precedence, so it comes last.
     for key in shared_mesh_configs(&objects) {
         objects.extend(list(context, "configmaps", &format!("--field-selector={key}")).await?);
     }
+
     objects.extend(list(context, "configmaps", "--selector=istio.io/rev").await?);
     let mut input = Input::default();
     input.sources.extend(
@@ -96,6 +105,7 @@ async fn list(context: Option<&str>, kinds: &str, selector: &str) -> Result<Vec<
         &["get", "--all-namespaces", "-o", "json", kinds, selector],
     )
     .await?;
+
     let list: Value = serde_json::from_str(&text).map_err(|error| {
         Failure::new(
             Kind::Refused,
@@ -110,17 +120,20 @@ fn shared_mesh_configs(objects: &[Value]) -> Vec<String> {
     let istiods = objects
         .iter()
         .filter(|it| it.text("/spec/template/metadata/labels/app") == "istiod");
+
     let selectors = istiods.filter_map(|istiod| {
         let variables = istiod.list("/spec/template/spec/containers/0/env");
         let name = variables
             .iter()
             .find(|it| it.text("/name") == "SHARED_MESH_CONFIG")?
             .text("/value");
+
         Some(format!(
             "metadata.namespace={},metadata.name={name}",
             istiod.text("/metadata/namespace")
         ))
     });
+
     selectors.collect()
 }
 
@@ -137,6 +150,7 @@ impl Report for Migration {
                 ("", name) => name.to_owned(),
                 (namespace, name) => format!("{namespace}/{name}"),
             };
+
             let mut cells = [resource.result.to_string(), resource.kind.clone(), name];
             for detail in resource
                 .details
@@ -151,6 +165,7 @@ impl Report for Migration {
                 );
             }
         }
+
         let counts = [
             Verdict::Same,
             Verdict::Differs,
@@ -158,6 +173,7 @@ impl Report for Migration {
             Verdict::NotNeeded,
         ]
         .map(|verdict| format!("{verdict}: {}", self.count(verdict)));
+
         let mut lines = vec![
             table.to_text(),
             counts.join(", "),
@@ -167,11 +183,13 @@ impl Report for Migration {
             ),
             "Defaults that differ for all resources: docs/reference/istio.md".to_owned(),
         ];
+
         lines.extend(
             self.warnings
                 .iter()
                 .map(|warning| format!("warning: {warning}")),
         );
+
         lines.extend(
             self.unreadable
                 .iter()

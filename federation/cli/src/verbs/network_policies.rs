@@ -1,4 +1,5 @@
-//! `network-policies`: prints the NetworkPolicies with which a namespace with default deny can use the clusterset.
+//! `network-policies`: prints the NetworkPolicies with which a namespace with default deny can use
+//! the clusterset.
 
 mod rules;
 
@@ -23,24 +24,26 @@ pub(super) async fn run(
     arguments: &NetworkPoliciesArgs,
     output: Format,
 ) -> Result<(), Failure> {
-    let (name, system) = (
-        arguments.namespace.as_str(),
-        &arguments.cluster.system_namespace,
-    );
+    let name = arguments.namespace.as_str();
+    let system = &arguments.cluster.system_namespace;
     let cluster = Cluster::open(arguments.cluster.context.as_deref(), system).await?;
-    let (of_namespace, objects) = (["namespace", name], [KINDS, "--namespace", name]);
+    let of_namespace = ["namespace", name];
+
+    let objects = [KINDS, "--namespace", name];
     let (namespace, objects) = tokio::try_join!(cluster.get(&of_namespace), cluster.get(&objects))?;
     let Some(namespace) = namespace.first() else {
         let cause = format!("{} has no namespace {name}", cluster.context);
         return Err(Failure::new(Kind::NotFound, cause)
             .hint("create it, or select another cluster with --context"));
     };
+
     let remote_gateways = if has_proxies(namespace, &objects) {
         let view = Client::connect(connection).await?.catalog(None).await?.view;
         Some(view.clusters.values().cloned().collect())
     } else {
         None
     };
+
     let agent = cluster.get(&["configmap,deployment", AGENT]).await?;
     let import_ports = import_ports(&cluster, &agent, &arguments.imports).await?;
     let has_host_agents =
@@ -48,6 +51,7 @@ pub(super) async fn run(
     let network = of_kind(&agent, "ConfigMap")
         .find_map(|it| setting(it, "network").or_else(|| setting(it, "cluster")));
     let network = network.unwrap_or_default();
+
     let needs = Needs {
         namespace: name,
         system,
@@ -57,10 +61,13 @@ pub(super) async fn run(
         remote_gateways,
         has_host_agents,
     };
+
     let mut policies = needs.policies();
+
     // A policy of a direction that is open would close it.
     policies
         .retain(|policy| arguments.all || is_denied(&objects, policy.text("/spec/policyTypes/0")));
+
     if !arguments.all
         && !["Ingress", "Egress"]
             .iter()
@@ -72,6 +79,7 @@ pub(super) async fn run(
         return Err(Failure::new(Kind::Refused, cause)
             .hint("add --all if you apply them together with a default deny"));
     }
+
     let text = match output {
         Format::Json => {
             json!({"apiVersion": "v1", "kind": "List", "items": policies}).to_string() + "\n"
@@ -84,6 +92,7 @@ pub(super) async fn run(
                 .join("---\n")
         }
     };
+
     write(text.as_bytes())
 }
 
@@ -97,7 +106,8 @@ fn is_denied(objects: &[Value], direction: &str) -> bool {
         })
 }
 
-/// The ports on which the local east-west gateways listen for these imports; for all imports if there are none.
+/// The ports on which the local east-west gateways listen for these imports; for all imports if
+/// there are none.
 async fn import_ports(
     cluster: &Cluster,
     agent: &[Value],
@@ -111,11 +121,13 @@ async fn import_ports(
         return Err(Failure::new(Kind::NotFound, cause)
             .hint("select another cluster or namespace with --context and --system-namespace"));
     };
+
     if imports.is_empty() {
         return Ok(["TCP", "UDP"]
             .map(|protocol| json!({"protocol": protocol, "port": first, "endPort": last}))
             .into());
     }
+
     let mut ports = Vec::new();
     for import in imports {
         let selector = format!("multicluster.kubernetes.io/service-name={}", import.name);
@@ -128,11 +140,13 @@ async fn import_ports(
                 &selector,
             ])
             .await?;
+
         let mut found: Vec<&Value> = slices
             .iter()
             .flat_map(|slice| slice.list("/ports"))
             .collect();
         found.retain(|port| (first..=last).contains(&port.number("/port")));
+
         // A rule without ports would allow all imports.
         if found.is_empty() {
             let cause = format!(
@@ -142,6 +156,7 @@ async fn import_ports(
             return Err(Failure::new(Kind::NotFound, cause)
                 .hint("name an import that is not headless and has a connected exporter: isthmus services"));
         }
+
         for port in found {
             let port = json!({"protocol": port.at("/protocol"), "port": port.at("/port")});
             if !ports.contains(&port) {
@@ -149,6 +164,7 @@ async fn import_ports(
             }
         }
     }
+
     Ok(ports)
 }
 

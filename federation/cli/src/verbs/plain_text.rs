@@ -1,4 +1,5 @@
-//! Clients that send plaintext to pods with a sidecar: they would be denied if the pods required mTLS.
+//! Clients that send plaintext to pods with a sidecar: they would be denied if the pods required
+//! mTLS.
 
 use std::collections::BTreeMap;
 
@@ -87,11 +88,13 @@ pub async fn fetch(cluster: &KubectlArgs) -> Result<PlainText, Failure> {
             &mut serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?,
         );
     }
+
     // A sidecar can have reported to several replicas.
     connections.sort_by(|a, b| {
         (&a.client, &a.pod, a.port, a.seconds).cmp(&(&b.client, &b.pod, b.port, b.seconds))
     });
     connections.dedup_by(|a, b| (&a.client, &a.pod, a.port) == (&b.client, &b.pod, b.port));
+
     let mut found = PlainText(connections);
     if !found.0.is_empty() {
         let pods = kubectl::run(
@@ -99,6 +102,7 @@ pub async fn fetch(cluster: &KubectlArgs) -> Result<PlainText, Failure> {
             &["get", "pods", "-A", "-o", "json"],
         )
         .await?;
+
         let Pods { items } =
             serde_json::from_str(&pods).map_err(|error| proxy::other_version(&error))?;
         let names = items
@@ -111,11 +115,13 @@ pub async fn fetch(cluster: &KubectlArgs) -> Result<PlainText, Failure> {
                     .iter()
                     .map(move |ip| (ip.ip.as_str(), name.clone()))
             });
+
         let names: BTreeMap<&str, String> = names.collect();
         for connection in &mut found.0 {
             connection.client_pod = names.get(connection.client.as_str()).cloned();
         }
     }
+
     Ok(found)
 }
 
@@ -137,15 +143,25 @@ impl PlainText {
                 pod,
                 ..
             } = connection;
-            analysis.requires_mtls(namespace, labels, *port).then(|| {
+
+            if analysis.requires_mtls(namespace, labels, *port) {
                 let message = format!(
                     "sends plaintext to port {port} of {namespace} (pod {pod}), which would be denied; its last connection was {} ago. \
                      Add a sidecar to the client first",
                     format_age(seconds.saturating_mul(1_000))
                 );
-                Problem::of_object(Severity::Warning, Reason::RefusedClient, connection.client(), message)
-            })
+
+                Some(Problem::of_object(
+                    Severity::Warning,
+                    Reason::RefusedClient,
+                    connection.client(),
+                    message,
+                ))
+            } else {
+                None
+            }
         };
+
         self.0.iter().filter_map(problem).collect()
     }
 }
@@ -156,6 +172,7 @@ impl Report for PlainText {
             return "No client sent plaintext to a pod with a sidecar within the last hour.\n"
                 .to_owned();
         }
+
         let mut table = Table::new(&["CLIENT", "NAMESPACE", "POD", "PORT", "LAST CONNECTION"]);
         for connection in &self.0 {
             table.row([
@@ -169,6 +186,7 @@ impl Report for PlainText {
                 ),
             ]);
         }
+
         table.to_text()
     }
 }

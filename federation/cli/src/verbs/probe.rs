@@ -1,6 +1,7 @@
 //! `probe`: the server and the client in the pods of `check --connectivity`.
 //!
-//! The client sends [`PING`]. The server returns each datagram, and answers on TCP with a line: the identity in the PROXY protocol header.
+//! The client sends [`PING`]. The server returns each datagram, and answers on TCP with a line: the
+//! identity in the PROXY protocol header.
 
 mod destination;
 
@@ -26,7 +27,8 @@ const PING: &[u8; 16] = b"isthmus probe 1\n";
 const ROUND_TRIPS: usize = 5;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
-/// In the record about TLS: flags, the result of the verification, and the type and length of the common name.
+/// In the record about TLS: flags, the result of the verification, and the type and length of the
+/// common name.
 const BEFORE_COMMON_NAME: usize = 8;
 
 /// The result of one test.
@@ -80,14 +82,17 @@ pub(super) async fn run(command: ProbeCommand) -> Result<(), Failure> {
                     .as_ref()
                     .ok()
                     .and_then(|(stream, _)| destination::read(stream));
+
                 Connection {
                     attempt: attempt(connected.map(|(_, time)| time)),
                     destination,
                 }
             };
+
             serde_json::json!(join_all(addresses.iter().map(connect)).await)
         }
     };
+
     write(results.to_string().as_bytes())
 }
 
@@ -97,6 +102,7 @@ async fn serve(port: u16) -> io::Result<()> {
         (Ipv6Addr::UNSPECIFIED, port).into(),
         (Ipv4Addr::UNSPECIFIED, port).into(),
     ];
+
     serve_on(
         TcpListener::bind(&addresses[..]).await?,
         UdpSocket::bind(&addresses[..]).await?,
@@ -105,7 +111,9 @@ async fn serve(port: u16) -> io::Result<()> {
 }
 
 async fn serve_on(listener: TcpListener, socket: UdpSocket) -> io::Result<()> {
-    let (mut connections, mut datagram) = (tokio::task::JoinSet::new(), [0; PING.len()]);
+    let mut connections = tokio::task::JoinSet::new();
+
+    let mut datagram = [0; PING.len()];
     loop {
         tokio::select! {
             Ok((stream, _)) = listener.accept() => drop(connections.spawn(timeout(6 * TIMEOUT, answer(stream)))),
@@ -117,20 +125,25 @@ async fn serve_on(listener: TcpListener, socket: UdpSocket) -> io::Result<()> {
 }
 
 async fn answer(mut stream: TcpStream) -> io::Result<()> {
-    let (mut message, mut identity) = ([0; PING.len()], Vec::new());
+    let mut message = [0; PING.len()];
+
+    let mut identity = Vec::new();
     loop {
         stream.read_exact(&mut message).await?;
         if message == *PING {
             stream.write_all(&[&identity[..], b"\n"].concat()).await?;
             continue;
         }
+
         let mut rest = vec![
             0;
             message
                 .last_chunk()
                 .map_or(0, |length| u16::from_be_bytes(*length).into())
         ];
+
         stream.read_exact(&mut rest).await?;
+
         let bytes = [&message[..], &rest].concat();
         let header = Header::try_from(bytes.as_slice()).map_err(io::Error::other)?;
         let tls = header
@@ -162,6 +175,7 @@ async fn call(host: &str, port: u16) -> Calls {
             .next()
             .ok_or_else(|| io::Error::other("the name has no address"))
     };
+
     let (address, lookup_time) = match timed(lookup).await {
         Ok(found) => found,
         Err(error) => {
@@ -171,14 +185,17 @@ async fn call(host: &str, port: u16) -> Calls {
             };
         }
     };
+
     let mut identity = String::new();
     let tcp = attempt(ping_tcp(address, &mut identity).await);
+
     // Each lost datagram costs a timeout.
     let udp = if tcp.error.is_none() {
         attempt(ping_udp(address).await)
     } else {
         Attempt::default()
     };
+
     Calls {
         dns: attempt(Ok(lookup_time)),
         tcp,
@@ -207,6 +224,7 @@ async fn ping_udp(address: SocketAddr) -> io::Result<Duration> {
         "[::]:0"
     })
     .await?;
+
     socket.connect(address).await?;
     median(async || {
         socket.send(PING).await?;
@@ -251,15 +269,15 @@ mod tests {
 
     #[tokio::test]
     async fn probe_without_a_gateway_answers_without_an_identity() {
-        let (listener, socket) = (
-            TcpListener::bind("127.0.0.1:0").await.unwrap(),
-            UdpSocket::bind("127.0.0.1:0").await.unwrap(),
-        );
-        let (tcp, udp) = (listener.local_addr().unwrap(), socket.local_addr().unwrap());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let tcp = listener.local_addr().unwrap();
+        let udp = socket.local_addr().unwrap();
         let server = tokio::spawn(serve_on(listener, socket));
         let mut identity = "unset".to_owned();
         ping_tcp(tcp, &mut identity).await.unwrap();
         assert_eq!(identity, "\n");
+
         ping_udp(udp).await.unwrap();
         server.abort();
     }

@@ -27,6 +27,7 @@ pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
                 Some(Section::Endpoints) => "/clusters?format=json",
                 Some(Section::Secrets) => "/certs",
             };
+
             let admin = admin(&pod).await?;
             write(
                 request(reqwest::Method::GET, &admin, path)
@@ -42,6 +43,7 @@ pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
                 &format!("/logging?level={level}"),
             )
             .await?;
+
             write(
                 format!(
                     "The log level of {}/{} is {level}\n",
@@ -133,6 +135,7 @@ pub(super) async fn status(agent: &kubectl::Agent<'_>) -> Result<Proxies, Failur
         ambient_pods_to_replace: Vec::new(),
         agents: Vec::new(),
     };
+
     for (name, page) in agent.pages("status").await? {
         let AgentStatus {
             xds,
@@ -140,6 +143,7 @@ pub(super) async fn status(agent: &kubectl::Agent<'_>) -> Result<Proxies, Failur
             kubernetes,
             replica,
         } = serde_json::from_str(&page).map_err(|error| other_version(&error))?;
+
         let alone = || ReplicaStatus {
             role: "leader".to_owned(),
             reaches_leader: true,
@@ -148,21 +152,25 @@ pub(super) async fn status(agent: &kubectl::Agent<'_>) -> Result<Proxies, Failur
             role,
             reaches_leader,
         } = replica.unwrap_or_else(alone);
+
         if role != "follower" {
             all.pods_without_sidecar = kubernetes.pods_without_sidecar;
             all.ambient_pods_to_replace = ambient_pods_to_replace;
         }
+
         all.agents.push(Agent {
             name: name.clone(),
             role,
             reaches_leader,
             proxies: xds.len(),
         });
+
         all.proxies.extend(xds.into_iter().map(|proxy| Proxy {
             agent: name.clone(),
             ..proxy
         }));
     }
+
     all.proxies.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
 }
@@ -189,6 +197,7 @@ async fn request(
             format!("the pod has no sidecar, or it does not respond: {error}"),
         )
     };
+
     let client = reqwest::Client::builder()
         .no_proxy()
         .build()
@@ -197,6 +206,7 @@ async fn request(
         .request(method, format!("http://{}{path}", admin.address))
         .send()
         .await;
+
     response
         .and_then(reqwest::Response::error_for_status)
         .map_err(failed)?
@@ -215,6 +225,7 @@ impl Report for Proxies {
             "REJECTED",
             "LAST ERROR",
         ]);
+
         for proxy in &self.proxies {
             table.row([
                 proxy.name.clone(),
@@ -225,6 +236,7 @@ impl Report for Proxies {
                 proxy.last_error.clone().unwrap_or_default(),
             ]);
         }
+
         let mut agents = Table::new(&["AGENT", "ROLE", "PROXIES"]);
         for Agent {
             name,
@@ -240,12 +252,14 @@ impl Report for Proxies {
             };
             agents.row([name.clone(), role, proxies.to_string()]);
         }
+
         let mut text = format!("{}\n{}", table.to_text(), agents.to_text());
         for pod in &self.ambient_pods_to_replace {
             text += &format!(
                 "{pod} joined ambient mode while it was running, so its earlier connections have no mTLS and no policies: replace it\n"
             );
         }
+
         for pod in &self.pods_without_sidecar {
             // Writing to a String cannot fail.
             let _ = writeln!(
@@ -253,6 +267,7 @@ impl Report for Proxies {
                 "{pod} has no sidecar, because it started before it was labeled: restart it"
             );
         }
+
         text
     }
 }

@@ -134,6 +134,7 @@ async fn drain_with_expiry(
 ) -> Result<(), Failure> {
     let mut request = Request::new(cluster.clone(), Traffic::NONE, over);
     request.options.expires_after_ms = Some((over + hold + EXPIRY_MARGIN_SECONDS) * 1_000);
+
     let revision = match drain::start(client, &request).await {
         Err(failure) if failure.reason() == Some(NOT_UPGRADED) => {
             note(format_args!(
@@ -144,6 +145,7 @@ async fn drain_with_expiry(
         }
         started => started?,
     };
+
     drain::wait(client, &request, revision, Wait::Moved)
         .await
         .map(drop)
@@ -167,7 +169,8 @@ async fn ensure_not_drained(client: &Client, cluster: &ClusterId) -> Result<(), 
     }
 }
 
-/// Repeats the check until `work` is done, and returns its result. Returns none if a limit is exceeded first.
+/// Repeats the check until `work` is done, and returns its result. Returns none if a limit is
+/// exceeded first.
 async fn check_during<T>(
     log: &mut CheckLog,
     phase: &'static str,
@@ -179,6 +182,7 @@ async fn check_during<T>(
             run_check(log, phase, check).await;
         }
     };
+
     tokio::select! {
         result = work => Some(result),
         () = checks => None,
@@ -197,6 +201,7 @@ async fn check_until_done<T>(
             run_check(log, phase, check).await;
         }
     };
+
     tokio::select! {
         result = work => result,
         never = checks => never,
@@ -211,6 +216,7 @@ async fn run_check(log: &mut CheckLog, phase: &'static str, check: &str) {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
+
     let status = timeout(CHECK_TIMEOUT, command.status()).await;
     log.record(
         phase,
@@ -245,6 +251,7 @@ impl Report for Rehearsal {
                 RESTORING => "restoring",
                 name => name,
             };
+
             table.row([
                 name.to_owned(),
                 phase.checks.to_string(),
@@ -253,6 +260,7 @@ impl Report for Rehearsal {
                 format!("{} ms", phase.p95_millis),
             ]);
         }
+
         let result = match &self.aborted {
             None => format!(
                 "Rehearsal passed: cluster {} can be drained.\n",

@@ -66,6 +66,7 @@ pub fn report(catalog: &CatalogView) -> ServiceList {
         .into_iter()
         .map(|id| row(catalog, id))
         .collect();
+
     ServiceList {
         revision: catalog.view.revision.0,
         services,
@@ -78,16 +79,19 @@ fn row(catalog: &CatalogView, id: &ServiceId) -> ServiceRow {
     let headless = import
         .as_ref()
         .is_some_and(|import| import.kind == ExportKind::Headless);
+
     let vip = if headless {
         None
     } else {
         catalog.view.vips.get(id)
     };
+
     let mut oldest_first: Vec<_> = exports
         .into_iter()
         .flat_map(|exports| exports.values().map(AsRef::as_ref))
         .collect();
     oldest_first.sort_by_key(|export| (export.first_seen, export.cluster.clone()));
+
     let exporter = |export: &Export| Exporter {
         cluster: export.cluster.to_string(),
         ready: export.ready(),
@@ -98,6 +102,7 @@ fn row(catalog: &CatalogView, id: &ServiceId) -> ServiceRow {
         },
         scope: scope_of(export),
     };
+
     ServiceRow {
         namespace: id.namespace.to_string(),
         name: id.name.to_string(),
@@ -137,6 +142,7 @@ impl Report for ServiceList {
             return "No exported services found. To export a Service, create a ServiceExport with the same name.\n"
                 .to_owned();
         }
+
         let mut table = Table::new(&[
             "SERVICE",
             "VIP",
@@ -145,11 +151,13 @@ impl Report for ServiceList {
             "SCOPE",
             "CONFLICTS",
         ]);
+
         for row in &self.services {
             let vip = match (row.kind, &row.vip) {
                 (Some("headless"), _) => "headless".to_owned(),
                 (_, vip) => vip.clone().unwrap_or_default(),
             };
+
             let exporter = |e: &Exporter| {
                 let mode = if e.mtls == "Gateway" {
                     String::new()
@@ -158,11 +166,13 @@ impl Report for ServiceList {
                 };
                 format!("{} {}/{}{mode}", e.cluster, e.ready, e.total)
             };
+
             let scopes: Vec<String> = row
                 .exporters
                 .iter()
                 .filter_map(|e| Some(format!("{}: {}", e.cluster, e.scope.as_ref()?.join(","))))
                 .collect();
+
             table.row([
                 format!("{}.{}", row.name, row.namespace),
                 vip,
@@ -180,6 +190,7 @@ impl Report for ServiceList {
                 row.conflicts.join(" "),
             ]);
         }
+
         table.to_text()
     }
 }

@@ -29,8 +29,8 @@ pub struct Simulation {
     /// The load of the clusters.
     #[serde(flatten)]
     pub load: Load,
-    /// The clients that the drains of the scenario would leave without a target, for any port and also of headless services. The
-    /// servers reject such a drain.
+    /// The clients that the drains of the scenario would leave without a target, for any port and
+    /// also of headless services. The servers reject such a drain.
     pub stranded: Vec<StrandedClient>,
     /// Whether all events are drains. The check of the servers then decides the result alone.
     #[serde(skip)]
@@ -40,7 +40,6 @@ pub struct Simulation {
 /// A client cluster that would lose its last target.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct StrandedClient {
-    /// The service.
     pub service: String,
     /// The client cluster.
     pub from: String,
@@ -66,6 +65,7 @@ pub(super) async fn inputs(
         client.demand(service),
         client.drains()
     );
+
     let catalog = catalog?;
     Ok(CatalogView {
         throughput,
@@ -75,7 +75,8 @@ pub(super) async fn inputs(
     })
 }
 
-/// Simulates a scenario for one service or for all. If it has a drain, the drains that are under way complete too.
+/// Simulates a scenario for one service or for all. If it has a drain, the drains that are under
+/// way complete too.
 ///
 /// # Errors
 /// When the scenario or `service` names an object that does not exist.
@@ -90,10 +91,12 @@ pub fn report(
                 .hint("list services: isthmus services"),
         );
     }
+
     let not_found = |unknown: UnknownTarget| {
         Failure::new(Kind::NotFound, unknown.to_string())
             .hint("list existing objects: isthmus clusters, isthmus services")
     };
+
     let is_selected = |id: &ServiceId| service.is_none_or(|service| service == id);
     let (drains, others): (Vec<&Event>, Vec<&Event>) = scenario
         .events()
@@ -102,6 +105,7 @@ pub fn report(
     let before = catalog.routing();
     let mut routing = before.clone();
     let mut stranded = BTreeSet::new();
+
     if !drains.is_empty() {
         // A new drain replaces one of the same scope, so that one does not count as complete.
         let existing = catalog.drains.iter().flatten();
@@ -109,7 +113,9 @@ pub fn report(
             .filter(|it| !drains.contains(&&Event::Drained(it.cluster.clone(), it.scope.clone())));
         routing.complete_drains(kept.map(|it| (&it.cluster, &it.scope, &it.drain)));
     }
+
     let after = routing.after(scenario).map_err(not_found)?;
+
     // The servers check each drain in the state that all earlier events have left.
     for event in others.iter().chain(&drains).copied() {
         if let Event::Drained(cluster, scope) = event {
@@ -122,18 +128,22 @@ pub fn report(
                 from: it.client.to_string(),
             }));
         }
+
         routing = routing.after(&event.clone().into()).map_err(not_found)?;
     }
+
     let services: Vec<&ServiceId> = catalog
         .view
         .exports
         .keys()
         .filter(|id| is_selected(id))
         .collect();
+
     let routes: Vec<Route<'_>> = services
         .iter()
         .flat_map(|id| Route::all(&before, &after, id))
         .collect();
+
     Ok(Simulation {
         scenario: scenario.to_string(),
         revision: catalog.view.revision.0,
@@ -155,6 +165,7 @@ impl Simulation {
             .iter()
             .map(|it| (&it.service, &it.from))
             .collect();
+
         if !self.has_only_drains {
             lost.extend(
                 self.moves
@@ -163,6 +174,7 @@ impl Simulation {
                     .map(|it| (&it.service, &it.from)),
             );
         }
+
         match lost.len() {
             0 => Ok(()),
             lost => Err(Failure::new(
@@ -181,9 +193,11 @@ impl Report for Simulation {
         );
         text.push_str(&routes::to_text(&self.moves));
         text.push_str(&self.load.to_text());
+
         if !self.stranded.is_empty() {
             text.push_str("\nClients that would lose their last reliable target for a port:\n");
         }
+
         for clients in self.stranded.chunk_by(|a, b| a.service == b.service) {
             let Some(first) = clients.first() else {
                 continue;
@@ -191,6 +205,7 @@ impl Report for Simulation {
             let names: Vec<&str> = clients.iter().map(|client| client.from.as_str()).collect();
             text.push_str(&format!("  {} from {}\n", first.service, names.join(", ")));
         }
+
         text
     }
 }

@@ -1,6 +1,7 @@
 //! `snapshot save`, `inspect` and `restore`: backups of the catalog.
 //!
-//! A restore copies the file into the empty data directory of each new server, which loads it when it starts.
+//! A restore copies the file into the empty data directory of each new server, which loads it when
+//! it starts.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
@@ -30,7 +31,6 @@ pub struct BackupSummary {
     pub at_unix_millis: u64,
     /// Version of the server that created the backup.
     pub version: String,
-    /// The clusters.
     pub clusters: Vec<ClusterRow>,
     /// Number of VIPs.
     pub vips: usize,
@@ -65,8 +65,10 @@ pub async fn save(client: &Client, file: &Path) -> Result<BackupSummary, Failure
     if file.exists() {
         return Err(already_exists(file));
     }
+
     let mut temporary_path = file.as_os_str().to_owned();
     temporary_path.push(".part");
+
     let mut temporary = TemporaryFile::create(temporary_path.into())?;
     let path = &temporary.path;
     let write = |piece: &[u8]| {
@@ -75,18 +77,23 @@ pub async fn save(client: &Client, file: &Path) -> Result<BackupSummary, Failure
             .write_all(piece)
             .map_err(|error| io_failure("write", path, &error))
     };
+
     client.stream(client.admin.backup(write)).await?;
     temporary
         .file
         .sync_all()
         .map_err(|error| io_failure("write", path, &error))?;
+
     // Verifies that the backup can be read.
     let summary = inspect(path)?;
+
     // Unlike a rename, a link does not replace a file that was created in the meantime.
     fs::hard_link(path, file).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => already_exists(file),
         _ => io_failure("write", file, &error),
     })?;
+    crate::home::sync_parents(file);
+
     Ok(BackupSummary {
         file: file.to_owned(),
         ..summary
@@ -103,6 +110,7 @@ pub fn inspect(file: &Path) -> Result<BackupSummary, Failure> {
 pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
     let (bytes, backup) = read(file)?;
     fs::create_dir_all(data_dir).map_err(|error| io_failure("create", data_dir, &error))?;
+
     let mut entries =
         fs::read_dir(data_dir).map_err(|error| io_failure("read", data_dir, &error))?;
     if entries.next().is_some() {
@@ -112,15 +120,19 @@ pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
         )
         .hint("restore into an empty directory on each new server"));
     }
+
     let target = data_dir.join(RESTORE_FILE);
     let mut temporary = TemporaryFile::create(data_dir.join("restore.part"))?;
     let written = temporary
         .file
         .write_all(&bytes)
         .and_then(|()| temporary.file.sync_all());
+
     written
         .and_then(|()| fs::rename(&temporary.path, &target))
         .map_err(|error| io_failure("write", &target, &error))?;
+    crate::home::sync_parents(&target);
+
     Ok(Restored {
         data_dir: data_dir.to_owned(),
         contents: summarize(file, bytes.len(), &backup),
@@ -134,6 +146,7 @@ fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
         .take(MAX_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| io_failure("read", file, &error))?;
+
     if bytes.len() as u64 > MAX_BYTES {
         let cause = format!(
             "{} exceeds the maximum backup size of {MAX_BYTES} bytes",
@@ -141,6 +154,7 @@ fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
         );
         return Err(Failure::new(Kind::Usage, cause));
     }
+
     let backup = Backup::from_bytes(&bytes).map_err(|error| {
         Failure::new(
             Kind::Refused,
@@ -152,7 +166,8 @@ fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
 }
 
 fn summarize(file: &Path, bytes: usize, backup: &Backup) -> BackupSummary {
-    let (header, state) = (&backup.header, &backup.state);
+    let header = &backup.header;
+    let state = &backup.state;
     let cluster = |cluster: &Cluster| ClusterRow {
         id: cluster.id.to_string(),
         trust_domain: cluster.trust_domain.to_string(),
@@ -161,6 +176,7 @@ fn summarize(file: &Path, bytes: usize, backup: &Backup) -> BackupSummary {
             .filter(|export| export.cluster == cluster.id)
             .count(),
     };
+
     BackupSummary {
         file: file.to_owned(),
         bytes: bytes as u64,
@@ -224,6 +240,7 @@ impl Report for BackupSummary {
                 cluster.exports.to_string(),
             ]);
         }
+
         format!(
             "File:            {} ({} bytes)\nClusterset:      {}\nRevision:        {}\nCreated:         {}\n\
              Server version:  {}\nVIPs:            {}\nTrust bundles:   {}\nJoin tokens:     {}\n\n{}",
@@ -245,7 +262,9 @@ impl Report for Restored {
     fn to_text(&self) -> String {
         format!(
             "backup of clusterset {} (revision {}) copied to {}\n\
-             Repeat this on the other new servers, then start all of them.\n",
+             Repeat this on the other new servers, then start all of them.\n\
+             Warning: the restore undoes all later revocations, and removals and replacements of clusters. Repeat them.\n\
+             The logs of the old servers list them, in the lines with \"target\":\"audit\".\n",
             self.contents.clusterset,
             self.contents.revision,
             self.data_dir.display(),

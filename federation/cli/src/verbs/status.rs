@@ -104,6 +104,7 @@ pub struct ServerStats {
 pub async fn fetch(client: &Client) -> Result<Status, Failure> {
     let first = client.call(client.admin.status()).await?;
     let members = client.call(client.admin.members()).await?;
+
     // All at once, because servers that do not respond take seconds.
     let servers = MemberList::from(members)
         .members
@@ -117,6 +118,7 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
                 )),
                 Err(error) => ServerState::Unreachable(client_failure(&error).cause().to_owned()),
             };
+
             ServerRow {
                 id: member.id,
                 role: member.role,
@@ -124,6 +126,7 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
                 state,
             }
         });
+
     Ok(Status::new(first, join_all(servers).await))
 }
 
@@ -134,6 +137,7 @@ impl Status {
             ServerState::Up(stats) => Some(stats.watchers),
             ServerState::Unreachable(_) => None,
         });
+
         Self {
             problems: problems(&first, &servers),
             server: first.server_id,
@@ -158,7 +162,8 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
         votes: server.role != "learner",
         answer: match &server.state {
             ServerState::Up(stats) => {
-                let (revision, version) = (stats.revision, stats.version.clone());
+                let revision = stats.revision;
+                let version = stats.version.clone();
                 ServerAnswer::Up {
                     revision,
                     version,
@@ -168,6 +173,7 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
             ServerState::Unreachable(cause) => ServerAnswer::Unreachable(cause.clone()),
         },
     };
+
     let expired = first.expired.iter().map(|cluster| ExpiredCluster {
         cluster: cluster.id.clone(),
         millis: first
@@ -175,12 +181,14 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
             .saturating_sub(cluster.since_unix_millis),
         exports: cluster.exports,
     });
+
     let stats = servers.iter().filter_map(|server| match &server.state {
         ServerState::Up(stats) => Some(stats),
         ServerState::Unreachable(_) => None,
     });
     let disconnected =
         |agent: &DisconnectedAgent| (agent.cluster.clone(), agent.disconnected_millis);
+
     let stalled = servers.iter().flat_map(|server| match &server.state {
         // A former leader that is cut off takes all others for stalled.
         ServerState::Up(stats) if first.leader_id == Some(server.id) => {
@@ -188,6 +196,7 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
         }
         _ => &[],
     });
+
     let health = FederationHealth {
         has_leader: first.leader_id.is_some(),
         quorum_millis: first.quorum_millis,
@@ -222,6 +231,7 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
             .map(Into::into)
             .collect(),
     };
+
     health.problems().into_iter().map(Finding::from).collect()
 }
 
@@ -269,6 +279,7 @@ impl Report for Status {
         let leader = self
             .leader
             .map_or_else(|| "none".to_owned(), |leader| format!("server {leader}"));
+
         text.push_str(&format!(
             "Clusterset:  {}\nLeader:      {leader} (term {})\nRevision:    {}\nClusters:    {} ({} connected)\n\
              Exports:     {}\nWatchers:    {}\n\n",
@@ -280,10 +291,12 @@ impl Report for Status {
             self.exports,
             self.watchers,
         ));
+
         let headings = [
             "SERVER", "ROLE", "API", "VERSION", "REVISION", "DISK", "UPTIME", "WATCHERS",
             "REJECTED",
         ];
+
         let mut table = Table::new(&headings);
         for server in &self.servers {
             let mut cells = vec![
@@ -291,6 +304,7 @@ impl Report for Status {
                 server.role.to_owned(),
                 server.api.clone(),
             ];
+
             match &server.state {
                 ServerState::Unreachable(_) => {
                     cells.push("unreachable".to_owned());
@@ -305,8 +319,10 @@ impl Report for Status {
                     stats.refused.values().sum::<u64>().to_string(),
                 ]),
             }
+
             table.row(cells);
         }
+
         text + &table.to_text()
     }
 }

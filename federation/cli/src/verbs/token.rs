@@ -1,12 +1,13 @@
 //! `token`: creates one-time join tokens for clusters, lists and revokes them.
 
 use federation_api::federation::JoinToken;
-use federation_model::{ClusterId, TrustDomain};
+use federation_client::TokenOptions;
+use federation_model::ClusterId;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::failure::Failure;
+use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, format_age, format_unix_millis};
 
 /// A new join token.
@@ -20,7 +21,10 @@ pub struct CreatedToken {
     pub expires_unix_millis: u64,
     /// Lifetime in seconds.
     pub ttl_seconds: u64,
-    /// Whether an agent has already registered the cluster.
+    /// Whether the agent that joins with the token replaces the cluster's agent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
+    /// Whether an agent has already joined for the cluster.
     #[serde(skip)]
     pub has_agent: bool,
 }
@@ -30,29 +34,32 @@ pub struct CreatedToken {
 #[serde(transparent)]
 pub struct SecretObject(Value);
 
-/// Creates a token that is valid for `ttl` seconds.
+/// Creates a token.
 pub async fn create(
     client: &Client,
     cluster: &ClusterId,
-    trust_domain: Option<&TrustDomain>,
-    ttl: u64,
+    options: &TokenOptions,
 ) -> Result<CreatedToken, Failure> {
     let created = client
-        .call(
-            client
-                .admin
-                .create_token_with_domain(cluster, trust_domain, ttl),
-        )
+        .call(client.admin.create_token_with(cluster, options))
         .await?;
+    if options.replace && !created.replace {
+        let message = format!(
+            "the servers do not support --replace; upgrade them, or first run: isthmus clusters remove {cluster}"
+        );
+        return Err(Failure::new(Kind::Refused, message));
+    }
+
     let has_agent = client
         .catalog(None)
         .await
-        .is_ok_and(|found| found.view.clusters.contains_key(cluster));
+        .is_ok_and(|catalog| catalog.has_joined(cluster));
     Ok(CreatedToken {
         cluster: cluster.to_string(),
         token: created.token,
         expires_unix_millis: created.expires.0,
-        ttl_seconds: ttl,
+        ttl_seconds: options.ttl_seconds,
+        replace: created.replace,
         has_agent,
     })
 }
@@ -78,9 +85,11 @@ pub struct TokenRow {
     /// The trust domain that the cluster gets when it joins, if the token has one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub trust_domain: String,
+    /// Whether the agent that joins with the token replaces the cluster's agent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
 }
 
-/// A revoked token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RevokedToken {
     /// The cluster that can no longer join with it.
@@ -96,7 +105,9 @@ pub async fn list(client: &Client) -> Result<TokenList, Failure> {
         used: token.used,
         expires: format_unix_millis(token.expires_unix_millis),
         trust_domain: token.trust_domain,
+        replace: token.replace,
     };
+
     Ok(TokenList {
         tokens: tokens.into_iter().map(row).collect(),
     })
@@ -115,6 +126,7 @@ impl Report for TokenList {
             return "No join tokens found. To create one: isthmus token create --cluster NAME\n"
                 .to_owned();
         }
+
         let mut table = Table::new(&["ID", "CLUSTER", "USED", "EXPIRES"]);
         for TokenRow {
             id,
@@ -122,6 +134,7 @@ impl Report for TokenList {
             used,
             expires,
             trust_domain,
+            replace,
         } in &self.tokens
         {
             let cluster = if trust_domain.is_empty() {
@@ -129,9 +142,17 @@ impl Report for TokenList {
             } else {
                 format!("{cluster} ({trust_domain})")
             };
+
+            let cluster = if *replace {
+                format!("{cluster} (replace)")
+            } else {
+                cluster
+            };
+
             let used = if *used { "yes" } else { "no" };
             table.row([id.clone(), cluster, used.to_owned(), expires.clone()]);
         }
+
         table.to_text()
     }
 }
@@ -159,7 +180,8 @@ impl CreatedToken {
         }))
     }
 
-    /// The same Secret as YAML. All values consist of letters, digits, dots, dashes and underscores, so quotes suffice.
+    /// The same Secret as YAML. All values consist of letters, digits, dots, dashes and
+    /// underscores, so quotes suffice.
     pub fn secret(&self, namespace: &str, name: &str) -> String {
         format!(
             "apiVersion: v1\n\
@@ -187,12 +209,19 @@ impl CreatedToken {
              Save it as the agent's join.token_file, or apply the Secret to that cluster (--format secret).\n",
             format_age(self.ttl_seconds.saturating_mul(1_000)),
         );
-        if self.has_agent {
+
+        if self.has_agent && self.replace {
+            note.push_str(&format!(
+                "Warning: the agent that joins with this token replaces the agent of {cluster}.\n\
+                 The certificates and the CA of the present agent then become invalid.\n"
+            ));
+        } else if self.has_agent {
             note.push_str(&format!(
                 "Warning: cluster {cluster} already has an agent. With this token, only that agent can reconnect.\n\
-                 To replace it, run `isthmus clusters remove {cluster}`, and then create another token.\n"
+                 To replace it, create a token with --replace.\n"
             ));
         }
+
         note
     }
 }

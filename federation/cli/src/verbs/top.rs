@@ -44,6 +44,7 @@ pub(super) async fn run(
     format: Format,
 ) -> Result<(), Failure> {
     let clears = arguments.watch && format == Format::Table && std::io::stdout().is_terminal();
+
     loop {
         let clusters = client.call(client.admin.graph(arguments.range)).await?;
         let clusters: Result<Vec<_>, _> =
@@ -51,14 +52,17 @@ pub(super) async fn run(
         let clusters = clusters.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let top = Top::new(&clusters, arguments);
         let is_open = print_frame(&top, format, clears)?;
+
         if top.truncated {
             note(
                 "warning: a cluster has more edges than the servers keep, so some traffic is missing; query Prometheus for it",
             );
         }
+
         if !(arguments.watch && is_open) {
             return Ok(());
         }
+
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
 }
@@ -69,6 +73,7 @@ impl<'a> Top<'a> {
         let TopArgs {
             namespace, cluster, ..
         } = arguments;
+
         let graph = Graph::new(clusters, arguments.grouping, cluster.as_ref());
         let mut rows: Vec<Row<'a>> = if arguments.edges {
             let row = |((client, node), inbound)| Row {
@@ -89,6 +94,7 @@ impl<'a> Top<'a> {
                 })
                 .collect()
         };
+
         let is_selected = |node: Node<'_>| {
             namespace
                 .as_ref()
@@ -97,7 +103,9 @@ impl<'a> Top<'a> {
                     .as_ref()
                     .is_none_or(|cluster| ["", cluster.as_str()].contains(&node.cluster))
         };
+
         rows.retain(|row| is_selected(row.node) || row.client.is_some_and(is_selected));
+
         rows.sort_by_cached_key(|row| {
             let figures = row.inbound.figures();
             let first = match arguments.sort {
@@ -107,6 +115,7 @@ impl<'a> Top<'a> {
             };
             Reverse((first, figures.whole_per_minute(), row.inbound.total))
         });
+
         Self {
             range: arguments.range.as_str(),
             truncated: clusters.iter().any(|cluster| cluster.is_truncated),
@@ -123,11 +132,13 @@ impl Report for Top<'_> {
                 self.range
             );
         };
+
         let figures = ["RATE/MIN", "FAILED", "P50", "P95", "P99", "DATA/S", "MTLS"];
         let mut table = Table::new(&match first.client {
             Some(_) => [&["CLIENT", "SERVER"][..], &figures].concat(),
             None => [&["NAME"][..], &figures, &["OUTBOUND/MIN"]].concat(),
         });
+
         for Row {
             client,
             node,
@@ -142,6 +153,7 @@ impl Report for Top<'_> {
                     .chain(outbound.as_ref().map(format_rate)),
             );
         }
+
         table.to_text()
     }
 }
@@ -156,12 +168,14 @@ fn cells(traffic: &Traffic) -> [String; 7] {
         .filter(|bytes| *bytes > 0)
         .map(format_bytes)
         .unwrap_or_default();
+
     let mtls = match traffic.security {
         Security::Mtls => "yes",
         Security::Gateway => "between clusters",
         Security::Plaintext => "no",
         Security::Unknown => "",
     };
+
     [
         format_rate(traffic),
         format_share(figures.failed_share),

@@ -21,7 +21,8 @@ pub struct Traffic {
     pub links: Vec<LinkRow>,
 }
 
-/// The data from one cluster to another: the requests of its clients, and the responses of its services.
+/// The data from one cluster to another: the requests of its clients, and the responses of its
+/// services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LinkRow {
     /// The sending cluster.
@@ -34,16 +35,17 @@ pub struct LinkRow {
     pub retransmitted_ppm: Option<u32>,
 }
 
-/// Calls from one cluster to one service. Rates are per minute, because many services have less than one call per second.
+/// Calls from one cluster to one service. Rates are per minute, because many services have less
+/// than one call per second.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct TrafficRow {
     /// The calling cluster.
     pub from: String,
-    /// The service.
     pub service: String,
     /// The cluster that served the calls; absent if unknown.
     pub served_by: Option<String>,
-    /// Requests per minute, and connections whose requests no proxy counted. The dashboard shows this rate.
+    /// Requests per minute, and connections whose requests no proxy counted. The dashboard shows
+    /// this rate.
     pub per_minute: u64,
     /// Requests per minute. Zero if only a gateway sees the calls.
     pub requests_per_minute: u64,
@@ -51,7 +53,8 @@ pub struct TrafficRow {
     pub connections_per_minute: u64,
     /// Failed requests or connections, in thousandths.
     pub failed_share: u32,
-    /// Percentiles of the latency in microseconds, if measured. Without requests: until the first response of a connection.
+    /// Percentiles of the latency in microseconds, if measured. Without requests: until the first
+    /// response of a connection.
     pub p50_micros: Option<u32>,
     /// The 95th percentile.
     pub p95_micros: Option<u32>,
@@ -90,6 +93,7 @@ pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Tra
         let of_caller =
             of_caller.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let successful = of_caller.iter().filter(|(_, stats)| stats.has_calls());
+
         calls.extend(successful.map(|((service, target), stats)| {
             row(
                 &caller,
@@ -100,6 +104,7 @@ pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Tra
             )
         }));
     }
+
     let link = |Flow {
                     from,
                     to,
@@ -111,6 +116,7 @@ pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Tra
         bytes_per_second,
         retransmitted_ppm,
     };
+
     Ok(Traffic {
         calls,
         links: flows.into_iter().map(link).collect(),
@@ -125,6 +131,7 @@ fn row(
     interval_ms: u32,
 ) -> TrafficRow {
     let per_second = |bytes: u64| bytes.saturating_mul(1_000).div_ceil(interval_ms.into());
+
     let per_minute = |count| whole_per_minute(count, interval_ms);
     TrafficRow {
         from: from.to_owned(),
@@ -147,11 +154,13 @@ impl Report for Traffic {
         if self.links.is_empty() {
             return self.calls_text();
         }
+
         let mut links = Table::new(&["FROM", "TO", "BYTES/S", "RETRANSMITTED"]);
         for link in &self.links {
             let retransmitted = link
                 .retransmitted_ppm
                 .map(|ppm| format!("{:.2} %", f64::from(ppm) / 10_000.0));
+
             links.row([
                 link.from.clone(),
                 link.to.clone(),
@@ -159,6 +168,7 @@ impl Report for Traffic {
                 retransmitted.unwrap_or_default(),
             ]);
         }
+
         format!(
             "{}\nBetween clusters:\n{}",
             self.calls_text(),
@@ -172,6 +182,7 @@ impl Traffic {
         if self.calls.is_empty() {
             return "No traffic in the last minute\n".to_owned();
         }
+
         let headings = [
             "FROM",
             "SERVICE",
@@ -186,9 +197,11 @@ impl Traffic {
             "SENT/S",
             "RECEIVED/S",
         ];
+
         let mut table = Table::new(&headings);
         for row in &self.calls {
             let time = |micros: Option<u32>| micros.map(format_micros).unwrap_or_default();
+
             let requests = Some(row.requests_per_minute).filter(|requests| *requests > 0);
             table.row([
                 row.from.clone(),
@@ -207,6 +220,7 @@ impl Traffic {
                 format_bytes(row.received_bytes_per_second),
             ]);
         }
+
         table.to_text()
     }
 }

@@ -44,25 +44,31 @@ pub(super) async fn run(
     connection: &ConnectionArgs,
     arguments: &UninstallArgs,
 ) -> Result<Uninstalled, Failure> {
-    let (home, progress) = (Home::new(connection), Progress::new(TIMEOUT_SECONDS));
+    let home = Home::new(connection);
+    let progress = Progress::new(TIMEOUT_SECONDS);
     let saved = home.load()?;
+
     let cluster = &saved
         .open(
             Some(&arguments.context),
             arguments.system_namespace.as_deref(),
         )
         .await?;
+
     progress.step(format_args!("checking {}", cluster.context));
     let (helm, uid) = tokio::try_join!(Helm::new(), facts::uid(cluster))?;
     check_namespace(cluster).await?;
+
     let (agent, server) = releases(&helm, cluster).await?;
     let installed: Vec<_> = [&agent, &server]
         .into_iter()
         .filter(|release| release.version.is_some())
         .collect();
+
     if !arguments.force {
         report_all(dependents(cluster).await?)?;
     }
+
     if let Some(release) = installed.first() {
         let server = server
             .version
@@ -73,6 +79,7 @@ pub(super) async fn run(
             server,
         };
         let is_saved = saved.clusters.values().any(|saved| saved.uid == uid);
+
         let left = if is_saved || !connection.servers.is_empty() {
             leave(
                 connection,
@@ -92,6 +99,7 @@ pub(super) async fn run(
                 ),
             ))
         };
+
         match left {
             Err(failure) if failure.kind() != Kind::Refused && arguments.force => {
                 note(format_args!("warning: {}", failure.cause()))
@@ -104,6 +112,7 @@ pub(super) async fn run(
             left => left?,
         }
     }
+
     for release in installed {
         progress.step(format_args!(
             "uninstalling the Helm release {}",
@@ -111,7 +120,9 @@ pub(super) async fn run(
         ));
         helm.uninstall(cluster, release).await?;
     }
+
     progress.step("removing the objects of the agents, the Secrets and the volume");
+
     // An agent that still runs could write them again.
     cluster
         .delete(&[
@@ -119,12 +130,14 @@ pub(super) async fn run(
             &format!("--selector=app.kubernetes.io/name={AGENT}"),
         ])
         .await?;
+
     leftovers::remove(cluster).await?;
     let mut kept_crds: Vec<String> = crds::own(cluster)
         .await?
         .iter()
         .map(|crd| crd.name().to_owned())
         .collect();
+
     if arguments.delete_crds && !kept_crds.is_empty() {
         cluster
             .delete(
@@ -136,9 +149,11 @@ pub(super) async fn run(
             .await?;
         kept_crds.clear();
     }
+
     if !saved.clusters.is_empty() {
         home.update(|saved| forget(saved, &uid)).await?;
     }
+
     leftovers::remove_node_namespaces(cluster).await?;
     Ok(Uninstalled {
         context: cluster.context.clone(),
@@ -156,6 +171,7 @@ async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
             &format!("--selector=app.kubernetes.io/name={AGENT}"),
         ])
         .await?;
+
     match agents
         .iter()
         .map(|agent| agent.text("/metadata/namespace"))
@@ -182,7 +198,8 @@ fn forget(saved: &mut Clusterset, uid: &str) {
     }
 }
 
-/// Sidecars and ingress gateways stop working when their certificates expire, and ambient pods at once.
+/// Sidecars and ingress gateways stop working when their certificates expire, and ambient pods at
+/// once.
 async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
     let running = async |selector, needs_agent: fn(&Value) -> bool| {
         let pods = cluster
@@ -193,13 +210,16 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
                 "--field-selector=status.phase!=Succeeded,status.phase!=Failed",
             ])
             .await?;
+
         let pods = pods
             .iter()
             .filter(|pod| pod.at("/metadata/deletionTimestamp").is_null() && needs_agent(pod));
         Ok::<Vec<String>, Failure>(pods.map(Fields::key).collect())
     };
+
     let with_sidecar = format!("--selector={SIDECAR_LABEL}");
     let without_sidecar = format!("--selector=!{SIDECAR_LABEL}");
+
     let (sidecars, ambient, gateways) = tokio::try_join!(
         running(&with_sidecar, |_| true),
         running(&without_sidecar, |pod| pod
@@ -207,6 +227,7 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
             .is_some()),
         running(leftovers::OF_INGRESS, |_| true)
     )?;
+
     let found = [
         (
             sidecars,
@@ -224,7 +245,9 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
             "delete their Gateways, or use --force",
         ),
     ];
+
     let found = found.into_iter().filter(|(pods, ..)| !pods.is_empty());
+
     Ok(found
         .map(|(pods, what, next)| {
             problem(
@@ -250,7 +273,9 @@ async fn leave(
     let home = Home::new(connection);
     let _lock = home.lock(MEMBERS_LOCK).await?;
     let client = Client::connect(connection).await?;
-    let (status, catalog) = (status::fetch(&client).await?, client.catalog(None).await?);
+    let status = status::fetch(&client).await?;
+    let catalog = client.catalog(None).await?;
+
     if status.clusterset != clusterset {
         return Err(Failure::new(
             Kind::Usage,
@@ -260,42 +285,53 @@ async fn leave(
             ),
         ));
     }
-    let (own, others): (Vec<&ClusterId>, Vec<&ClusterId>) = catalog
+
+    let others = catalog
         .view
         .clusters
         .keys()
-        .partition(|name| Some(*name) == roles.name.as_ref());
+        .filter(|name| Some(*name) != roles.name.as_ref());
+
     let member = roles
         .server
         .filter(|id| status.servers.iter().any(|server| server.id == *id));
+
     if let Some(id) = member {
         check_quorum(
             id,
             &status.servers,
-            &others.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            &others.map(ToString::to_string).collect::<Vec<_>>(),
         )?;
     }
-    for name in own {
+
+    if let Some(name) = &roles.name
+        && catalog.has_joined(name)
+    {
         progress.step(format_args!("removing {name} from the clusterset"));
         clusters::remove(&client, name).await?;
     }
+
     let Some(id) = member else { return Ok(()) };
     if status.servers.len() <= 1 {
         return Ok(());
     }
+
     progress.step(format_args!("removing server {id} from the Raft group"));
     let mut group = server::members(&client).await?;
     group.retain(|member| member.id != id);
     members::change(&client, MembersCommand::Remove { id }).await?;
+
     if home.load()?.clusters.is_empty() {
         return Ok(());
     }
+
     let forget = |saved: &mut Clusterset| {
         saved
             .clusters
             .values_mut()
             .for_each(|saved| drop(saved.server.take_if(|own| own.id == id)))
     };
+
     home.update(forget).await?;
     server::announce(helm, &home, &group).await
 }
@@ -309,12 +345,14 @@ impl Report for Uninstalled {
                 self.kept_crds.len()
             ));
         }
+
         if !self.kept_objects.is_empty() {
             text.push_str(&format!(
                 "The system namespace remains, because it has other objects: {}\n",
                 abbreviate(&self.kept_objects)
             ));
         }
+
         text
     }
 }

@@ -1,4 +1,5 @@
-//! `upgrade`: brings servers, CRDs, agents and gateways to the release of this binary, in this order.
+//! `upgrade`: brings servers, CRDs, agents and gateways to the release of this binary, in this
+//! order.
 
 mod affected;
 mod paths;
@@ -78,8 +79,11 @@ pub(super) async fn run(
             arguments.clusters.system_namespace.as_deref(),
         )
         .await?;
-    // The agent's account lacks the permissions of the new release, and `isthmus check` reports its rejected writes.
+
+    // The agent's account lacks the permissions of the new release, and `isthmus check` reports its
+    // rejected writes.
     let skipped = [arguments.chart.skipped.as_slice(), &[Check::AgentWrites]].concat();
+
     let upgrade = Upgrade {
         connection,
         helm: Helm::new().await?,
@@ -87,18 +91,22 @@ pub(super) async fn run(
         skipped,
         exposure: arguments.chart.load_balancer,
     };
+
     let given = upgrade.helm.given_values(&arguments.chart).await?;
     let (servers, agents) = upgrade.plan(&clusters, &given).await?;
     paths::check(connection, &given, &agents).await?;
+
     let contexts = clusters
         .iter()
         .map(|cluster| cluster.context.clone())
         .collect();
+
     let mut upgraded = Upgraded {
         version: VERSION,
         contexts,
         ..Upgraded::default()
     };
+
     // This also validates all values before the first change.
     let manifests = servers
         .iter()
@@ -106,6 +114,7 @@ pub(super) async fn run(
         .map(|change| upgrade.verify(change));
     let manifests = try_join_all(manifests).await?.concat();
     upgraded.affected_resources = upgrade.affected_resources(&agents).await?;
+
     if arguments.chart.dry_run {
         return print(
             &Upgraded {
@@ -115,6 +124,7 @@ pub(super) async fn run(
             output,
         );
     }
+
     if !arguments.force
         && upgraded
             .affected_resources
@@ -130,11 +140,13 @@ pub(super) async fn run(
                 output,
             )?;
         }
+
         return Err(problem(
             "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
             "correct them and run this command again, or add --force to upgrade anyway",
         ));
     }
+
     upgraded.backup = upgrade.servers(&servers, &home).await?;
     for change in &agents {
         upgrade.agents_and_gateways(change).await?;
@@ -142,12 +154,14 @@ pub(super) async fn run(
             .old_sidecars
             .extend(sidecars::outdated(change.cluster).await?);
     }
+
     if !given.at("/image").is_null() && !home.load()?.clusters.is_empty() {
         home.update(|saved| {
             saved.values = merged([&saved.values, &json!({"image": given.at("/image")})])
         })
         .await?;
     }
+
     print(&upgraded, output)
 }
 
@@ -158,21 +172,27 @@ impl Upgrade<'_> {
         clusters: &'a [Cluster],
         given: &Value,
     ) -> Result<(Vec<Change<'a>>, Vec<Change<'a>>), Failure> {
-        let (mut servers, mut agents, mut problems) = (Vec::new(), Vec::new(), Vec::new());
+        let mut servers = Vec::new();
+        let mut agents = Vec::new();
+        let mut problems = Vec::new();
+
         for cluster in clusters {
             self.progress
                 .step(format_args!("checking {}", cluster.context));
+
             let version = check_access(cluster, &self.skipped).await?;
             let (facts, (agent, server)) = tokio::try_join!(
                 Facts::read(cluster, &version),
                 releases(&self.helm, cluster)
             )?;
             let platform = Platform::detect(&facts.objects, &[]);
+
             self.progress.step(format_args!(
                 "platform of {}: {}",
                 cluster.context,
                 platform.names().join(", ")
             ));
+
             if agent.version.is_none() && server.version.is_none() {
                 let cause = format!(
                     "Isthmus is not installed in the namespace {} of {}",
@@ -183,11 +203,13 @@ impl Upgrade<'_> {
                     "select other clusters with --context and --system-namespace",
                 ));
             }
+
             problems.extend(
                 [&agent, &server]
                     .into_iter()
                     .find_map(|release| versions::obstacle(&cluster.context, release, given)),
             );
+
             let change = |release: Release, given: &Value| {
                 let services = balancers::of_upgrade(
                     &facts,
@@ -197,17 +219,20 @@ impl Upgrade<'_> {
                     self.exposure,
                     &cluster.context,
                 )?;
+
                 Ok::<_, Failure>(Change {
                     cluster,
                     values: merged([&services, &release.values, given]),
                     release,
                 })
             };
+
             let local_server = local_server_values(&server.values);
             let is_combined = agent.name == server.name;
             if server.version.is_some() && !is_combined {
                 servers.push(change(server, &without(given, &AGENT_VALUES))?);
             }
+
             if agent.version.is_some() {
                 let change = change(
                     agent,
@@ -218,6 +243,7 @@ impl Upgrade<'_> {
                     &change.release,
                 );
                 let values = merged([&suggested, &local_server, &change.values]);
+
                 problems.extend(triage(
                     platform.notes(&facts.objects, &with_defaults(&values)),
                     &self.skipped,
@@ -226,6 +252,7 @@ impl Upgrade<'_> {
                 agents.push(Change { values, ..change });
             }
         }
+
         report_all(problems).map(|()| (servers, agents))
     }
 
@@ -245,9 +272,11 @@ impl Upgrade<'_> {
             ));
             all.extend(affected::find(self.connection, cluster, &with_defaults(values)).await?);
         }
+
         if !all.is_empty() {
             note(affected::to_text(&all));
         }
+
         Ok(all)
     }
 
@@ -258,14 +287,17 @@ impl Upgrade<'_> {
             release,
             values,
         } = change;
+
         let all = with_defaults(values);
         let template = if all.is_true("/agent/enabled") {
             "templates/agent.yaml"
         } else {
             "templates/server.yaml"
         };
+
         self.helm.render(values, template).await?;
         let manifests = self.helm.manifests(cluster, release, values).await?;
+
         let dry_run = DryRun {
             cluster,
             facts: &Facts::default(),
@@ -282,7 +314,9 @@ impl Upgrade<'_> {
         changes: &[Change<'_>],
         home: &Home,
     ) -> Result<Option<PathBuf>, Failure> {
-        let (mut ready, mut down) = (Vec::new(), Vec::new());
+        let mut ready = Vec::new();
+
+        let mut down = Vec::new();
         for change in changes {
             if rollout::is_ready(change.cluster, SERVER).await? {
                 &mut ready
@@ -291,17 +325,21 @@ impl Upgrade<'_> {
             }
             .push(change);
         }
+
         // After a failed upgrade. They may need each other for a quorum.
         try_join_all(down.into_iter().map(|change| self.server(change))).await?;
+
         let backup = if ready.is_empty() {
             None
         } else {
             Some(self.back_up(home).await?)
         };
+
         for change in ready {
             self.wait_for_all_servers().await?;
             self.server(change).await?;
         }
+
         Ok(backup)
     }
 
@@ -313,6 +351,7 @@ impl Upgrade<'_> {
         let file = home.0.join(format!("before-{VERSION}-{seconds}.isthmus"));
         self.progress
             .step(format_args!("saving a backup to {}", file.display()));
+
         let _lock = home.lock("backup").await?;
         self.progress
             .retry(async || snapshot::save(&Client::connect(self.connection).await?, &file).await)
@@ -334,6 +373,7 @@ impl Upgrade<'_> {
                         "server {} at {} does not answer, so the restart of another could cost the quorum",
                         server.id, server.api
                     );
+
                     Err(problem(
                         cause,
                         format!(
@@ -345,6 +385,7 @@ impl Upgrade<'_> {
                 None => Ok(()),
             }
         };
+
         self.progress.retry(check).await
     }
 
@@ -359,18 +400,19 @@ impl Upgrade<'_> {
         rollout::wait(change.cluster, SERVER, Until::Replaced, &self.progress).await
     }
 
-    /// The gateways wait until the old agents have ended: only a running leader publishes their addresses.
+    /// The gateways wait until the old agents have ended: only a running leader publishes their
+    /// addresses.
     async fn agents_and_gateways(&self, change: &Change<'_>) -> Result<(), Failure> {
         let Change {
             cluster,
             release,
             values,
         } = change;
+
         let all = with_defaults(values);
-        let (has_server, has_gateways) = (
-            all.is_true("/server/enabled"),
-            !cluster.get(&["deployment", GATEWAY]).await?.is_empty(),
-        );
+        let has_server = all.is_true("/server/enabled");
+        let has_gateways = !cluster.get(&["deployment", GATEWAY]).await?.is_empty();
+
         let pause = async |is_paused: bool| {
             let patch = json!({"spec": {"paused": is_paused}}).to_string();
             if has_gateways {
@@ -382,9 +424,11 @@ impl Upgrade<'_> {
                 Ok(())
             }
         };
+
         if has_server && rollout::is_ready(cluster, SERVER).await? {
             self.wait_for_all_servers().await?;
         }
+
         self.progress.step(format_args!(
             "upgrading the CRDs and agents in {}",
             cluster.context
@@ -393,9 +437,11 @@ impl Upgrade<'_> {
         agent::create_node_namespace(cluster, &all).await?;
         pause(true).await?;
         self.helm.apply(cluster, release, values).await?;
+
         if has_server {
             rollout::wait(cluster, SERVER, Until::Replaced, &self.progress).await?;
         }
+
         rollout::wait(cluster, AGENT, Until::Replaced, &self.progress).await?;
         if all.is_true("/gateway/enabled") {
             self.progress.step(format_args!(
@@ -405,6 +451,7 @@ impl Upgrade<'_> {
             pause(false).await?;
             rollout::wait(cluster, GATEWAY, Until::Ready, &self.progress).await?;
         }
+
         rollout::wait_for_node_proxies(cluster, &all, &self.progress).await
     }
 }
@@ -414,15 +461,18 @@ impl Report for Upgraded {
         if let Some(manifests) = &self.manifests {
             return manifests.clone();
         }
+
         let mut text = format!(
             "Upgraded to {}: {}\n",
             self.version,
             self.contexts.join(", ")
         );
+
         if !self.old_sidecars.is_empty() {
             text.push_str("These pods keep their old sidecar until you replace them, for example with kubectl rollout restart:\n");
             text.extend(self.old_sidecars.iter().map(|pod| format!("  {pod}\n")));
         }
+
         text
     }
 }

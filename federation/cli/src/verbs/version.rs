@@ -50,6 +50,7 @@ pub async fn fetch(connection: &ConnectionArgs) -> Version {
         Ok(status) => (Some(status.version), None),
         Err(failure) => (None, Some(failure.cause().to_owned())),
     };
+
     Version {
         client: VERSION,
         commit: COMMIT,
@@ -65,6 +66,7 @@ impl Report for Version {
             (None, Some(cause)) => format!("unknown ({cause})"),
             (None, None) => "unknown".to_owned(),
         };
+
         format!(
             "Client version: {}\nServer version: {server}\n",
             describe(self.client, self.commit)

@@ -20,6 +20,7 @@ spec:
 fn hosts_in_the_cluster_domain_name_services() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("web.yaml"), MANIFESTS).unwrap();
+
     let analyze = |arguments: &[&str]| {
         let mut isthmus = Command::new(env!("CARGO_BIN_EXE_isthmus"));
         String::from_utf8(
@@ -33,6 +34,7 @@ fn hosts_in_the_cluster_domain_name_services() {
         )
         .unwrap()
     };
+
     let found = analyze(&["--cluster-domain", "corp.example"]);
     assert!(
         found.contains("route[1].destination.port") && !found.contains("route[0]"),

@@ -17,11 +17,13 @@ use crate::spill_over::{catalog, cluster};
 /// The revision of the request, which the servers accept at time zero.
 const REVISION: u64 = 100;
 
-/// The state after `seconds`, in which `west` has `percent` of its traffic. The revision rises once a second.
+/// The state after `seconds`, in which `west` has `percent` of its traffic. The revision rises once
+/// a second.
 fn state(seconds: u64, percent: u8, open_connections: Option<u32>) -> CatalogView {
     let mut catalog = catalog(0, 0);
     catalog.view.revision = Revision(REVISION + seconds);
     cluster(&mut catalog, "west").traffic = Traffic::percent(percent);
+
     let drains = Some(vec![listed("west", "*", open_connections)]);
     CatalogView {
         now: UnixMillis(seconds * 1_000),
@@ -31,11 +33,10 @@ fn state(seconds: u64, percent: u8, open_connections: Option<u32>) -> CatalogVie
 }
 
 fn entry(revision: u64, change: &Change) -> AuditEntry {
-    let (actor, action, subject) = (
-        "operator ann".to_owned(),
-        change.action().to_owned(),
-        change.subject(),
-    );
+    let actor = "operator ann".to_owned();
+    let action = change.action().to_owned();
+    let subject = change.subject();
+
     AuditEntry {
         number: revision,
         revision,
@@ -94,11 +95,14 @@ fn drain_ignores_a_server_that_lags_behind_the_request() {
 
 #[test]
 fn drain_fails_only_if_its_own_target_is_aborted_or_replaced() {
-    let (west, to, gateway) = (|| parse("west"), Traffic::ALL, parse("192.0.2.5:15443"));
+    let west = || parse("west");
+    let to = Traffic::ALL;
+    let gateway = parse("192.0.2.5:15443");
     let of_gateway = Request {
         gateway: Some(gateway),
         ..request("*")
     };
+
     let changes = [
         (request("*"), aborted("west", "*")),
         (
@@ -126,12 +130,15 @@ fn drain_fails_only_if_its_own_target_is_aborted_or_replaced() {
             },
         ),
     ];
+
     let mut failures = String::new();
+
     for (request, change) in &changes {
         let others = changes
             .iter()
             .filter(|(other, _)| other != request)
             .map(|(_, change)| change.clone());
+
         let others = others.chain([
             aborted("west-2", "*"),
             Change::DrainRequested {
@@ -139,14 +146,17 @@ fn drain_fails_only_if_its_own_target_is_aborted_or_replaced() {
                 to,
             },
         ]);
+
         let mut audit = vec![entry(REVISION - 1, change)];
         audit.extend(others.map(|change| entry(REVISION + 1, &change)));
+
         let mut progress = Progress::new(request, REVISION, Wait::Settled);
         assert!(
             advance(&mut progress, &state(1, 90, None), &audit).is_ok(),
             "{change:?}"
         );
         assert_eq!(progress.audit_position(), REVISION + 1);
+
         let failure = advance(
             &mut progress,
             &state(2, 100, None),
@@ -154,8 +164,10 @@ fn drain_fails_only_if_its_own_target_is_aborted_or_replaced() {
         )
         .unwrap_err();
         assert_eq!(failure.kind(), Kind::Refused);
+
         failures.push_str(&failure.to_string());
     }
+
     insta::assert_snapshot!("failures", failures);
 }
 
@@ -184,18 +196,23 @@ fn drain_watches_for_an_abort_after_its_last_step() {
                 to: Traffic::NONE,
             },
         );
+
         assert!(matches!(
             advance(&mut progress, &state(10, 0, Some(2)), &[own]),
             Ok(Step::Waiting(_))
         ));
         assert!(!is_done(&mut progress, &state(24, 0, Some(2))));
+
         progress
     };
+
     let abort = entry(REVISION + 25, &aborted("west", "*"));
     assert!(advance(&mut moved(), &state(25, 100, None), &[abort]).is_err());
+
     let Ok(Step::Done(status)) = advance(&mut moved(), &state(25, 0, Some(2)), &[]) else {
         panic!("not done")
     };
+
     insta::assert_snapshot!("status", text_and_json(&status));
 }
 
@@ -211,11 +228,13 @@ fn drain_ends_when_it_expires() {
 fn drain_waits_briefly_for_connections_that_can_be_reported() {
     let request = request("*");
     let start = || Progress::new(&request, REVISION, Wait::Settled);
-    let (mut progress, mut moved) = (start(), state(10, 0, None));
+    let mut progress = start();
+    let mut moved = state(10, 0, None);
     assert!(progress.needs_connections(&moved) && !progress.needs_connections(&state(9, 10, None)));
     assert!(!is_done(&mut progress, &moved));
     assert!(is_done(&mut progress, &state(13, 0, None)));
     assert!(is_done(&mut start(), &state(10, 0, Some(7))));
+
     assert!(is_done(
         &mut start(),
         &CatalogView {
@@ -223,6 +242,7 @@ fn drain_waits_briefly_for_connections_that_can_be_reported() {
             ..state(10, 0, None)
         }
     ));
+
     cluster(&mut moved, "west").connectivity = None;
     assert!(!start().needs_connections(&moved));
 }
@@ -235,6 +255,7 @@ fn drain_waits_until_the_connections_are_closed() {
         !is_done(&mut progress, &state(10, 0, None))
             && !is_done(&mut progress, &state(59, 0, Some(1)))
     );
+
     for open in [None, Some(1)] {
         assert_eq!(
             advance(&mut progress, &state(60, 0, open), &[])
@@ -243,6 +264,7 @@ fn drain_waits_until_the_connections_are_closed() {
             Kind::Refused
         );
     }
+
     assert!(is_done(&mut progress, &state(60, 0, Some(0))));
 }
 
@@ -252,6 +274,7 @@ fn repeated_drain_waits_until_the_servers_close_the_connections() {
         over_seconds: 300,
         ..with_options(None, None, Some(20_000))
     };
+
     let mut progress = Progress::new(&request, REVISION, Wait::Settled);
     assert!(!is_done(&mut progress, &state(0, 0, Some(1))));
     assert!(!is_done(&mut progress, &state(349, 0, Some(1))));

@@ -48,10 +48,12 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
             }) => drain::options(&arguments).map_err(|it| it.kind()),
             _ => Err(Kind::Usage),
         };
+
     assert_eq!(
         options("192.0.2.7:15443 --over 1m --force --detach"),
         Ok(DrainOptions::default())
     );
+
     assert_eq!(
         options("west --zone a --for 2h --abort-on-errors 1% --close-after 30s"),
         Ok(DrainOptions {
@@ -60,6 +62,7 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
             close_after_ms: Some(30_000)
         })
     );
+
     for flag in [
         "--service shop/web",
         "--zone a",
@@ -75,6 +78,7 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
             "{flag}"
         );
     }
+
     for line in [
         "west --service shop/web --zone a",
         "west --for 30s",
@@ -90,6 +94,7 @@ fn only_scopes_and_options_need_upgraded_servers() {
         expires_after_ms: Some(60_000),
         ..DrainOptions::default()
     };
+
     let requests = [
         request("*"),
         request("zone=a"),
@@ -98,15 +103,18 @@ fn only_scopes_and_options_need_upgraded_servers() {
             ..request("*")
         },
     ];
+
     assert_eq!(
         requests.map(|request| request.needs_start_drain()),
         [false, true, true]
     );
+
     let status = Box::new(tonic::Status::unimplemented(""));
     let last = Box::new(ClientError::Unavailable {
         server: "s1:7400".to_owned(),
         status,
     });
+
     let failure = client_failure(&ClientError::Unreachable {
         tried: vec!["s1:7400".to_owned()],
         last,
@@ -121,6 +129,7 @@ fn only_scopes_and_options_need_upgraded_servers() {
 fn drain_of_a_service_names_the_clusters_that_ignore_it() {
     let mut catalog = catalog(0, 0);
     assert_eq!(request("shop/web").warning(&catalog.view), None);
+
     cluster(&mut catalog, "east").connectivity = None;
     let warning = request("shop/web").warning(&catalog.view).unwrap();
     assert!(
@@ -148,6 +157,7 @@ fn preview_and_simulate_check_all_ports_and_headless_services() {
         kind: ExportKind::Headless,
         ..testing::export("west", "shop/db")
     };
+
     let ports = vec![
         testing::named_port("http", 80),
         testing::named_port("admin", 90),
@@ -156,6 +166,7 @@ fn preview_and_simulate_check_all_ports_and_headless_services() {
         ports: ports[..1].to_vec(),
         ..testing::export("east", "shop/db")
     };
+
     for exports in [
         vec![headless],
         vec![
@@ -179,9 +190,11 @@ fn preview_and_simulate_check_all_ports_and_headless_services() {
 fn preview_completes_the_drains_that_are_under_way() {
     let mut catalog = catalog(60, 30);
     assert!(accepts(&catalog, "*"));
+
     let accepted = Preview::new(&catalog, &request("zone=a")).unwrap();
     catalog.drains = Some(vec![listed("east", "shop/web", None)]);
     assert!(!accepts(&catalog, "*"));
+
     let forced = Preview::new(
         &catalog,
         &Request {
@@ -191,6 +204,7 @@ fn preview_completes_the_drains_that_are_under_way() {
     )
     .unwrap();
     assert_eq!(forced.to_result(), Ok(()));
+
     let rejected = Preview::new(&catalog, &request("*")).unwrap();
     let failure = rejected.to_result().unwrap_err();
     insta::assert_snapshot!(
@@ -217,6 +231,7 @@ fn preview_checks_a_drain_that_replaces_a_slower_drain() {
 fn preview_rejects_what_the_cluster_lacks() {
     let mut catalog = catalog(0, 0);
     cluster(&mut catalog, "west").connectivity = None;
+
     for scope in ["shop/cart", "zone=c", "zone=a"] {
         assert_eq!(
             Preview::new(&catalog, &request(scope)).unwrap_err().kind(),
@@ -230,17 +245,21 @@ fn preview_rejects_what_the_cluster_lacks() {
 fn drains_and_clusters_list_each_kind_of_drain() {
     let mut catalog = catalog(0, 0);
     assert_eq!(drains::report(&catalog).to_text(), "Nothing is drained.\n");
+
     let east = cluster(&mut catalog, "east");
     east.gateway_traffic
         .insert(parse("192.0.2.4:15443"), Traffic::percent(20));
+
     east.partial_traffic = [
         (parse("shop/web"), Traffic::NONE),
         (parse("zone=a"), Traffic::ALL),
     ]
     .into();
+
     let west = cluster(&mut catalog, "west");
     west.traffic = Traffic::percent(50);
     west.partial_traffic.insert(parse("zone=b"), Traffic::NONE);
+
     let of_earlier_server = drains::report(&catalog).to_text();
     let mut whole = listed("west", "*", None);
     whole.drain.options = DrainOptions {
@@ -248,12 +267,14 @@ fn drains_and_clusters_list_each_kind_of_drain() {
         max_error_increase: Some(5),
         close_after_ms: Some(30_000),
     };
+
     let parts = [
         listed("east", "shop/web", Some(3)),
         listed("east", "zone=a", None),
         listed("west", "zone=b", Some(0)),
     ];
     catalog.drains = Some([whole].into_iter().chain(parts).collect());
+
     let reports = [
         text_and_json(&drains::report(&catalog)),
         of_earlier_server,

@@ -12,10 +12,12 @@ fn explanation_follows_the_request_on_each_port() {
             "request": request,
         })
     };
+
     let rule = json!({
         "source": "HTTPRoute shop/web, rule 1", "clients": "all clients", "conditions": "path starts with /cart",
         "action": "web.shop",
     });
+
     let target = json!({"priority": 0, "address": "10.0.1.1:8080", "weight": 1, "cluster": "east", "mtls": null});
     let forwarded = json!({
         "rule": rule, "skipped": [], "action": "web.shop",
@@ -23,11 +25,13 @@ fn explanation_follows_the_request_on_each_port() {
     });
     let refused = json!({"rule": null, "skipped": [], "action": "respond with status 404", "destinations": []});
     let ports = json!([port(80, "HTTP", refused), port(443, "HTTPS", forwarded)]);
+
     let explanation = |ports| GatewayExplanation {
         gateway: "shop/edge".to_owned(),
         host: "shop.example.com".to_owned(),
         ports: serde_json::from_value(ports).unwrap(),
     };
+
     insta::assert_snapshot!(explanation(ports).to_text());
     assert!(
         explanation(json!([]))

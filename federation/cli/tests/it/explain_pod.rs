@@ -39,6 +39,7 @@ fn explanation_lists_rules_or_follows_a_request() {
         rule(1, "header end-user is jason", "web.shop subset v2"),
         rule(2, "path starts with /cart", split),
     ]);
+
     let evaluation = json!({
         "rule": rules[1], "action": split,
         "skipped": [{"source": "VirtualService shop/web, rule 1", "reason": "requires: header end-user is jason"}],
@@ -47,7 +48,9 @@ fn explanation_lists_rules_or_follows_a_request() {
             {"to": "web.shop subset v3", "share": 250, "status": 503, "targets": []},
         ],
     });
+
     let mut all = String::new();
+
     for (request, evaluation, sidecar) in [
         (RequestArgs::default(), &Value::Null, true),
         (request(), &evaluation, true),
@@ -60,6 +63,7 @@ fn explanation_lists_rules_or_follows_a_request() {
             ambient: false,
             routes,
         };
+
         all.push_str(&format!("{}\n", report.to_text()));
         if evaluation.is_null() {
             all.push_str(&format!(
@@ -68,6 +72,7 @@ fn explanation_lists_rules_or_follows_a_request() {
             ));
         }
     }
+
     insta::assert_snapshot!("explain_pod", all);
 }
 
@@ -76,6 +81,7 @@ fn agent_of_an_older_release_lists_endpoints_only() {
     let mut page: Value = serde_json::from_str(&page(&Value::Null, &Value::Null)).unwrap();
     let port = page[0].as_object_mut().unwrap();
     port.retain(|name, _| !["rules", "request"].contains(&name.as_str()));
+
     let page = page.to_string();
     let routes = parse(&page, &RequestArgs::default()).unwrap();
     let report = PodExplanation {
@@ -84,11 +90,13 @@ fn agent_of_an_older_release_lists_endpoints_only() {
         ambient: false,
         routes,
     };
+
     assert!(
         report.to_text().contains("older release"),
         "{}",
         report.to_text()
     );
+
     let failure = parse(&page, &request()).unwrap_err();
     assert!(
         failure.to_string().contains("update the agent"),

@@ -1,4 +1,5 @@
-//! Runs the binary with scripts in place of `kubectl` and `helm`, and with an HTTP server in place of the agent.
+//! Runs the binary with scripts in place of `kubectl` and `helm`, and with an HTTP server in place
+//! of the agent.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -14,14 +15,17 @@ impl FakeCluster {
         Self(tempfile::tempdir().unwrap())
     }
 
-    /// `cases` are the branches of a shell `case` on all arguments. They run in the directory of [`Self::write`].
+    /// `cases` are the branches of a shell `case` on all arguments. They run in the directory of
+    /// [`Self::write`].
     pub(crate) fn program(&self, name: &str, cases: &str) {
         let script = format!(
             "#!/bin/sh\ncd \"$(dirname \"$0\")\"\necho \"{name} $*\" >>calls\ncase \"$*\" in\n{cases}\n\
              *) echo \"unexpected: {name} $*\" >&2; exit 1;;\nesac\n"
         );
         self.write(&format!("{name}.sh"), &script);
-        // Another test can fork while this one has the file open, and Linux does not execute a file that is open for writing.
+
+        // Another test can fork while this one has the file open, and Linux does not execute a file
+        // that is open for writing.
         let path = self.0.path().join(name);
         assert!(
             Command::new("cp")
@@ -31,6 +35,7 @@ impl FakeCluster {
                 .unwrap()
                 .success()
         );
+
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
 
@@ -49,6 +54,7 @@ impl FakeCluster {
         isthmus
             .env_clear()
             .env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()));
+
         isthmus
             .env("ISTHMUS_HOME", self.0.path())
             .args(arguments)
@@ -61,6 +67,7 @@ impl FakeCluster {
 pub(crate) fn forward_to_agent(pages: Vec<(&'static str, String)>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address: SocketAddr = listener.local_addr().unwrap();
+
     std::thread::spawn(move || {
         for mut connection in listener.incoming().flatten() {
             let lines = BufReader::new(&connection).lines().map_while(Result::ok);
@@ -75,5 +82,6 @@ pub(crate) fn forward_to_agent(pages: Vec<(&'static str, String)>) -> String {
             );
         }
     });
+
     format!("*port-forward*) echo 'Forwarding from {address} -> 15014'; exec sleep 600;;")
 }

@@ -1,4 +1,5 @@
-//! Global hosts: `dns hosts`, `dns delegation` and `dns check`. All queries go to servers of these tests on loopback addresses.
+//! Global hosts: `dns hosts`, `dns delegation` and `dns check`. All queries go to servers of these
+//! tests on loopback addresses.
 
 use std::net::SocketAddr;
 
@@ -33,17 +34,20 @@ fn catalog(east_address: &str) -> CatalogView {
             alias: None,
             is_ready: true,
         };
+
         let published = ["www.g.test", "*.apps.g.test", "new.g.test"]
             .map(|host| (parse(host), ingress.clone()));
         let weighted = HostGrant {
             priority: 0,
             weight: Some(weight),
         };
+
         let grants = [
             ("www.g.test", HostGrant::default()),
             ("*.apps.g.test", weighted),
             ("old.other.test", HostGrant::default()),
         ];
+
         let lease = match id {
             "south" => Lease::Expired { at: UnixMillis(0) },
             _ => Lease::Held {
@@ -51,6 +55,7 @@ fn catalog(east_address: &str) -> CatalogView {
                 until: UnixMillis(10_000),
             },
         };
+
         let host_grants = grants.map(|(host, grant)| (parse(host), grant)).into();
         catalog.view.upsert(Item::Cluster(Cluster {
             ingress_hosts: published.into(),
@@ -59,14 +64,17 @@ fn catalog(east_address: &str) -> CatalogView {
             ..testing::cluster(id)
         }));
     }
+
     catalog
 }
 
 /// Starts the name server of `east` for the zone `g.test`.
 async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str]) -> SocketAddr {
     let table = HostTable::default();
+
     if let Some(CatalogView { view, now, .. }) = catalog {
-        let (cluster, inputs) = (&parse("east"), &FailoverInputs::default());
+        let cluster = &parse("east");
+        let inputs = &FailoverInputs::default();
         let caller = Caller {
             cluster,
             clusters: &view.clusters,
@@ -74,6 +82,7 @@ async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str])
             loads: &NO_LOADS,
             now: *now,
         };
+
         table.set(
             global_hosts(&view.clusters)
                 .into_iter()
@@ -81,6 +90,7 @@ async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str])
                 .collect(),
         );
     }
+
     let name_servers = name_servers.iter().map(|name| parse(name)).collect();
     let options =
         AuthoritativeOptions::new(vec![parse("127.0.0.1:0")], parse("g.test"), name_servers);
@@ -92,7 +102,8 @@ async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str])
     address
 }
 
-/// Starts a UDP server on 127.0.0.2 that is a resolver, and the name server of `test`. It delegates `g.test` to `delegated`.
+/// Starts a UDP server on 127.0.0.2 that is a resolver, and the name server of `test`. It delegates
+/// `g.test` to `delegated`.
 async fn start_parent(port: u16, delegated: &[&str]) -> SocketAddr {
     let record = |name: &str, data| Record::from_rdata(parse(name), 60, data);
     let mut records = vec![
@@ -112,13 +123,16 @@ async fn start_parent(port: u16, delegated: &[&str]) -> SocketAddr {
         record("parent.test.", RData::A(parse("127.0.0.2"))),
         record("ns-east.test.", RData::A(parse("127.0.0.1"))),
     ];
+
     records.extend(
         delegated
             .iter()
             .map(|name| record("g.test.", RData::NS(NS(parse(name))))),
     );
+
     let socket = UdpSocket::bind(("127.0.0.2", port)).await.unwrap();
     let address = socket.local_addr().unwrap();
+
     tokio::spawn(async move {
         loop {
             let mut packet = Vec::with_capacity(512);
@@ -128,24 +142,26 @@ async fn start_parent(port: u16, delegated: &[&str]) -> SocketAddr {
             let found = records
                 .iter()
                 .filter(|it| it.name == *query.name() && it.record_type() == query.query_type());
+
             let is_referral =
                 query.query_type() == RecordType::NS && query.name().to_ascii() == "g.test.";
-            (
-                response.metadata.authoritative,
-                response.metadata.recursion_available,
-            ) = (!is_referral, true);
+            response.metadata.authoritative = !is_referral;
+            response.metadata.recursion_available = true;
+
             if is_referral {
                 &mut response.authorities
             } else {
                 &mut response.answers
             }
             .extend(found.cloned());
+
             socket
                 .send_to(&response.to_vec().unwrap(), client)
                 .await
                 .unwrap();
         }
     });
+
     address
 }
 
@@ -155,6 +171,7 @@ fn directly(zone: &str, name: &str, address: SocketAddr) -> ZoneArgs {
         address: address.ip(),
         port: Some(address.port()),
     };
+
     ZoneArgs {
         zone: parse(zone),
         resolver: None,
@@ -183,6 +200,7 @@ async fn assert_problems(arguments: &ZoneArgs, catalog: Option<&CatalogView>, ex
         (expected.len(), expected.is_empty()),
         "{text}"
     );
+
     assert!(
         problems
             .iter()
@@ -196,6 +214,7 @@ async fn assert_problems(arguments: &ZoneArgs, catalog: Option<&CatalogView>, ex
 fn hosts_show_the_answers_of_each_name_server() {
     let report = hosts::report(&catalog("192.0.2.1"));
     insta::assert_snapshot!(report.to_text());
+
     let expected = json!({
         "cluster": "east", "addresses": ["192.0.2.1"], "alias": null, "grant": {"priority": 0, "weight": 3},
         "state": "healthy", "answered_by": {"east": 750, "west": 750},
@@ -217,6 +236,7 @@ async fn check_accepts_a_correct_delegation() {
         )
         .await
     );
+
     assert_eq!(check["problems"], json!([]));
     assert_eq!(check["hosts"], json!(["*.apps.g.test", "www.g.test"]));
     assert_eq!(
@@ -237,6 +257,7 @@ async fn check_reports_faults_of_the_parent_zone() {
             ],
         ),
     ];
+
     for (delegated, expected) in cases {
         let address = start_name_server(Some(&CatalogView::default()), &["ns-east.test"]).await;
         assert_problems(&through_parent(address, delegated).await, None, expected).await;
@@ -250,6 +271,7 @@ async fn check_reports_faults_of_a_name_server() {
         "192.0.2.99 for *.apps.g.test, which belongs to no",
         "192.0.2.99 for www.g.test, which belongs to no",
     ];
+
     let cases: [(_, _, &[&str]); 4] = [
         ("g.test", None, &["has no data for g.test"]),
         (
@@ -264,6 +286,7 @@ async fn check_reports_faults_of_a_name_server() {
         ),
         ("g.test", Some(catalog("192.0.2.99")), &foreign),
     ];
+
     for (zone, served, expected) in cases {
         let address = start_name_server(served.as_ref(), &["ns-east.test"]).await;
         assert_problems(
@@ -288,6 +311,7 @@ async fn check_reports_recursion_and_missing_tcp() {
 #[tokio::test(flavor = "multi_thread")]
 async fn check_sets_the_exit_code_without_federation_servers() {
     let address = start_name_server(Some(&CatalogView::default()), &["ns-east.test"]).await;
+
     for (zone, code) in [("g.test", 0), ("h.test", 1)] {
         let output = FakeCluster::new().isthmus(&[
             "dns",
@@ -296,6 +320,7 @@ async fn check_sets_the_exit_code_without_federation_servers() {
             "--name-server",
             &format!("ns-east.test={address}"),
         ]);
+
         let text = String::from_utf8(output.stdout).unwrap();
         assert_eq!(output.status.code(), Some(code), "{text}");
         assert!(
@@ -321,6 +346,7 @@ fn delegation_comes_from_flags_or_services() {
         "west",
         &service(Some("ns2.test"), &json!({"ip": "2001:db8::53"})),
     );
+
     cluster.write(
         "cloud",
         &service(Some("ns2.test"), &json!({"hostname": "lb.test"})),
@@ -328,22 +354,26 @@ fn delegation_comes_from_flags_or_services() {
     cluster.write("unnamed", &service(None, &json!({"ip": "192.0.2.54"})));
     cluster.write("disabled", "");
     cluster.program("kubectl", "*'service isthmus-global-dns') cat \"$2\";;");
+
     let run = |arguments: &str| {
         let output = cluster.isthmus(&Vec::from_iter(
             ["dns", "delegation"]
                 .into_iter()
                 .chain(arguments.split(' ')),
         ));
+
         (
             output.status.code().unwrap(),
             String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
         )
     };
+
     let records = "; Add these records to the parent zone, and then run: isthmus dns check g.test\n\
         g.test.       3600 IN NS   ns-east.test.\n\
         g.test.       3600 IN NS   ns2.test.\n\
         ns-east.test. 3600 IN A    192.0.2.53\n\
         ns2.test.     3600 IN AAAA 2001:db8::53\n";
+
     assert_eq!(
         run("g.test --context east --context west"),
         (0, records.to_owned())
@@ -352,6 +382,7 @@ fn delegation_comes_from_flags_or_services() {
         run("g.test --name-server ns2.test=2001:db8::53 --name-server ns-east.test=192.0.2.53"),
         (0, records.to_owned())
     );
+
     for (arguments, code, text) in [
         (
             "g.test --context east",

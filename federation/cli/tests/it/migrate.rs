@@ -48,12 +48,14 @@ fn migrate(files: &[&str]) -> (i32, Value) {
     for (index, text) in files.iter().enumerate() {
         std::fs::write(directory.path().join(format!("{index}.yaml")), text).unwrap();
     }
+
     let mut isthmus = Command::new(env!("CARGO_BIN_EXE_isthmus"));
     let output = isthmus
         .args(["migrate", "-o", "json"])
         .arg(directory.path())
         .output()
         .unwrap();
+
     (
         output.status.code().unwrap(),
         serde_json::from_slice(&output.stdout).unwrap_or_default(),
@@ -69,12 +71,14 @@ fn results(report: &Value) -> Vec<String> {
             it["result"].as_str().unwrap()
         )
     };
+
     let mut results: Vec<_> = report["resources"]
         .as_array()
         .unwrap()
         .iter()
         .map(describe)
         .collect();
+
     results.sort();
     results
 }
@@ -88,6 +92,7 @@ fn assert_warning(report: &Value, part: &str) {
 fn each_resource_of_istio_gets_a_result() {
     let (code, report) = migrate(&[RESOURCES]);
     let resources = report["resources"].as_array().unwrap();
+
     let expected = [
         ("ask", "differs", "the provider opa"),
         ("annotated", "differs", "proxyImage has no effect"),
@@ -96,11 +101,14 @@ fn each_resource_of_istio_gets_a_result() {
         ("plugin", "unsupported", "Use a Lua filter"),
     ];
     assert_eq!((code, resources.len()), (1, expected.len()), "{report:#}");
+
     for (found, (name, result, detail)) in resources.iter().zip(expected) {
         assert_eq!([&found["name"], &found["result"]], [name, result]);
         assert!(found["details"].to_string().contains(detail), "{found}");
     }
+
     assert_eq!(report["unrelated"], 1);
+
     let first = &migrate(&[RESOURCES, OPERATOR]).1["resources"][0];
     assert_eq!([&first["name"], &first["result"]], ["ask", "same"]);
 }
@@ -112,6 +120,7 @@ fn operator_becomes_chart_values() {
         (code, &report["resources"][0]["details"]),
         (0, &json!(["meshConfig.dnsRefreshRate has no equivalent"]))
     );
+
     for (path, expected) in [
         ("/semantics", json!("istio")),
         ("/sidecars/trustDomainAliases", json!(["corp.example"])),
@@ -130,6 +139,7 @@ fn operator_becomes_chart_values() {
     ] {
         assert_eq!(report["values"].pointer(path), Some(&expected), "{path}");
     }
+
     assert_eq!(report["values"].pointer("/ingress/gateways/1"), None);
 }
 
@@ -143,7 +153,9 @@ fn demo_profile_has_its_ports_providers_and_sampling() {
             json!({"tracing": [rule]}),
         )
     };
+
     let jaeger = json!([{"name": "jaeger"}]);
+
     for spec in [
         json!({"profile": "demo"}),
         json!({"values": {"profile": "demo"}}),
@@ -156,10 +168,12 @@ fn demo_profile_has_its_ports_providers_and_sampling() {
                 json!({"providers": jaeger, "randomSamplingPercentage": 10}),
             ),
         ])]);
+
         assert_eq!(
             results(&report),
             ["default: differs", "mesh: same", "sampled: same"]
         );
+
         let values = &report["values"];
         assert_eq!(values["ingress"]["gateways"][0]["ports"][3]["port"], 31_400);
         assert_eq!(
@@ -185,6 +199,7 @@ fn file_that_does_not_parse_is_reported_with_the_results_of_the_others() {
         (code, results(&report)),
         (2, results(&migrate(&[RESOURCES]).1))
     );
+
     assert!(
         report["unreadable"][0]["file"]
             .as_str()
@@ -209,6 +224,7 @@ fn input_without_a_result_gets_a_warning() {
         assert_eq!(code, 0);
         assert_warning(&report, warning);
     }
+
     let cluster = FakeCluster::new();
     let output = cluster.isthmus(&["analyze", "-"]);
     assert!(
@@ -226,6 +242,7 @@ fn mesh_config_is_found_in_each_way_to_install_istio() {
             "{{apiVersion: argoproj.io/v1alpha1, kind: Application, spec: {{sources: [{source}]}}}}"
         )
     };
+
     for document in [
         "{trustDomain: shop.example, rootNamespace: mesh}".to_owned(),
         values.to_owned(),
@@ -243,6 +260,7 @@ fn mesh_config_is_found_in_each_way_to_install_istio() {
         assert_eq!((code, &report["resources"][0]["result"]), (0, &json!("same")), "{document}: {report:#}");
         assert_eq!(*aliases, json!(["shop.example"]), "{document}");
     }
+
     let details = &migrate(&[&argo("{valueFiles: [mesh.yaml]}")]).1["resources"][0]["details"];
     assert!(
         details.to_string().contains("valueFiles is not read"),
@@ -260,6 +278,7 @@ fn values_of_istiod_need_no_mesh_config() {
         (&report["resources"][0]["details"], &report["unrelated"]),
         (&details, &json!(1))
     );
+
     assert_eq!(
         report["values"]["sidecars"]["resources"],
         json!({"limits": {"cpu": 1}})
@@ -311,11 +330,13 @@ fn classes_decide_which_gateways_routes_and_ingresses_are_compared() {
         let spec = json!({"gatewayClassName": class, "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]});
         object("gateway.networking.k8s.io/v1", "Gateway", name, spec)
     };
+
     let route = |name: &str, parents: Value| {
         let pool = json!({"group": "inference.networking.k8s.io", "kind": "InferencePool", "name": "pool", "port": 80});
         let spec = json!({"parentRefs": parents, "rules": [{"backendRefs": [pool]}]});
         object("gateway.networking.k8s.io/v1", "HTTPRoute", name, spec)
     };
+
     let ingress = |name: &str, class: &str| {
         object(
             "networking.k8s.io/v1",
@@ -324,8 +345,10 @@ fn classes_decide_which_gateways_routes_and_ingresses_are_compared() {
             json!({"ingressClassName": class}),
         )
     };
+
     let mut annotated = ingress("annotated", "nginx");
     annotated["metadata"]["annotations"] = json!({"kubernetes.io/ingress.class": "istio"});
+
     let (code, report) = migrate(&[&list(vec![
         gateway("mesh", "istio"),
         gateway("foreign", "cilium"),
@@ -335,6 +358,7 @@ fn classes_decide_which_gateways_routes_and_ingresses_are_compared() {
         ingress("of-istio", "istio"),
         annotated,
     ])]);
+
     assert_eq!(
         results(&report),
         [
@@ -356,6 +380,7 @@ fn statistics_filter_of_istio_is_not_needed() {
         "stats",
         json!({"configPatches": [patch]}),
     );
+
     let (code, report) = migrate(&[&filter.to_string()]);
     assert_eq!(
         (code, results(&report)),
@@ -375,6 +400,7 @@ fn each_sign_of_ambient_mode_enables_it() {
     };
     let listener = json!({"name": "mesh", "port": 15008, "protocol": "HBONE"});
     let waypoint = json!({"gatewayClassName": "istio-waypoint", "listeners": [listener]});
+
     for sign in [
         object(
             "install.istio.io/v1alpha1",
@@ -408,6 +434,7 @@ fn each_sign_of_ambient_mode_enables_it() {
             (0, &json!("same")),
             "{report:#}"
         );
+
         assert_eq!(
             report["values"]["ambient"],
             json!({"enabled": true, "istioLabel": true, "waypoints": true}),
@@ -415,6 +442,7 @@ fn each_sign_of_ambient_mode_enables_it() {
         );
         assert_eq!(report["values"]["ingress"]["istioClass"], true);
     }
+
     assert_eq!(
         migrate(&[&release("cni", json!({})).to_string()]).1["values"].get("ambient"),
         None
@@ -426,6 +454,7 @@ fn limits_of_waypoints_are_reported() {
     let listener = json!({"name": "mesh", "port": 15008, "protocol": "HBONE", "allowedRoutes": {"namespaces": {"from": "All"}}});
     let waypoint = json!({"gatewayClassName": "istio-waypoint", "listeners": [listener]});
     let rule = json!({"issuer": "login.example.com", "jwksUri": "https://login.example.com/keys"});
+
     let (_, report) = migrate(&[&list(vec![
         labeled(
             "Namespace",
@@ -450,6 +479,7 @@ fn limits_of_waypoints_are_reported() {
             json!({"jwtRules": [rule]}),
         ),
     ])]);
+
     assert_eq!(
         results(&report),
         [
@@ -468,21 +498,26 @@ fn cluster_is_read_with_its_ingresses_and_its_shared_mesh_config() {
             json!({"metadata": {"labels": {"app": app}}, "spec": {"containers": [container]}});
         object("apps/v1", kind, app, json!({ "template": template }))
     };
+
     let mut ztunnel = workload("DaemonSet", "ztunnel", json!({"name": "istio-proxy"}));
     ztunnel["status"] = json!({"desiredNumberScheduled": 1});
+
     let istiod = workload(
         "Deployment",
         "istiod",
         json!({"env": [{"name": "SHARED_MESH_CONFIG", "value": "shared"}]}),
     );
+
     let ingress = object(
         "networking.k8s.io/v1",
         "Ingress",
         "cart",
         json!({"ingressClassName": "istio"}),
     );
+
     let mut shared = labeled("ConfigMap", "shared", json!({}));
     shared["data"] = json!({"mesh": "trustDomain: shop.example"});
+
     let cluster = FakeCluster::new();
     cluster.write("objects", &list(vec![ztunnel, istiod, ingress]));
     cluster.write("shared", &list(vec![shared]));
@@ -490,6 +525,7 @@ fn cluster_is_read_with_its_ingresses_and_its_shared_mesh_config() {
         "kubectl",
         "*customresourcedefinitions*) ;;\n*,ingresses.*) cat objects;;\n*metadata.name=shared*) cat shared;;\n*configmaps*) echo '{}';;",
     );
+
     let output = cluster.isthmus(&["migrate", "-o", "json"]);
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(
@@ -501,6 +537,7 @@ fn cluster_is_read_with_its_ingresses_and_its_shared_mesh_config() {
             "ztunnel: not_needed"
         ]
     );
+
     assert_eq!(
         report["values"]["ambient"],
         json!({"enabled": true, "waypoints": true})

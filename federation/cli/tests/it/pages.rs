@@ -38,6 +38,7 @@ fn cli_forwards_one_port_for_all_pages_of_a_pod() {
         String::from_utf8_lossy(&output.stderr).contains("no Service"),
         "{output:?}"
     );
+
     assert_eq!(
         [
             cluster.calls("get pods"),

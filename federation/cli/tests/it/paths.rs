@@ -1,4 +1,5 @@
-//! What `clusters`, `explain`, `failover simulate` and `drain` do with clusters behind NAT, and with relays.
+//! What `clusters`, `explain`, `failover simulate` and `drain` do with clusters behind NAT, and
+//! with relays.
 
 use std::sync::Arc;
 
@@ -11,13 +12,14 @@ use federation_model::failover::scenario::Scenario;
 use federation_model::testing::{self, parse};
 use federation_model::{Cluster, FederationView, Item};
 
-/// `old` has an earlier release. `shop` has no inbound address, and shares its network with `depot`. `south` relays for `shop` and
-/// `west`, which export a service each.
+/// `old` has an earlier release. `shop` has no inbound address, and shares its network with
+/// `depot`. `south` relays for `shop` and `west`, which export a service each.
 fn catalog() -> CatalogView {
     let public = |cluster, address| Cluster {
         gateways: vec![testing::gateway(address)],
         ..cluster
     };
+
     let private = |mut cluster: Cluster, address| {
         cluster
             .connectivity
@@ -25,7 +27,9 @@ fn catalog() -> CatalogView {
             .private_gateways = vec![testing::gateway(address)];
         cluster
     };
+
     let mut view = FederationView::default();
+
     for cluster in [
         private(
             Cluster {
@@ -45,18 +49,22 @@ fn catalog() -> CatalogView {
     ] {
         view.upsert(Item::Cluster(cluster));
     }
+
     for (cluster, service) in [("shop", "demo/till"), ("west", "demo/echo")] {
         view.upsert(Item::Export(Arc::new(testing::export(cluster, service))));
     }
+
     let throughput = [
         ((parse("east"), parse("west")), 18_000),
         ((parse("west"), parse("east")), 500_000),
     ];
+
     let catalog = CatalogView {
         view,
         throughput: throughput.into(),
         ..CatalogView::default()
     };
+
     after(
         catalog,
         "rtt(east,west)=27ms, rtt(east,south)=12ms, rtt(south,west)=27ms",
@@ -68,6 +76,7 @@ fn after(catalog: CatalogView, events: &str) -> CatalogView {
     let (view, failover_inputs) = scenario
         .apply(&catalog.view, &catalog.failover_inputs)
         .unwrap();
+
     CatalogView {
         view,
         failover_inputs,
@@ -88,18 +97,21 @@ fn clusters_shows_inbound_addresses_relays_and_private_gateways() {
 
 #[test]
 fn explain_shows_each_path_with_its_addresses_and_figures() {
-    let (healthy, cut) = (catalog(), after(catalog(), "cut(east,west)"));
+    let healthy = catalog();
+    let cut = after(catalog(), "cut(east,west)");
     let reports = [
         explain(&healthy, "demo/echo", "east"),
         explain(&healthy, "demo/till", "east"),
         explain(&healthy, "demo/till", "depot"),
         explain(&cut, "demo/echo", "east"),
     ];
+
     assert!(
         reports
             .iter()
             .all(|report| report.outcome == Outcome::Reachable)
     );
+
     let tables = reports
         .each_ref()
         .map(|report| report.to_text().rsplit_once("\n\n").unwrap().1.to_owned());
@@ -123,6 +135,7 @@ fn explain_fails_for_an_earlier_release_and_an_exporter_behind_nat() {
         (report.outcome, report.ports[0].order[0].share),
         (Outcome::NoUsableExporter, 0)
     );
+
     assert!(
         report.to_text().ends_with("shop     none\n"),
         "{}",
@@ -135,8 +148,10 @@ fn simulate_moves_a_cut_link_to_the_relay_or_fails() {
     let simulate = |events: &str| simulate::report(&catalog(), &parse(events), None);
     let relayed = simulate("cut(east,west), cut(east,shop)").unwrap();
     assert!(relayed.to_result().is_ok());
+
     let route = serde_json::to_string_pretty(&relayed.moves[0]).unwrap();
     insta::assert_snapshot!("simulation", format!("{}\n{route}", relayed.to_text()));
+
     for events in ["cut(old,west)", "cut(east,west), cut(south,east)"] {
         let failure = simulate(events).unwrap().to_result().unwrap_err();
         assert_eq!(
@@ -145,6 +160,7 @@ fn simulate_moves_a_cut_link_to_the_relay_or_fails() {
             "{events}"
         );
     }
+
     // Neither event stops the gateways of the relay.
     assert!(
         simulate("cut(east,west), down(south), drained(south)")
@@ -152,6 +168,7 @@ fn simulate_moves_a_cut_link_to_the_relay_or_fails() {
             .to_result()
             .is_ok()
     );
+
     assert_eq!(
         simulate("cut(east,north)").unwrap_err().kind(),
         Kind::NotFound

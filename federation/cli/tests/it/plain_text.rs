@@ -12,13 +12,16 @@ fn clients_with_plain_text_are_listed_before_mtls_is_required() {
             "client": client, "pod": "10.0.1.1", "port": port, "namespace": "shop", "labels": { "app": app }, "seconds": 75,
         })
     };
+
     let page = json!([
         connection("10.0.9.9", 8080, "web"),
         connection("10.0.9.9", 9090, "web"),
         connection("10.0.9.8", 8080, "db")
     ]);
+
     let clients: PlainText = serde_json::from_value(page).unwrap();
     insta::assert_snapshot!(clients.to_text());
+
     let policy = "{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: a, namespace: shop}, spec: \
                   {selector: {matchLabels: {app: web}}, mtls: {mode: STRICT}, portLevelMtls: {9090: {mode: PERMISSIVE}}}}";
     let refused = clients.refused_by(&analyze(

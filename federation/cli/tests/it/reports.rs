@@ -88,18 +88,22 @@ fn status_reports_a_healthy_federation() {
 #[test]
 fn status_lists_problems_first() {
     let mut lagging = response(1, Some(2));
-    (lagging.revision, lagging.version) = (120, "0.0.9".to_owned());
+    lagging.revision = 120;
+    lagging.version = "0.0.9".to_owned();
+
     let mut first = response(2, Some(2));
     first.expired = vec![ExpiredCluster {
         id: "west".to_owned(),
         since_unix_millis: 1_799_999_000_000,
         exports: 7,
     }];
+
     let servers = vec![
         server(1, "follower", ServerState::Up(lagging.into())),
         server(2, "leader", up(2)),
         server(3, "follower", unreachable("no response within 5s")),
     ];
+
     insta::assert_snapshot!(
         "status_with_problems",
         text_and_json(&Status::new(first, servers))
@@ -114,10 +118,12 @@ fn status_reports_a_missing_leader_or_quorum_first() {
             .map(|(id, state)| server(id, "follower", state))
             .collect()
     };
+
     let no_leader = Status::new(
         response(1, None),
         followers([up(1), unreachable("refused"), unreachable("refused")]),
     );
+
     assert_eq!(
         no_leader.problems.first(),
         Some(
@@ -128,13 +134,16 @@ fn status_reports_a_missing_leader_or_quorum_first() {
             .into()
         )
     );
+
     let mut isolated = response(1, Some(1));
     isolated.quorum_millis = Some(9_000);
+
     let no_quorum = Status::new(isolated, followers([up(1), up(2), up(3)]));
     assert_eq!(
         no_quorum.problems,
         [Problem::NoQuorum { millis: 9_000 }.into()]
     );
+
     // A single server does not need a spare.
     let single = Status::new(response(2, Some(2)), vec![server(2, "leader", up(2))]);
     assert_eq!(single.problems, []);
@@ -180,6 +189,7 @@ fn explain_fails_for_unreachable_services() {
         ("demo/nosuch", Outcome::NotExported, Kind::NotFound),
         ("demo/asleep", Outcome::NoReadyEndpoints, Kind::Refused),
     ];
+
     let mut all = String::new();
     for (name, outcome, kind) in cases {
         let report = explain::report(
@@ -189,10 +199,13 @@ fn explain_fails_for_unreachable_services() {
             &"east".parse().unwrap(),
         );
         assert_eq!(report.outcome, outcome, "{name}");
+
         let failure = report.to_result().unwrap_err();
         assert_eq!(failure.kind(), kind, "{name}");
+
         all.push_str(&format!("{}{failure}\n", report.to_text()));
     }
+
     insta::assert_snapshot!("explain_unreachable", all);
 }
 
@@ -201,6 +214,7 @@ fn explain_names_ports_that_gateways_do_not_forward() {
     let end_to_end = MtlsMode::EndToEnd {
         identities: Default::default(),
     };
+
     for (protocol, mtls, expected) in [
         (Protocol::Udp, MtlsMode::Gateway, None),
         (
@@ -214,8 +228,10 @@ fn explain_names_ports_that_gateways_do_not_forward() {
             Some("gateways do not forward SCTP"),
         ),
     ] {
-        let (id, mut visible) = (service("demo/whoami"), visible_to("east"));
+        let id = service("demo/whoami");
+        let mut visible = visible_to("east");
         let exporters = visible.view.exports.get_or_insert_with(&id, Arc::default);
+
         for export in Arc::make_mut(exporters).values_mut().map(Arc::make_mut) {
             export
                 .ports
@@ -223,6 +239,7 @@ fn explain_names_ports_that_gateways_do_not_forward() {
                 .for_each(|port| port.protocol = protocol);
             export.mtls = mtls.clone();
         }
+
         let report = explain::report(&catalog(), &visible, &id, &"east".parse().unwrap());
         let problems: BTreeSet<_> = report.ports.iter().map(|port| port.problem).collect();
         assert_eq!(problems, [expected].into(), "{protocol:?}");
@@ -251,9 +268,12 @@ fn dns_explain_shows_the_answer_and_its_reason() {
         )
         .unwrap();
         assert_eq!(report.to_result().is_ok(), exists, "{name}");
+
         all.push_str(&report.to_text());
     }
+
     insta::assert_snapshot!("dns_explain", all);
+
     let invalid = |name, kind| {
         dns::report(
             &catalog(),
@@ -263,6 +283,7 @@ fn dns_explain_shows_the_answer_and_its_reason() {
             &"east".parse().unwrap(),
         )
     };
+
     assert_eq!(invalid("a..b", "A").unwrap_err().kind(), Kind::Usage);
     assert_eq!(
         invalid("echo.demo", "address").unwrap_err().kind(),
@@ -278,6 +299,7 @@ fn simulate_fails_if_a_service_loses_all_endpoints() {
     };
     let drained = simulate("drained(west)", Some("demo/whoami")).unwrap();
     assert!(drained.to_result().is_ok());
+
     let down = simulate("down(west), ready(east/demo/whoami)=0%", None).unwrap();
     assert!(
         down.to_result()
@@ -285,10 +307,12 @@ fn simulate_fails_if_a_service_loses_all_endpoints() {
             .to_string()
             .contains("would have no healthy endpoints")
     );
+
     insta::assert_snapshot!(
         "simulation",
         format!("{}\n{}", text_and_json(&drained), down.to_text())
     );
+
     for (scenario, service) in [("down(north)", None), ("down(west)", Some("demo/nothing"))] {
         assert_eq!(
             simulate(scenario, service).unwrap_err().kind(),
@@ -307,6 +331,7 @@ fn members_are_sorted_by_id() {
         role: role.into(),
         matched_index,
     };
+
     let members = MemberList::from(vec![
         member(3, MemberRole::Follower, Some(119)),
         member(1, MemberRole::Leader, Some(120)),
@@ -325,6 +350,7 @@ fn audit_shows_actor_action_and_object() {
         action: action.to_owned(),
         subject: subject.to_owned(),
     };
+
     let log = AuditLog {
         changes: vec![
             entry(7, "operator ana", "token_created", "north"),
@@ -341,8 +367,10 @@ fn token_create_prints_the_token_only() {
         token: "isthmus1.north.secret.hash".to_owned(),
         expires_unix_millis: 1_800_000_000_000,
         ttl_seconds: 3_600,
+        replace: false,
         has_agent: false,
     };
+
     assert_eq!(token.to_text(), "isthmus1.north.secret.hash\n");
     insta::assert_snapshot!("token_note", token.note());
 }
@@ -354,10 +382,13 @@ fn token_secret_has_the_same_content_as_yaml_and_json() {
         token: "isthmus1.east.c2VjcmV0.0123456789abcdef".to_owned(),
         expires_unix_millis: 1,
         ttl_seconds: 3600,
+        replace: false,
         has_agent: false,
     };
+
     let yaml = token.secret("isthmus-system", "isthmus-join");
     insta::assert_snapshot!("token_secret", yaml);
+
     let object = token.secret_object("isthmus-system", "isthmus-join");
     let parsed: serde_json::Value = serde_saphyr::from_str(&yaml).unwrap();
     assert_eq!(parsed, serde_json::to_value(object).unwrap());
@@ -380,6 +411,7 @@ fn traffic_shows_rates_and_latencies() {
     [470, 4_700, 47_000]
         .into_iter()
         .for_each(|micros| latencies.record(micros, 1));
+
     let gateway = TrafficStats {
         connections: 12,
         failed_connections: 3,
@@ -387,21 +419,25 @@ fn traffic_shows_rates_and_latencies() {
         latencies,
         ..TrafficStats::default()
     };
+
     let envoy = TrafficStats {
         requests: 600,
         connections: 2,
         bytes_received: 60_000_000,
         ..TrafficStats::default()
     };
+
     let retried = TrafficStats {
         failed_attempts: 4,
         ..TrafficStats::default()
     };
+
     let calls = [
         (Some("west"), gateway),
         (None, envoy),
         (Some("south"), retried),
     ];
+
     let calls = calls.map(|(target, stats)| {
         import_to_wire((
             &(
@@ -411,21 +447,25 @@ fn traffic_shows_rates_and_latencies() {
             &stats,
         ))
     });
+
     let east = CallerTraffic {
         caller: "east".to_owned(),
         interval_millis: 5_000,
         calls: calls.into(),
     };
+
     let flow = |from: &str, to: &str, bytes_per_second, retransmitted_ppm| Flow {
         from: from.to_owned(),
         to: to.to_owned(),
         bytes_per_second,
         retransmitted_ppm,
     };
+
     let flows = vec![
         flow("east", "west", 18_000, Some(1_200)),
         flow("west", "east", 12_000_000, None),
     ];
+
     let response = TrafficResponse {
         callers: vec![east],
         flows,
@@ -442,6 +482,7 @@ fn check_fails_with_the_problems() {
         server: 3,
         entries: 5_000,
     };
+
     let problems = || vec![Finding::from(lagging.clone())];
     let check = |critical_only| {
         Check::new(
@@ -452,6 +493,7 @@ fn check_fails_with_the_problems() {
             },
         )
     };
+
     insta::assert_snapshot!("check", text_and_json(&check(false)));
     assert_eq!(check(false).to_result().unwrap_err().kind(), Kind::Refused);
     assert!(check(true).healthy && check(true).to_result().is_ok());
@@ -468,17 +510,20 @@ fn status_reports_the_servers_that_the_leader_finds_stalled() {
             .into(),
         )
     };
+
     let servers = vec![
         server(1, "follower", up(1)),
         server(2, "leader", reports(2, 3)),
         server(3, "follower", reports(3, 1)),
     ];
+
     let status = Status::new(response(1, Some(2)), servers);
     let problems: Vec<_> = status
         .problems
         .iter()
         .map(|found| (found.problem.code(), found.problem.subject()))
         .collect();
+
     assert_eq!(
         problems,
         [

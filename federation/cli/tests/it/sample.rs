@@ -1,5 +1,6 @@
-//! A sample catalog: a disconnected cluster, a service with conflicting exports, a headless one, one that is exported
-//! to a single cluster, one without ready endpoints, and a VIP without a service.
+//! A sample catalog: a disconnected cluster, a service with conflicting exports, a headless one,
+//! one that is exported to a single cluster, one without ready endpoints, and a VIP without a
+//! service.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +25,11 @@ pub(crate) fn catalog() -> CatalogView {
         revision: Revision(120),
         ..FederationView::default()
     };
+
     for item in items() {
         view.upsert(item);
     }
+
     CatalogView {
         view,
         now: UnixMillis(NOW),
@@ -39,6 +42,7 @@ pub(crate) fn visible_to(cluster: &str) -> CatalogView {
     let cluster: ClusterId = cluster.parse().unwrap();
     let mut visible = catalog();
     let all = std::mem::take(&mut visible.view.exports);
+
     for export in all
         .values()
         .flat_map(|exporters| exporters.values())
@@ -46,6 +50,7 @@ pub(crate) fn visible_to(cluster: &str) -> CatalogView {
     {
         visible.view.upsert(Item::Export(Arc::clone(export)));
     }
+
     let vips = std::mem::take(&mut visible.view.vips);
     let with_export = vips
         .iter()
@@ -62,12 +67,14 @@ fn items() -> Vec<Item> {
         app_protocol: Some("http".to_owned()),
         ..testing::port(8080)
     };
+
     let export = |cluster, service, ready, total| Export {
         first_seen: UnixMillis(NOW - 3_600_000),
         ports: vec![http.clone()],
         localities: vec![testing::locality(ready, total)],
         ..testing::export(cluster, service)
     };
+
     let exports = [
         export("east", "demo/whoami", 1, 1),
         Export {
@@ -89,6 +96,7 @@ fn items() -> Vec<Item> {
         },
         export("west", "demo/asleep", 0, 2),
     ];
+
     let held = Lease::Held {
         instance: testing::instance(1),
         until: UnixMillis(NOW + 7_500),
@@ -97,6 +105,7 @@ fn items() -> Vec<Item> {
         at: UnixMillis(NOW - 240_000),
     };
     let vip = |index, name: &str| Item::Vip(service(name), VipRanges::DEFAULT.nth(index).unwrap());
+
     let mut items = vec![
         cluster(
             "east",
@@ -113,6 +122,7 @@ fn items() -> Vec<Item> {
         vip(3, "demo/asleep"),
         vip(4, "demo/forgotten"),
     ];
+
     items.extend(
         ["east.lab", "west.lab", "south.lab"]
             .map(|name| Item::Bundle(testing::bundle(name, 1, &[0]))),

@@ -1,4 +1,5 @@
-//! `snapshot inspect` and `restore`. `snapshot save` needs servers and is tested in `multi-cluster-e2e/scenarios`.
+//! `snapshot inspect` and `restore`. `snapshot save` needs servers and is tested in
+//! `multi-cluster-e2e/scenarios`.
 
 use std::fs;
 use std::path::Path;
@@ -19,6 +20,7 @@ fn backup() -> Vec<u8> {
             commands: vec![Command::RegisterCluster(testing::registration("east", 1))],
         },
     );
+
     Backup::of(state, "lab".parse().unwrap(), at, "0.1.0".to_owned())
         .to_bytes()
         .unwrap()
@@ -30,12 +32,14 @@ fn inspect_shows_the_content_of_a_backup() {
     let file = dir.path().join("catalog.backup");
     fs::write(&file, backup()).unwrap();
     let summary = snapshot::inspect(&file).unwrap();
+
     // The actual size depends on the encoding.
     let summary = BackupSummary {
         file: "catalog.backup".into(),
         bytes: 1_000,
         ..summary
     };
+
     let text = format!(
         "{}\n{}\n",
         summary.to_text(),
@@ -47,10 +51,8 @@ fn inspect_shows_the_content_of_a_backup() {
 #[test]
 fn restore_needs_an_empty_data_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, data) = (
-        dir.path().join("catalog.backup"),
-        dir.path().join("new/data"),
-    );
+    let file = dir.path().join("catalog.backup");
+    let data = dir.path().join("new/data");
     fs::write(&file, backup()).unwrap();
     let restored = snapshot::restore(&file, &data).unwrap();
     assert!(
@@ -69,9 +71,11 @@ fn restore_needs_an_empty_data_directory() {
 #[test]
 fn invalid_backups_are_rejected_before_anything_is_written() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, data) = (dir.path().join("invalid"), dir.path().join("data"));
+    let file = dir.path().join("invalid");
+    let data = dir.path().join("data");
     let backup = backup();
     let truncated = backup.get(..backup.len() / 2).unwrap().to_vec();
+
     for (bytes, expected) in [
         (b"apiVersion: v1".to_vec(), "is not a"),
         (truncated, "is damaged"),
@@ -85,6 +89,7 @@ fn invalid_backups_are_rejected_before_anything_is_written() {
         }
         assert!(!data.exists());
     }
+
     let missing = snapshot::inspect(Path::new("/missing/file")).unwrap_err();
     assert_eq!(missing.kind(), Kind::Usage);
 }

@@ -17,19 +17,21 @@ use federation_model::{
 
 use crate::reports::text_and_json;
 
-/// `east` and `west` export `shop/web` with one endpoint for 50 calls per second in each of the zones `a` and `b`. Their clients
-/// make this many calls per second.
+/// `east` and `west` export `shop/web` with one endpoint for 50 calls per second in each of the
+/// zones `a` and `b`. Their clients make this many calls per second.
 pub(crate) fn catalog(east: u32, west: u32) -> CatalogView {
     let mut view = FederationView {
         revision: Revision(120),
         ..FederationView::default()
     };
+
     for (id, gateway) in [("east", "192.0.2.4:15443"), ("west", "192.0.2.5:15443")] {
         let gateways = vec![testing::gateway(gateway)];
         view.upsert(Item::Cluster(Cluster {
             gateways,
             ..testing::with_relays(id, &[])
         }));
+
         view.upsert(Item::Export(Arc::new(Export {
             capacity: Some(Rate::per_second(50)),
             localities: ["a", "b"]
@@ -42,6 +44,7 @@ pub(crate) fn catalog(east: u32, west: u32) -> CatalogView {
             ..testing::export(id, "shop/web")
         })));
     }
+
     let clients =
         [("east", east), ("west", west)].map(|(id, calls)| (parse(id), Rate::per_second(calls)));
     let demand = [(parse("shop/web"), clients.into())].into();
@@ -75,6 +78,7 @@ fn simulate_assumes_equal_traffic_without_calls() {
         .unwrap()
         .load;
     assert!(!load.is_measured && load.capacity.is_empty());
+
     let shares = Vec::from_iter(
         load.clusters
             .iter()
@@ -92,16 +96,19 @@ fn demand_of_an_earlier_server_is_the_sum_over_all_exporters() {
         };
         import_to_wire((&(parse("shop/web"), target.map(parse)), &stats))
     });
+
     let east = CallerTraffic {
         caller: "east".to_owned(),
         interval_millis: 5_000,
         calls: calls.into(),
     };
+
     let demand = demand_from_traffic(TrafficResponse {
         callers: vec![east],
         flows: Vec::new(),
     })
     .unwrap();
+
     assert_eq!(
         demand,
         [(
@@ -127,8 +134,11 @@ fn explain_and_simulate_count_the_clients_of_other_clusters() {
         Vec::from_iter(explain(catalog).ports[0].order.iter().map(|it| it.share))
     };
     assert_eq!(shares(&catalog(80, 20)), [1_000, 0]);
-    let (idle, busy) = (catalog(120, 0), catalog(120, 80));
+
+    let idle = catalog(120, 0);
+    let busy = catalog(120, 80);
     assert!(shares(&busy)[1] < shares(&idle)[1]);
+
     let simulated = simulate::report(&busy, &parse("down(west)"), None).unwrap();
     assert_eq!(
         Vec::from_iter(simulated.moves[0].before.values().copied()),
@@ -145,6 +155,7 @@ fn explain_shows_the_drains_of_the_service_and_of_its_zones() {
         ("zone=a", 0),
         ("zone=c", 0),
     ];
+
     cluster(&mut catalog, "east").partial_traffic = drains
         .map(|(scope, to)| (parse(scope), Traffic::percent(to)))
         .into();

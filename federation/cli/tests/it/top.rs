@@ -36,6 +36,7 @@ fn top_groups_filters_and_sorts() {
             200_000,
         ),
     ];
+
     let edges = edges.map(
         |(client, host, server, requests, failed_requests, micros)| {
             let latencies = Latencies::from_buckets([(Latencies::bucket(micros), requests)]);
@@ -50,11 +51,13 @@ fn top_groups_filters_and_sorts() {
             )
         },
     );
+
     let clusters = [TrafficReport {
         interval_ms: 120_000,
         edges: edges.into(),
         ..TrafficReport::default()
     }];
+
     let outputs = [
         "",
         "services",
@@ -67,6 +70,7 @@ fn top_groups_filters_and_sorts() {
         let Verb::Top(arguments) = Arguments::parse_from(command.split_whitespace()).verb else {
             panic!("{command}")
         };
+
         let top = Top::new(&clusters, &arguments);
         let output = if flags.ends_with("json") {
             serde_json::to_string(&top).unwrap()
@@ -75,5 +79,6 @@ fn top_groups_filters_and_sorts() {
         };
         format!("$ {}\n{output}", command.trim())
     });
+
     insta::assert_snapshot!(outputs.join("\n"));
 }

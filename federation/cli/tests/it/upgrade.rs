@@ -38,7 +38,9 @@ fn upgrade(regex: &str, reported: Value, arguments: &[&str]) -> (Output, String)
         "metadata": {"name": "web", "namespace": "shop"},
         "spec": {"hosts": ["web"], "http": [rule]},
     });
+
     cluster.write("objects.json", &route.to_string());
+
     let agent = forward_to_agent(vec![(
         "/status",
         json!({"source": {"problems": reported}}).to_string(),
@@ -48,6 +50,7 @@ fn upgrade(regex: &str, reported: Value, arguments: &[&str]) -> (Output, String)
         "kubectl",
         &format!("{KUBECTL}\n{agent}\n*'get --ignore-not-found'*) ;;"),
     );
+
     let output = cluster.isthmus(&[&["upgrade", "--context=east"], arguments].concat());
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     (output, errors)
@@ -66,6 +69,7 @@ fn upgrade_stops_before_it_breaks_a_resource() {
         output.status.code() == Some(1) && !errors.contains(FIRST_CHANGE),
         "{errors}"
     );
+
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let field = |name: &str| {
         report
@@ -73,6 +77,7 @@ fn upgrade_stops_before_it_breaks_a_resource() {
             .cloned()
             .unwrap()
     };
+
     assert_eq!(
         Value::from(["context", "object", "reason", "new"].map(field).to_vec()),
         json!(["east", "VirtualService shop/web", "field", true])

@@ -16,12 +16,14 @@ fn view() -> FederationView {
         revision: Revision(42),
         ..FederationView::default()
     };
+
     view.upsert(Item::Bundle(Bundle::new(
         "west.lab".parse().unwrap(),
         vec![federation_model::bundle::CaCertificate(vec![1, 2, 3])],
         1,
         300,
     )));
+
     let vip = Vip {
         v4: "240.240.0.1".parse().unwrap(),
         v6: "fd69:7374:686d::1".parse().unwrap(),
@@ -35,8 +37,10 @@ fn saved_view_can_be_loaded() {
     let directory = tempfile::tempdir().unwrap();
     let store = store(directory.path());
     assert!(store.load().unwrap().is_none());
+
     store.save(&view()).unwrap();
     assert_eq!(store.load().unwrap(), Some(view()));
+
     let newer = FederationView {
         revision: Revision(43),
         ..view()
@@ -50,6 +54,7 @@ fn truncated_file_is_reported_as_damaged() {
     let directory = tempfile::tempdir().unwrap();
     let store = store(directory.path());
     store.save(&view()).unwrap();
+
     let bytes = std::fs::read(store.path()).unwrap();
     for length in 0..bytes.len() {
         std::fs::write(store.path(), &bytes[..length]).unwrap();

@@ -1,7 +1,8 @@
 //! Assigns generations to published exports.
 //!
-//! Generations are based on the clock in milliseconds, so that they keep increasing when an agent has lost its disk.
-//! The generations that the servers already have protect against a clock that was set back.
+//! Generations are based on the clock in milliseconds, so that they keep increasing when an agent
+//! has lost its disk. The generations that the servers already have protect against a clock that
+//! was set back.
 
 use federation_model::{Generation, UnixMillis};
 
@@ -11,7 +12,8 @@ pub(super) struct Generations {
 }
 
 impl Generations {
-    /// Returns a generation above all previous ones and above that on the servers, and not below the clock.
+    /// Returns a generation above all previous ones and above that on the servers, and not below
+    /// the clock.
     pub(super) fn next(&mut self, now: UnixMillis, on_servers: Option<Generation>) -> Generation {
         let after = |generation: u64| generation.saturating_add(1);
         self.last = after(self.last)
@@ -38,12 +40,14 @@ mod tests {
                 .next(UnixMillis(now), on_servers.map(Generation))
                 .0
         };
+
         assert_eq!(next(1_000, None), 1_000);
         assert_eq!(next(1_000, None), 1_001);
         assert_eq!(next(500, Some(1_000)), 1_002);
         assert_eq!(next(500, Some(7_000)), 7_001);
         assert_eq!(next(9_000, Some(7_000)), 9_000);
         assert_eq!(next(0, Some(u64::MAX)), u64::MAX);
+
         let mut generations = Generations::default();
         generations.observe(Generation(5_000));
         generations.observe(Generation(4_000));

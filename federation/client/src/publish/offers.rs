@@ -1,4 +1,5 @@
-//! Offers: content hashes of exports, sent at the start of a stream so that unchanged exports are not sent again.
+//! Offers: content hashes of exports, sent at the start of a stream so that unchanged exports are
+//! not sent again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -27,7 +28,8 @@ pub(super) struct SentOffer {
 }
 
 impl Offers {
-    /// Divides exports into offers and returns the numbers of these. There is at least one offer, for the bundle.
+    /// Divides exports into offers and returns the numbers of these. There is at least one offer,
+    /// for the bundle.
     pub(super) fn new(services: Vec<ServiceId>) -> (Self, Vec<usize>) {
         let mut pending: BTreeMap<usize, Vec<ServiceId>> = services
             .chunks(MAX_EXPORTS)
@@ -35,6 +37,7 @@ impl Offers {
             .enumerate()
             .collect();
         pending.entry(0).or_default();
+
         let numbers = pending.keys().copied().collect();
         (
             Self {
@@ -57,11 +60,13 @@ impl Offers {
             .into_iter()
             .filter_map(|id| current_export(&id).map(|export| (id, export)))
             .collect();
+
         let bundle = if number == 0 { bundle.cloned() } else { None };
         let offered = |(id, export): &(ServiceId, Arc<Export>)| wire::OfferedExport {
             service: Some(id.into()),
             content_hash: ContentHash::of_export(export).to_vec(),
         };
+
         let offer = wire::Offer {
             exports: exports.iter().map(offered).collect(),
             bundle_hash: bundle
@@ -69,6 +74,7 @@ impl Offers {
                 .map(|b| ContentHash::of_bundle(b).to_vec())
                 .unwrap_or_default(),
         };
+
         self.sent.push_back(SentOffer { bundle, exports });
         offer
     }

@@ -18,9 +18,11 @@ use super::{Publication, PublishStatus};
 use crate::connect::{Connection, Connector, call};
 use crate::error::ClientError;
 
-/// Maximum number of buffered messages. The tracker holds back the others, and merges changes to the same item.
+/// Maximum number of buffered messages. The tracker holds back the others, and merges changes to
+/// the same item.
 const MAX_IN_FLIGHT: usize = 64;
-/// Before a server responds, an item travels to it, to the leader and to the followers. Between servers, it is about twice as large.
+/// Before a server responds, an item travels to it, to the leader and to the followers. Between
+/// servers, it is about twice as large.
 const TRANSFERS: usize = 5;
 
 #[derive(Debug)]
@@ -38,20 +40,26 @@ impl Publisher {
         let publication = Arc::clone(&self.publication.borrow_and_update());
         let mut tracker = Tracker::new(publication, self.version.clone(), self.status.clone());
         let mut connections = self.connector.connections();
-        let (mut succeeded, mut displaced) = (false, false);
+        let mut succeeded = false;
+        let mut displaced = false;
+
         loop {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
             let Err(error) = self.stream(connection, &mut tracker, &mut succeeded).await;
             let problem = error.chain();
+
             if error.is_displaced() {
                 succeeded = false;
-                if !std::mem::replace(&mut displaced, true) {
+                if !displaced {
                     tracing::warn!(error = problem, "the servers reject this agent");
                 }
+                displaced = true;
             } else if succeeded {
                 displaced = false;
             }
-            // Warns only when an established stream is lost, not for each failed attempt to reconnect.
+
+            // Warns only when an established stream is lost, not for each failed attempt to
+            // reconnect.
             if succeeded {
                 tracing::warn!(
                     error = problem,
@@ -63,6 +71,7 @@ impl Publisher {
                     "cannot open a publish stream, trying the next server"
                 );
             }
+
             self.status.send_modify(|status| {
                 status.server = None;
                 status.problem = Some(problem);
@@ -71,6 +80,7 @@ impl Publisher {
         }
     }
 
+    /// Runs one publish stream until it fails. Sets `succeeded` when the server has responded.
     async fn stream(
         &mut self,
         connection: Connection,
@@ -82,6 +92,7 @@ impl Publisher {
             mut stub,
             activity,
         } = connection;
+
         let server = server.as_str();
         let timing = self.connector.timing;
         let ended = || ClientError::StreamEnded {
@@ -89,10 +100,12 @@ impl Publisher {
         };
         tracker.start_stream();
         let (sender, requests) = mpsc::channel(MAX_IN_FLIGHT);
+
         // The server may wait for the hello before it accepts the call.
         if let Some(hello) = self.next_request(tracker) {
             sender.send(hello).await.map_err(|_| ended())?;
         }
+
         let mut responses = call(
             server,
             &activity,
@@ -100,25 +113,32 @@ impl Publisher {
             stub.publish(ReceiverStream::new(requests)),
         )
         .await?;
+
         self.status.send_modify(|status| {
             status.server = Some(server.to_owned());
             status.problem = None;
             status.is_displaced = false;
         });
+
         let (min, max) = timing.rejected_backoff;
         let mut backoff = Backoff::new(min, max);
         let mut retry_at = None;
+
         // Start of the response timeout, while there are unanswered messages.
         let mut waiting_since = Instant::now();
+
         // Bytes sent since all messages were last answered.
         let mut sent_bytes = 0_usize;
         let mut publication_closed = false;
+
         loop {
             let waiting = tracker.unanswered() > 0;
             let limit = timing.response_timeout
                 + transfer_time(MAX_ROUND_TRIP, sent_bytes.saturating_mul(TRANSFERS));
+
             tokio::select! {
-                // Reads responses first. Otherwise client and server could block each other with full buffers.
+                // Reads responses first. Otherwise client and server could block each other with
+                // full buffers.
                 biased;
                 response = responses.message() => {
                     let response = response.map_err(|status| ClientError::from_status(server, status))?;
@@ -141,7 +161,8 @@ impl Publisher {
                     let permit = permit.map_err(|_| ended())?;
                     if let Some(request) = self.next_request(tracker) {
                         if !waiting {
-                            (waiting_since, sent_bytes) = (Instant::now(), 0);
+                            waiting_since = Instant::now();
+                            sent_bytes = 0;
                         }
                         sent_bytes = sent_bytes.saturating_add(request.encoded_len());
                         permit.send(request);
@@ -162,6 +183,7 @@ impl Publisher {
         let view = Arc::clone(&self.view.borrow());
         let publication = self.publication.borrow();
         let cluster = &publication.registration.cluster;
+
         let on_servers = |id: &ServiceId| -> Option<Generation> {
             view.exports
                 .get(id)

@@ -1,4 +1,5 @@
-//! The messages to send. Their content is read when they are sent, so a slow server receives only the latest state.
+//! The messages to send. Their content is read when they are sent, so a slow server receives only
+//! the latest state.
 
 use std::collections::{BTreeSet, VecDeque};
 

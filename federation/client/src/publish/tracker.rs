@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use federation_api::federation as wire;
 use federation_model::sorted_lookup::SortedLookup;
-use federation_model::{Export, ExportPatch, Generation, ServiceId, UnixMillis};
+use federation_model::{Export, ExportPatch, Generation, PatchSupport, ServiceId, UnixMillis};
 use tokio::sync::watch;
 use wire::publish_request::Message as Request;
 
@@ -45,12 +45,15 @@ pub(super) struct Tracker {
     queue: SendQueue,
     /// None until the server has accepted the hello of this stream.
     offers: Option<Offers>,
-    /// The last version of each export that this stream has sent or found on the servers. None unless the server accepts patches.
+    /// The last version of each export that this stream has sent or found on the servers. None
+    /// unless the server accepts patches.
     bases: Option<BTreeMap<ServiceId, Base>>,
+    patch_support: PatchSupport,
     rejected: BTreeSet<QueuedItem>,
     /// Number of messages without a response.
     unanswered: usize,
-    /// Number of hellos and bundles among them. Their responses have no generation, so only the last one counts.
+    /// Number of hellos and bundles among them. Their responses have no generation, so only the
+    /// last one counts.
     unanswered_hellos: usize,
     unanswered_bundles: usize,
     status: watch::Sender<PublishStatus>,
@@ -66,11 +69,13 @@ impl Tracker {
             export: Some(Arc::clone(export)),
             generation: None,
         };
+
         let entries = publication
             .exports
             .iter()
             .map(|(id, export)| (id.clone(), entry(export)))
             .collect();
+
         status.send_modify(|status| {
             status.bundle = publication.bundle.as_ref().map(|_| ItemState::Pending);
             status.exports = publication
@@ -79,6 +84,7 @@ impl Tracker {
                 .map(|id| (id.clone(), ItemState::Pending))
                 .collect();
         });
+
         Self {
             publication,
             version,
@@ -87,6 +93,7 @@ impl Tracker {
             queue: SendQueue::default(),
             offers: None,
             bases: None,
+            patch_support: PatchSupport::None,
             rejected: BTreeSet::new(),
             unanswered: 0,
             unanswered_hellos: 0,
@@ -95,17 +102,18 @@ impl Tracker {
         }
     }
 
-    /// Starts a new stream with a hello. The response decides what follows, see [`Self::hello_accepted`].
+    /// Starts a new stream with a hello. The response decides what follows, see
+    /// [`Self::hello_accepted`].
     pub(super) fn start_stream(&mut self) {
-        (
-            self.unanswered,
-            self.unanswered_hellos,
-            self.unanswered_bundles,
-        ) = (0, 0, 0);
+        self.unanswered = 0;
+        self.unanswered_hellos = 0;
+        self.unanswered_bundles = 0;
         self.rejected.clear();
         self.queue.clear();
-        (self.offers, self.bases) = (None, None);
+        self.offers = None;
+        self.bases = None;
         self.queue.push(QueuedItem::Hello);
+
         // The sync point withdraws all exports that this stream does not mention.
         let withdrawn: Vec<_> = self
             .entries
@@ -113,9 +121,11 @@ impl Tracker {
             .filter(|(_, e)| e.export.is_none())
             .map(|(id, _)| id.clone())
             .collect();
+
         for id in &withdrawn {
             self.entries.remove(id);
         }
+
         self.status.send_modify(|status| {
             for id in &withdrawn {
                 status.exports.remove(id);
@@ -123,16 +133,23 @@ impl Tracker {
         });
     }
 
-    /// Queues all items after the first hello of a stream: as offers if the server supports them, otherwise in full
-    /// with their previous generations. The bundle goes first, so that clients of an export can verify its cluster.
+    /// Queues all items after the first hello of a stream: as offers if the server supports them,
+    /// otherwise in full with their previous generations. The bundle goes first, so that clients of
+    /// an export can verify its cluster.
     fn hello_accepted(&mut self, features: &[i32]) {
         let supports = |feature: wire::Feature| features.contains(&feature.into());
         self.bases = supports(wire::Feature::Patch).then(BTreeMap::new);
+        self.patch_support = PatchSupport::new(
+            supports(wire::Feature::Patch),
+            supports(wire::Feature::AddressPatch),
+        );
+
         let exported = self
             .entries
             .iter()
             .filter(|(_, entry)| entry.export.is_some());
         let services: Vec<ServiceId> = exported.map(|(id, _)| id.clone()).collect();
+
         if supports(wire::Feature::Offer) {
             let (offers, numbers) = Offers::new(services);
             self.offers = Some(offers);
@@ -141,13 +158,16 @@ impl Tracker {
             }
             return;
         }
+
         self.offers = Some(Offers::default());
         if self.publication.bundle.is_some() {
             self.queue.push(QueuedItem::Bundle);
         }
+
         for id in services {
             self.queue.push(QueuedItem::Export(id));
         }
+
         self.queue.push(QueuedItem::SyncPoint);
     }
 
@@ -157,6 +177,7 @@ impl Tracker {
         if old.registration != new.registration {
             self.queue.push(QueuedItem::Hello);
         }
+
         if old.bundle != new.bundle {
             let state = new.bundle.as_ref().map(|_| ItemState::Pending);
             self.status.send_modify(|status| status.bundle = state);
@@ -164,6 +185,7 @@ impl Tracker {
                 self.queue.push(QueuedItem::Bundle);
             }
         }
+
         let mut new_exports = SortedLookup::new(&new.exports);
         for id in old
             .exports
@@ -172,6 +194,7 @@ impl Tracker {
         {
             self.update_export(id.clone(), None);
         }
+
         let mut old_exports = SortedLookup::new(&old.exports);
         for (id, export) in &new.exports {
             if old_exports
@@ -192,6 +215,7 @@ impl Tracker {
         if unchanged {
             return;
         }
+
         self.entries.insert(
             id.clone(),
             Entry {
@@ -199,6 +223,7 @@ impl Tracker {
                 generation: None,
             },
         );
+
         self.status.send_modify(|status| {
             status.exports.insert(id.clone(), ItemState::Pending);
         });
@@ -228,7 +253,8 @@ impl Tracker {
         }
     }
 
-    /// Creates the next message. `on_servers` returns the generation of an export that the servers have, if known.
+    /// Creates the next message. `on_servers` returns the generation of an export that the servers
+    /// have, if known.
     pub(super) fn next_request(
         &mut self,
         now: UnixMillis,
@@ -256,6 +282,7 @@ impl Tracker {
                     let Some(offers) = &mut self.offers else {
                         continue;
                     };
+
                     let entries = &self.entries;
                     let export =
                         |id: &ServiceId| entries.get(id).and_then(|entry| entry.export.clone());
@@ -270,15 +297,18 @@ impl Tracker {
                     let Some(entry) = self.entries.get_mut(&id) else {
                         continue;
                     };
+
                     let generation = match entry.generation {
                         Some(generation) => generation,
                         None => *entry
                             .generation
                             .insert(self.generations.next(now, on_servers(&id))),
                     };
+
                     let export = entry.export.clone();
                     let base =
                         self.replace_base(&id, export.clone().map(|export| (generation, export)));
+
                     break match export {
                         Some(export) => put_or_patch(
                             &Export {
@@ -286,6 +316,7 @@ impl Tracker {
                                 ..Export::clone(&export)
                             },
                             base,
+                            self.patch_support,
                         ),
                         None => Request::Remove(wire::RemoveExport {
                             service: Some((&id).into()),
@@ -295,6 +326,7 @@ impl Tracker {
                 }
             }
         };
+
         self.unanswered += 1;
         Some(wire::PublishRequest {
             message: Some(request),
@@ -311,9 +343,11 @@ impl Tracker {
     }
 }
 
-fn put_or_patch(export: &Export, base: Option<Base>) -> Request {
-    let patch = base
-        .and_then(|(generation, base)| Some((generation, ExportPatch::between(&base, export)?)));
+fn put_or_patch(export: &Export, base: Option<Base>, support: PatchSupport) -> Request {
+    let patch = base.and_then(|(generation, base)| {
+        Some((generation, ExportPatch::between(&base, export, support)?))
+    });
+
     match patch {
         Some((base, patch)) => Request::Patch(wire::ExportPatch {
             base_generation: base.0,

@@ -1,4 +1,5 @@
-//! Assembles views from watch messages. A view is complete at the end of a snapshot and at each `Progress`.
+//! Assembles views from watch messages. A view is complete at the end of a snapshot and at each
+//! `Progress`.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -45,7 +46,8 @@ enum Mode {
 #[derive(Debug)]
 pub(super) struct Assembler {
     published: Arc<FederationView>,
-    /// Revision up to which `published` is complete. May be above the view's own, which is that of its last change.
+    /// Revision up to which `published` is complete. May be above the view's own, which is that of
+    /// its last change.
     revision: Revision,
     next: FederationView,
     changed: bool,
@@ -56,8 +58,10 @@ pub(super) struct Assembler {
 
 impl Assembler {
     pub(super) fn new(last_known_good: Arc<FederationView>) -> Self {
-        let (revision, next) = (last_known_good.revision, (*last_known_good).clone());
+        let revision = last_known_good.revision;
+        let next = (*last_known_good).clone();
         let needs_snapshot = next.lacks_fields;
+
         Self {
             published: last_known_good,
             revision,
@@ -75,14 +79,13 @@ impl Assembler {
             self.changed = false;
             self.mode = Mode::Changes;
         }
-        (
-            self.published.incarnation,
-            if self.needs_snapshot {
-                Revision(0)
-            } else {
-                self.revision
-            },
-        )
+
+        let revision = if self.needs_snapshot {
+            Revision(0)
+        } else {
+            self.revision
+        };
+        (self.published.incarnation, revision)
     }
 
     pub(super) fn apply(&mut self, message: wire::WatchResponse) -> Result<Step, AssemblerError> {
@@ -90,6 +93,7 @@ impl Assembler {
         let Some(message) = message.message else {
             return Ok(Step::Incomplete);
         };
+
         match message {
             Message::SnapshotBegin(_) => {
                 self.next = FederationView::default();
@@ -103,10 +107,12 @@ impl Assembler {
                         return Err(AssemblerError::Protocol("the snapshot has too many items"));
                     }
                 }
+
                 if let Some(item) = decoded(encoded).map_err(AssemblerError::InvalidItem)? {
                     self.next.upsert(item);
                     self.changed = true;
                 }
+
                 Ok(Step::Incomplete)
             }
             Message::Patch(patch) => {
@@ -117,6 +123,7 @@ impl Assembler {
                     self.needs_snapshot = true;
                     return Err(AssemblerError::Protocol("patch of an unknown export"));
                 }
+
                 self.changed = true;
                 Ok(Step::Incomplete)
             }
@@ -124,11 +131,13 @@ impl Assembler {
                 if matches!(self.mode, Mode::Snapshot { .. }) {
                     return Err(AssemblerError::Protocol("removal inside a snapshot"));
                 }
+
                 if key.key.is_some() {
                     self.next
                         .remove(&ItemKey::try_from(key).map_err(AssemblerError::InvalidItem)?);
                     self.changed = true;
                 }
+
                 Ok(Step::Incomplete)
             }
             Message::SnapshotEnd(end) => {
@@ -137,14 +146,17 @@ impl Assembler {
                         "end of a snapshot without its start",
                     ));
                 }
-                let (incarnation, revision) =
-                    (Incarnation(end.incarnation), Revision(end.revision));
+
+                let incarnation = Incarnation(end.incarnation);
+                let revision = Revision(end.revision);
                 if self.is_outdated(incarnation, revision) {
                     return Err(AssemblerError::Protocol(
                         "the snapshot is older than the current view",
                     ));
                 }
-                (self.mode, self.needs_snapshot) = (Mode::Changes, false);
+
+                self.mode = Mode::Changes;
+                self.needs_snapshot = false;
                 self.next.incarnation = incarnation;
                 self.revision = revision;
                 self.changed = true;
@@ -160,8 +172,8 @@ impl Assembler {
         }
     }
 
-    /// Whether a snapshot is older than the published view. Early servers send no incarnation; their snapshots are
-    /// always accepted after one that had an incarnation.
+    /// Whether a snapshot is older than the published view. Early servers send no incarnation;
+    /// their snapshots are always accepted after one that had an incarnation.
     fn is_outdated(&self, incarnation: Incarnation, revision: Revision) -> bool {
         match incarnation.cmp(&self.published.incarnation) {
             Ordering::Less => incarnation != Incarnation(0),
@@ -171,11 +183,14 @@ impl Assembler {
     }
 
     fn complete(&mut self, leader_time: Option<UnixMillis>) -> Step {
-        let view = std::mem::take(&mut self.changed).then(|| {
+        let mut view = None;
+        if self.changed {
+            self.changed = false;
             self.next.revision = self.revision;
             self.published = Arc::new(self.next.clone());
-            Arc::clone(&self.published)
-        });
+            view = Some(Arc::clone(&self.published));
+        }
+
         Step::Complete {
             revision: self.revision,
             leader_time,

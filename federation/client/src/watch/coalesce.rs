@@ -1,9 +1,9 @@
 //! Merges updates that have already arrived, so that they result in one view.
 //!
-//! Each view has a cost, however small the change. An agent that lags behind its server would lag even more if it
-//! created a view for each `Progress` message. `Progress` is therefore skipped while more messages are available. This
-//! loses nothing: the next `Progress` covers the skipped one, and an interrupted stream resumes from the last published
-//! view.
+//! Each view has a cost, however small the change. An agent that lags behind its server would lag
+//! even more if it created a view for each `Progress` message. `Progress` is therefore skipped
+//! while more messages are available. This loses nothing: the next `Progress` covers the skipped
+//! one, and an interrupted stream resumes from the last published view.
 
 use std::time::Duration;
 
@@ -45,6 +45,7 @@ impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S>
             let Some(message) = message.transpose()? else {
                 return Ok(None);
             };
+
             if !matches!(message.message, Some(Message::Progress(_))) || !self.skip_progress() {
                 return Ok(Some(message));
             }
@@ -60,6 +61,7 @@ impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S>
                 .as_ref()
                 .and_then(|peeked| peeked.as_ref()?.as_ref().ok());
             let next = next.and_then(|next| next.message.as_ref());
+
             // These are soon followed by another `Progress`. A snapshot may take much longer.
             if matches!(
                 next,
@@ -68,6 +70,7 @@ impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S>
                 return true;
             }
         }
+
         self.skipping_since = None;
         false
     }
@@ -106,6 +109,7 @@ mod tests {
                 _ => 0,
             });
         }
+
         returned
     }
 
@@ -121,6 +125,7 @@ mod tests {
             change(),
             progress(4),
         ];
+
         assert_eq!(coalesce(messages).await, [0, 0, 0, 0, 4]);
     }
 
@@ -140,6 +145,7 @@ mod tests {
         let mut coalesced = Coalesced::new(messages);
         coalesced.skipping_since = Some(Instant::now());
         tokio::time::advance(MAX_DELAY).await;
+
         let mut next = async || match coalesced
             .next()
             .await
@@ -149,6 +155,7 @@ mod tests {
             Some(Message::Progress(progress)) => Some(progress.revision),
             _ => None,
         };
+
         assert_eq!(
             (next().await, next().await, next().await),
             (Some(1), None, None)

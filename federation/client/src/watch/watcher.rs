@@ -30,14 +30,18 @@ impl Watcher {
     pub(crate) async fn run(self) {
         let mut assembler = Assembler::new(Arc::clone(&self.view.borrow()));
         let mut connections = self.connector.connections();
-        let (mut succeeded, mut logged) = (false, BTreeSet::new());
+        let mut succeeded = false;
+        let mut logged = BTreeSet::new();
+
         loop {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
             let Err(error) = self
                 .stream(connection, &mut assembler, &mut succeeded)
                 .await;
             let problem = error.chain();
-            // Warns when an established stream is lost, and once for each cause that prevents a new one.
+
+            // Warns when an established stream is lost, and once for each cause that prevents a new
+            // one.
             if succeeded {
                 tracing::warn!(
                     error = problem,
@@ -55,6 +59,7 @@ impl Watcher {
                     "cannot open a watch stream, trying the next server"
                 );
             }
+
             self.status.send_modify(|status| {
                 status.server = None;
                 status.problem = Some(problem);
@@ -73,13 +78,17 @@ impl Watcher {
             mut stub,
             activity,
         } = connection;
+
         let timing = &self.connector.timing;
         let (incarnation, revision) = assembler.start_stream();
+
         let request = wire::WatchRequest {
             resume_revision: revision.0,
             resume_incarnation: incarnation.0,
             accepts_patches: true,
+            accepts_address_patches: true,
         };
+
         let messages = call(
             &server,
             &activity,
@@ -87,11 +96,13 @@ impl Watcher {
             stub.watch(request),
         )
         .await?;
+
         let mut messages = Coalesced::new(messages);
         let mut leader_clock = LeaderClock {
             time: UnixMillis(0),
             advanced_at: Instant::now(),
         };
+
         loop {
             let message = activity
                 .timeout(timing.watch_idle_timeout, messages.next())
@@ -104,6 +115,7 @@ impl Watcher {
                 .ok_or_else(|| ClientError::StreamEnded {
                     server: server.clone(),
                 })?;
+
             let step = assembler.apply(message).map_err(|error| match error {
                 AssemblerError::InvalidItem(error) => ClientError::InvalidResponse {
                     server: server.clone(),
@@ -114,6 +126,7 @@ impl Watcher {
                     problem,
                 },
             })?;
+
             let Step::Complete {
                 revision,
                 leader_time,
@@ -122,10 +135,12 @@ impl Watcher {
             else {
                 continue;
             };
+
             *succeeded = true;
             if let Some(view) = view {
                 self.view.send_replace(view);
             }
+
             self.status.send_modify(|status| {
                 status.server = Some(server.clone());
                 status.problem = None;
@@ -133,6 +148,7 @@ impl Watcher {
                 status.last_message_at = Some(Instant::now());
                 status.leader_time = leader_time.unwrap_or(status.leader_time);
             });
+
             let limit = timing.leader_stall_timeout;
             if leader_time.is_some_and(|time| leader_clock.is_stalled(time, limit)) {
                 return Err(ClientError::LeaderStalled { server, limit });

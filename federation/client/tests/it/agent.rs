@@ -8,14 +8,16 @@ use federation_client::{
     AgentClient, AgentConfig, AgentHandle, AppliedRevisions, ItemState, Publication, Servers,
 };
 use federation_kit::drain::{self, DrainTrigger};
-use federation_kit::testing::eventually;
 use federation_model::{FederationView, Item, Revision, ServiceId, UnixMillis, testing};
+use federation_testkit::eventually;
 use federation_trust::SharedIdentity;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::http_proxy::behind_proxy;
-use crate::support::{Federation, LONG, Requests, clusterset, servers, timing};
+use federation_testkit::fake_federation::{
+    Federation, LONG, Requests, clusterset, servers, timing,
+};
 
 fn service(name: &str) -> ServiceId {
     format!("demo/{name}").parse().unwrap()
@@ -28,6 +30,7 @@ fn publication(exports: &[&str]) -> Arc<Publication> {
             Arc::new(testing::export("east", &format!("demo/{name}"))),
         )
     };
+
     Arc::new(Publication {
         registration: testing::registration("east", 1),
         bundle: None,
@@ -68,6 +71,7 @@ impl Agent {
             .as_ref()
             .and_then(|store| store.load().unwrap())
             .unwrap_or_default();
+
         let config = AgentConfig {
             servers,
             identity,
@@ -79,11 +83,13 @@ impl Agent {
             failover_inputs: watch::channel(Arc::default()).1,
             timing: timing(),
         };
+
         let applied_revisions = AppliedRevisions::without_proxies(applied_receiver);
         let (client, handle) =
             AgentClient::new(config, publication_receiver, applied_revisions).unwrap();
         let (drain, watcher) = drain::channel();
         let task = tokio::spawn(async move { client.run(watcher).await.unwrap() });
+
         Self {
             handle,
             publication,
@@ -167,7 +173,8 @@ async fn agent_publishes_exports_and_watches_the_catalog() {
 #[tokio::test]
 async fn agent_resumes_its_streams_on_another_server() {
     let federation = Federation::new();
-    let (one, two) = (federation.start(1).await, federation.start(2).await);
+    let one = federation.start(1).await;
+    let two = federation.start(2).await;
     let agent = Agent::start(&federation, servers(&[&one, &two]), &["a"]);
     agent.wait_committed("a").await;
     wait_for(&agent.handle.view, has_export("a")).await;
@@ -195,7 +202,8 @@ async fn agent_resumes_its_streams_on_another_server() {
 async fn reconnected_agent_sends_only_changed_exports() {
     let federation = Federation::new();
     federation.configure(|behavior| behavior.supports_offers = true);
-    let (one, two) = (federation.start(1).await, federation.start(2).await);
+    let one = federation.start(1).await;
+    let two = federation.start(2).await;
     let agent = Agent::start(&federation, servers(&[&one, &two]), &["a", "b"]);
     agent.wait_committed("a").await;
     agent.wait_committed("b").await;
@@ -236,7 +244,9 @@ async fn reconnected_agent_sends_only_changed_exports() {
 async fn agent_leaves_unresponsive_servers_and_servers_without_a_leader() {
     for stalled in [false, true] {
         let federation = Federation::new();
-        let (one, two) = (federation.start(1).await, federation.start(2).await);
+        let one = federation.start(1).await;
+        let two = federation.start(2).await;
+
         let break_servers = |ids: Vec<u64>| {
             federation.configure(|behavior| {
                 *(if stalled {
@@ -246,6 +256,7 @@ async fn agent_leaves_unresponsive_servers_and_servers_without_a_leader() {
                 }) = ids;
             });
         };
+
         break_servers(vec![1, 2]);
         let agent = Agent::start(&federation, servers(&[&one, &two]), &["a"]);
         let first = eventually(LONG, async || {
@@ -253,11 +264,13 @@ async fn agent_leaves_unresponsive_servers_and_servers_without_a_leader() {
         });
         let first = first.await.unwrap();
         break_servers(vec![first]);
+
         let healthy = if first == 1 {
             two.address.clone()
         } else {
             one.address.clone()
         };
+
         wait_for(&agent.handle.watch, |status| {
             status.server.as_ref() == Some(&healthy)
         })
@@ -276,9 +289,11 @@ async fn agent_retries_a_rejected_export() {
             .rejections
             .insert("demo/a".to_owned(), "too_many".to_owned());
     });
+
     let server = federation.start(1).await;
     let agent = Agent::start(&federation, servers(&[&server]), &["a", "b"]);
     agent.wait_committed("b").await;
+
     wait_for(&agent.handle.publish, |status| {
         matches!(
             status.exports.get(&service("a")),
@@ -286,6 +301,7 @@ async fn agent_retries_a_rejected_export() {
         )
     })
     .await;
+
     federation.configure(|behavior| behavior.rejections.clear());
     agent.wait_committed("a").await;
     agent.stop().await;
@@ -299,6 +315,7 @@ async fn second_agent_waits_until_the_lease_is_free() {
             .rejections
             .insert("hello".to_owned(), "held_by_another".to_owned());
     });
+
     let server = federation.start(1).await;
     let agent = Agent::start(&federation, servers(&[&server]), &["a"]);
     let is_held = |state: &ItemState| matches!(state, ItemState::Refused { reason, .. } if reason == "held_by_another");
@@ -306,6 +323,7 @@ async fn second_agent_waits_until_the_lease_is_free() {
         is_held(&status.registration) && status.problem.is_some()
     })
     .await;
+
     federation.configure(|behavior| behavior.rejections.clear());
     agent.wait_committed("a").await;
     agent.stop().await;
@@ -352,6 +370,7 @@ async fn agent_reports_the_applied_revision_and_renews_its_lease() {
     let agent = Agent::start(&federation, servers(&[&server]), &["a"]);
     let view = wait_for(&agent.handle.view, has_export("a")).await;
     agent.applied.send_replace(view.revision);
+
     eventually(LONG, async || {
         federation.requests(|requests| {
             requests
@@ -362,6 +381,7 @@ async fn agent_reports_the_applied_revision_and_renews_its_lease() {
     })
     .await
     .unwrap();
+
     wait_for(&agent.handle.lease, |lease| {
         lease.until == Some(UnixMillis(12_345))
     })
@@ -375,6 +395,7 @@ async fn agent_renews_its_certificate_with_a_new_key() {
     let server = federation.start(1).await;
     let identity = federation.agent("east", 10);
     let before = identity.get().unwrap();
+
     let agent = Agent::start_with(
         &federation,
         servers(&[&server]),
@@ -382,6 +403,7 @@ async fn agent_renews_its_certificate_with_a_new_key() {
         identity.clone(),
         None,
     );
+
     wait_for(&agent.handle.renewed, Option::is_some).await;
     let after = identity.get().unwrap();
     assert_eq!(after.id(), before.id());
@@ -391,6 +413,7 @@ async fn agent_renews_its_certificate_with_a_new_key() {
         federation.requests(|requests| requests.renewed[0].1.clone()),
         *before.id()
     );
+
     agent.stop().await;
 }
 
@@ -399,6 +422,7 @@ async fn agent_publishes_watches_reports_and_renews_through_a_proxy() {
     let federation = Federation::new();
     let server = federation.start(1).await;
     let (servers, _proxy) = behind_proxy(&server.address).await;
+
     let agent = Agent::start_with(
         &federation,
         servers,
@@ -406,6 +430,7 @@ async fn agent_publishes_watches_reports_and_renews_through_a_proxy() {
         federation.agent("east", 10),
         None,
     );
+
     agent.wait_committed("a").await;
     wait_for(&agent.handle.view, has_export("a")).await;
     wait_for(&agent.handle.lease, |lease| lease.until.is_some()).await;

@@ -16,7 +16,9 @@ pub(crate) async fn behind_proxy(address: &str) -> (Servers, JoinSet<()>) {
     let servers = servers
         .with_overrides([(address.to_owned(), SERVER.to_owned())].into())
         .unwrap();
-    let (address, mut task) = (address.to_owned(), JoinSet::new());
+    let address = address.to_owned();
+    let mut task = JoinSet::new();
+
     task.spawn(async move {
         let mut tunnels = JoinSet::new();
         while let Ok((client, _)) = listener.accept().await {

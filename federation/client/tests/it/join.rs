@@ -6,7 +6,7 @@ use federation_trust::{JoinTokenText, PrivateKey};
 use tonic::Code;
 
 use crate::http_proxy::behind_proxy;
-use crate::support::{Federation, clusterset, servers, timing};
+use federation_testkit::fake_federation::{Federation, clusterset, servers, timing};
 
 fn token(federation: &Federation) -> JoinTokenText {
     JoinTokenText::generate("east".parse().unwrap(), federation.ca.fingerprint())
@@ -30,7 +30,8 @@ async fn agent_joins_with_a_token_and_a_server_address() {
     assert_eq!(joined.bundle, federation.bundle());
     assert_eq!(joined.servers, std::slice::from_ref(&server.address));
 
-    // The first response may have been lost, so the same key can use the token again. Other keys cannot.
+    // The first response may have been lost, so the same key can use the token again. Other keys
+    // cannot.
     join(&list, &token(&federation), &key, &timing())
         .await
         .unwrap();
@@ -82,6 +83,7 @@ async fn agent_sends_no_token_to_a_server_of_another_ca() {
         .await
         .unwrap_err();
     assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
+
     let expected = "the join token belongs to another clusterset than this server of lab";
     assert_eq!(
         error.chain().matches(expected).count(),
@@ -89,6 +91,7 @@ async fn agent_sends_no_token_to_a_server_of_another_ca() {
         "{}",
         error.chain()
     );
+
     assert_eq!(
         federation.configure(|behavior| behavior.token_used_by),
         None
@@ -99,11 +102,13 @@ async fn agent_sends_no_token_to_a_server_of_another_ca() {
 async fn agent_rejects_a_certificate_for_another_cluster() {
     let federation = Federation::new();
     federation.configure(|behavior| behavior.issue_for = Some("west".to_owned()));
+
     let server = federation.start(1).await;
     let key = PrivateKey::generate().unwrap();
     let error = join(&servers(&[&server]), &token(&federation), &key, &timing())
         .await
         .unwrap_err();
+
     assert!(
         error.chain().contains("spiffe://lab/isthmus/agent/west"),
         "{}",

@@ -10,5 +10,3 @@ mod agent;
 mod http_proxy;
 mod join;
 mod operator;
-#[path = "../support/fake_federation.rs"]
-mod support;

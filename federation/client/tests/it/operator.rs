@@ -10,7 +10,7 @@ use federation_trust::infra::admin_id;
 use federation_trust::{Identity, JoinTokenText};
 use tonic::Code;
 
-use crate::support::{Federation, clusterset, servers, timing};
+use federation_testkit::fake_federation::{Federation, clusterset, servers, timing};
 
 fn client(federation: &Federation, list: Servers, identity: Identity) -> AdminClient {
     AdminClient::connect(list, identity, &federation.bundle(), timing()).unwrap()
@@ -23,7 +23,8 @@ fn operator(federation: &Federation) -> Identity {
 #[tokio::test]
 async fn operator_calls_are_answered_by_any_running_server() {
     let federation = Federation::new();
-    let (one, two) = (federation.start(1).await, federation.start(2).await);
+    let one = federation.start(1).await;
+    let two = federation.start(2).await;
     let west = Bundle::new("west.lab".parse().unwrap(), vec![], 1, 1);
     federation.catalog.send_modify(|catalog| {
         catalog.put(Item::Bundle(west.clone()));
@@ -82,11 +83,13 @@ async fn operator_calls_are_answered_by_any_running_server() {
 #[tokio::test]
 async fn earlier_server_is_recognized_while_another_one_is_down() {
     let federation = Federation::new();
-    let (one, two) = (federation.start(1).await, federation.start(2).await);
+    let one = federation.start(1).await;
+    let two = federation.start(2).await;
     let client = client(&federation, servers(&[&one, &two]), operator(&federation));
     let stopped = two.address.clone();
     drop(two);
     assert!(client.drains().await.unwrap_err().is_unimplemented());
+
     assert!(
         !client
             .status_of(&stopped)
@@ -117,12 +120,14 @@ async fn servers_reject_agents_and_unknown_clients() {
 
 #[tokio::test]
 async fn operator_rejects_a_server_of_another_ca() {
-    let (federation, impostor) = (Federation::new(), Federation::new());
+    let federation = Federation::new();
+    let impostor = Federation::new();
     let server = impostor.start(1).await;
     let error = client(&federation, servers(&[&server]), operator(&federation))
         .status()
         .await
         .unwrap_err();
+
     assert!(
         error.chain().contains("is of another clusterset"),
         "{}",

@@ -1,6 +1,8 @@
-//! Keeps all pages except probes and metrics from other machines and pods. They show the resources of all namespaces.
+//! Keeps all pages except probes and metrics from other machines and pods. They show the resources
+//! of all namespaces.
 //!
-//! `kubectl port-forward` connects from inside the pod, so the RBAC rules of the cluster decide who reads them.
+//! `kubectl port-forward` connects from inside the pod, so the RBAC rules of the cluster decide who
+//! reads them.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -21,6 +23,7 @@ pub(super) async fn check(
     if PUBLIC_PATHS.contains(&request.uri().path()) {
         return next.run(request).await;
     }
+
     if !is_local(client.ip(), listen.ip()) {
         let port = listen.port();
         let message = format!(
@@ -30,6 +33,7 @@ pub(super) async fn check(
         );
         return (StatusCode::FORBIDDEN, message).into_response();
     }
+
     if request
         .headers()
         .get(header::HOST)
@@ -41,11 +45,13 @@ pub(super) async fn check(
         )
             .into_response();
     }
+
     next.run(request).await
 }
 
-/// The other loopback addresses do not count: sidecars forward the connections of remote clients from 127.0.0.6.
-/// A listener on one address of a machine is not reachable over loopback, so that address counts.
+/// The other loopback addresses do not count: sidecars forward the connections of remote clients
+/// from 127.0.0.6. A listener on one address of a machine is not reachable over loopback, so that
+/// address counts.
 fn is_local(client: IpAddr, listen: IpAddr) -> bool {
     [
         Ipv4Addr::LOCALHOST.into(),
@@ -55,7 +61,8 @@ fn is_local(client: IpAddr, listen: IpAddr) -> bool {
     .contains(&client.to_canonical())
 }
 
-/// A website can make its own DNS name resolve to 127.0.0.1, and read a forwarded port through the operator's browser.
+/// A website can make its own DNS name resolve to 127.0.0.1, and read a forwarded port through the
+/// operator's browser.
 fn can_be_rebound(host: &HeaderValue) -> bool {
     let Ok(authority) = Authority::try_from(host.as_bytes()) else {
         return true;
@@ -96,6 +103,7 @@ mod tests {
             ["LOCALHOST:1", "127.0.0.1", "[::1]:15014", "10.0.0.5:80"].map(is_denied),
             [false; 4]
         );
+
         assert_eq!(
             [
                 "rebound.example",

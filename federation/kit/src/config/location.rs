@@ -32,16 +32,19 @@ impl Location {
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line = before.matches('\n').count() + 1;
         let column = before.get(line_start..).unwrap_or_default().chars().count() + 1;
+
         let current = text
             .get(line_start..)
             .unwrap_or_default()
             .lines()
             .next()
             .unwrap_or_default();
+
         let key = key_of_line(current).map(|key| match table_before(before) {
             Some(table) if !current.trim_start().starts_with('[') => format!("{table}.{key}"),
             _ => key.to_owned(),
         });
+
         Self {
             position: Some((line, column)),
             key,
@@ -49,15 +52,21 @@ impl Location {
     }
 }
 
-/// The key that a line sets, or the table that it opens. The continuation lines of a multi-line value have none.
+/// The key that a line sets, or the table that it opens. The continuation lines of a multi-line
+/// value have none.
 fn key_of_line(line: &str) -> Option<&str> {
     let line = line.trim();
     if let Some(table) = table_name(line) {
         return Some(table);
     }
+
     let key = line.split_once('=')?.0.trim();
     let is_allowed = |c: char| c.is_alphanumeric() || "_-.\"' ".contains(c);
-    (!key.is_empty() && key.chars().all(is_allowed)).then_some(key)
+    if !key.is_empty() && key.chars().all(is_allowed) {
+        Some(key)
+    } else {
+        None
+    }
 }
 
 fn table_before(text: &str) -> Option<&str> {
@@ -73,8 +82,13 @@ fn table_name(line: &str) -> Option<&str> {
         .and_then(|inner| inner.strip_suffix(']'))
         .unwrap_or(inner)
         .trim();
+
     let is_allowed = |c: char| c.is_alphanumeric() || "_-.".contains(c);
-    (!name.is_empty() && name.chars().all(is_allowed)).then_some(name)
+    if !name.is_empty() && name.chars().all(is_allowed) {
+        Some(name)
+    } else {
+        None
+    }
 }
 
 impl fmt::Display for Location {

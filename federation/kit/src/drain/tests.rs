@@ -13,6 +13,7 @@ async fn drain_completes_when_last_watcher_is_dropped() {
         assert!(second.is_draining());
     });
     assert_eq!(trigger.drain(MINUTE).await, Drained::Complete);
+
     work.await.unwrap();
 }
 
@@ -33,6 +34,7 @@ async fn observer_does_not_delay_drain() {
     let (trigger, watcher) = channel();
     let worker = watcher.clone();
     let observer = watcher.into_observer();
+
     let seen = tokio::spawn({
         let observer = observer.clone();
         async move {
@@ -42,6 +44,7 @@ async fn observer_does_not_delay_drain() {
         }
     });
     assert_eq!(trigger.drain(MINUTE).await, Drained::Complete);
+
     seen.await.unwrap();
     assert!(observer.is_draining());
 }

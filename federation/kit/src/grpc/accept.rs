@@ -11,8 +11,9 @@ use tokio::time::{Sleep, sleep};
 /// Pause after an `accept` error such as a lack of file descriptors or memory.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Retries `accept` after errors. If a queued connection was reset, the next one is accepted immediately. Other errors,
-/// such as `EMFILE`, last for a while, so the listener pauses instead of looping.
+/// Retries `accept` after errors. If a queued connection was reset, the next one is accepted
+/// immediately. Other errors, such as `EMFILE`, last for a while, so the listener pauses instead of
+/// looping.
 #[derive(Debug, Default)]
 pub(super) struct AcceptLoop {
     pause: Option<Pin<Box<Sleep>>>,
@@ -30,6 +31,7 @@ impl AcceptLoop {
                 ready!(pause.as_mut().poll(cx));
                 self.pause = None;
             }
+
             match ready!(accept(cx)) {
                 Ok(connection) => return Poll::Ready(connection),
                 Err(error) if is_connection_error(error.kind()) => {}
@@ -63,8 +65,10 @@ mod tests {
             Ok(1),
             Err(io::ErrorKind::ConnectionAborted.into()),
         ];
+
         let mut accept = AcceptLoop::default();
         let begun = Instant::now();
+
         let mut next = async || {
             std::future::poll_fn(|cx| accept.poll(cx, |_| Poll::Ready(results.pop().unwrap())))
                 .await

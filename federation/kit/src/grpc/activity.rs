@@ -1,4 +1,5 @@
-//! Timeouts that count the silence of a connection, so that a large response may take as long as the link needs.
+//! Timeouts that count the silence of a connection, so that a large response may take as long as
+//! the link needs.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,7 +38,8 @@ impl ChannelActivity {
         }
     }
 
-    /// When a wait that began at `since` fails, unless more data arrives. `limit` is the timeout on a LAN.
+    /// When a wait that began at `since` fails, unless more data arrives. `limit` is the timeout on
+    /// a LAN.
     #[must_use]
     pub fn deadline(&self, since: Instant, limit: Duration) -> Instant {
         let state = self.state();
@@ -53,7 +55,8 @@ impl ChannelActivity {
         limit: Duration,
         future: F,
     ) -> Result<F::Output, Elapsed> {
-        let (since, mut future) = (Instant::now(), pin!(future));
+        let since = Instant::now();
+        let mut future = pin!(future);
         loop {
             let result = timeout_at(self.deadline(since, limit), &mut future).await;
             if result.is_ok() || self.deadline(since, limit) <= Instant::now() {
@@ -93,7 +96,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn distant_server_gets_more_time() {
         for (round_trip, completes) in [(MAX_ROUND_TRIP, true), (Duration::from_millis(1), false)] {
-            let (activity, started) = (ChannelActivity::default(), Instant::now());
+            let activity = ChannelActivity::default();
+            let started = Instant::now();
             sleep(round_trip).await;
             activity.record_handshake(started);
             assert_eq!(

@@ -7,8 +7,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// `unix:/absolute/path`, or a loopback address and port such as `127.0.0.1:15010`. Other addresses are invalid,
-/// because these endpoints do not authenticate clients.
+/// `unix:/absolute/path`, or a loopback address and port such as `127.0.0.1:15010`. Other addresses
+/// are invalid, because these endpoints do not authenticate clients.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum LocalAddr {
@@ -44,9 +44,11 @@ impl FromStr for LocalAddr {
                 Err(AddressError::NotAbsolute(path.display().to_string()))
             };
         }
+
         let address: SocketAddr = text
             .parse()
             .map_err(|_| AddressError::Unknown(text.to_owned()))?;
+
         if address.ip().is_loopback() {
             Ok(Self::Tcp(address))
         } else {
@@ -87,10 +89,12 @@ mod tests {
         for text in ["unix:/run/a.sock", "127.0.0.1:15010", "[::1]:15010"] {
             assert_eq!(text.parse::<LocalAddr>().unwrap().to_string(), text);
         }
+
         assert!(matches!(
             "unix:a.sock".parse::<LocalAddr>(),
             Err(AddressError::NotAbsolute(_))
         ));
+
         assert!(matches!(
             "0.0.0.0:1".parse::<LocalAddr>(),
             Err(AddressError::NotLoopback(_))

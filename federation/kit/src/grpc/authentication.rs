@@ -13,19 +13,25 @@ use tokio::time::sleep;
 
 use crate::connection_limit::{Activity, BusyGuard, ConnectionLimit, Slot, Source};
 
-/// The usual time to begin authentication. Clients send their first request with the end of the TLS handshake.
+/// The usual time to begin authentication. Clients send their first request with the end of the TLS
+/// handshake.
 pub const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Limits for the connections without a client certificate. The two limits are separate, so an unauthenticated connection
-/// never displaces an authenticated connection.
+/// What a listener reads from a connection before its authentication, in bytes.
+const READ_BUDGET: u64 = 64 * 1024;
+
+/// Limits for the connections without a client certificate. The two limits are separate, so an
+/// unauthenticated connection never displaces an authenticated connection.
 #[derive(Debug, Clone)]
 pub struct ClientLimits {
     timeout: Duration,
+    pub(super) read_budget: Option<u64>,
     unauthenticated: ConnectionLimit<Source>,
     authenticated: ConnectionLimit<String>,
 }
 
-/// Reports the authentication of a connection to its listener. Has no effect without [`ClientLimits`].
+/// Reports the authentication of a connection to its listener. Has no effect without
+/// [`ClientLimits`].
 #[derive(Debug, Clone, Default)]
 pub struct Authentication {
     activity: Activity,
@@ -43,11 +49,13 @@ pub(super) enum Expiry {
 }
 
 impl ClientLimits {
-    /// Admits `max` unauthenticated connections, and closes each after `timeout`. No connection can authenticate.
+    /// Admits `max` unauthenticated connections, reads at most 64 KiB from each, and closes each
+    /// after `timeout`. No connection can authenticate.
     #[must_use]
     pub fn unauthenticated(max: usize, timeout: Duration) -> Self {
         Self {
             timeout,
+            read_budget: Some(READ_BUDGET),
             unauthenticated: ConnectionLimit::new(max),
             authenticated: ConnectionLimit::new(0),
         }
@@ -62,6 +70,16 @@ impl ClientLimits {
         }
     }
 
+    /// Reads requests of any size from unauthenticated connections. Only for ports inside a
+    /// cluster.
+    #[must_use]
+    pub fn without_read_budget(self) -> Self {
+        Self {
+            read_budget: None,
+            ..self
+        }
+    }
+
     /// `None` if there is no room for the connection.
     pub(super) fn admit(&self, peer: SocketAddr) -> Option<(Authentication, Expiry)> {
         let slot = self.unauthenticated.admit(peer.into())?;
@@ -70,6 +88,7 @@ impl ClientLimits {
             activity: slot.activity().clone(),
             owner: Some(sender),
         };
+
         let expiry = self.clone().expire(slot, owner).inspect(move |reason| {
             tracing::debug!(%peer, reason, "closing a connection");
         });
@@ -83,28 +102,38 @@ impl ClientLimits {
             sleep(self.timeout / 2).await;
             slot.activity().wait_idle().await;
         };
+
         let name = tokio::select! {
             biased;
             Some(name) = owner.recv() => name,
             () = slot.evicted() => return "too many unauthenticated connections",
             () = timeout => return "the client did not authenticate in time",
         };
+
         drop((slot, owner));
         if let Some(slot) = self.authenticated.admit(name) {
             let _busy = slot.activity().begin();
             slot.evicted().await;
         }
+
         "too many authenticated connections"
     }
 }
 
 impl Authentication {
-    /// Keeps the connection open while the server verifies credentials, if that begins before the timeout.
+    /// Keeps the connection open while the server verifies credentials, if that begins before the
+    /// timeout.
     pub fn begin(&self) -> BusyGuard {
         self.activity.begin()
     }
 
-    /// Counts the connection as authenticated, in the share of `owner`. Only the first call has an effect.
+    /// Whether the connection still has a slot for unauthenticated connections.
+    pub(super) fn is_pending(&self) -> bool {
+        self.owner.as_ref().is_some_and(|owner| !owner.is_closed())
+    }
+
+    /// Counts the connection as authenticated, in the share of `owner`. Only the first call has an
+    /// effect.
     pub fn confirm(&self, owner: &str) {
         if let Some(sender) = &self.owner
             && let Ok(permit) = sender.try_reserve()
@@ -122,6 +151,7 @@ impl Expiry {
         {
             *self = Self::Expired(reason);
         }
+
         match self {
             Self::Expired(reason) => Err(io::Error::new(io::ErrorKind::ConnectionAborted, *reason)),
             Self::Never | Self::Pending(_) => Ok(()),
@@ -186,6 +216,7 @@ mod tests {
         let limits = ClientLimits::unauthenticated(1, AUTHENTICATION_TIMEOUT).authenticated(1);
         let (authentication, mut authenticated) = connect(&limits);
         authentication.confirm("demo");
+
         let [(_, mut first), (_, mut second)] = [connect(&limits), connect(&limits)];
         assert_eq!(
             [&mut authenticated, &mut first, &mut second].map(is_open),
@@ -204,6 +235,7 @@ mod tests {
             is_open(&mut expiry);
             expiry
         });
+
         assert_eq!(
             connections.each_mut().map(is_open),
             [false, true, false, true]

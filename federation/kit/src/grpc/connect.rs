@@ -1,5 +1,5 @@
-//! Channels to gRPC servers. A channel connects at the first request and reconnects when needed. Requests fail with
-//! `Unavailable` if the connection fails.
+//! Channels to gRPC servers. A channel connects at the first request and reconnects when needed.
+//! Requests fail with `Unavailable` if the connection fails.
 
 use std::io;
 use std::path::Path;
@@ -35,7 +35,8 @@ pub struct ChannelTimeouts {
 }
 
 impl ChannelTimeouts {
-    /// For channels that leave the cluster. Their calls need timeouts too, to notice a failed server sooner.
+    /// For channels that leave the cluster. Their calls need timeouts too, to notice a failed
+    /// server sooner.
     pub const LONG_LINK: Self = Self {
         connect: CONNECT_TIMEOUT,
         ping_interval: PING_INTERVAL,
@@ -53,8 +54,8 @@ impl Default for ChannelTimeouts {
     }
 }
 
-/// Returns a channel over TLS to `address` (`host:port` or `ip:port`). `config` verifies the server; `server_name` is
-/// only sent as SNI.
+/// Returns a channel over TLS to `address` (`host:port` or `ip:port`). `config` verifies the
+/// server; `server_name` is only sent as SNI.
 #[must_use]
 pub fn connect_tls(
     address: impl Into<String>,
@@ -82,7 +83,8 @@ pub fn connect_tls_with(
     )
 }
 
-/// Like [`connect_tls_with`], but connects with [`connect_tcp`], and records handshakes and received data in `activity`.
+/// Like [`connect_tls_with`], but connects with [`connect_tcp`], and records handshakes and
+/// received data in `activity`.
 #[must_use]
 pub fn connect_tls_observed(
     timeouts: ChannelTimeouts,
@@ -93,15 +95,22 @@ pub fn connect_tls_observed(
     activity: ChannelActivity,
 ) -> Channel {
     let address: Arc<str> = address.into().into();
+
     let tls = TlsConnector::from(config);
     let connector = service_fn(move |_: Uri| {
-        let (address, tls, server_name) = (Arc::clone(&address), tls.clone(), server_name.clone());
-        let (proxy, activity, reads) = (proxy.clone(), activity.clone(), activity.clone());
+        let address = Arc::clone(&address);
+        let tls = tls.clone();
+        let server_name = server_name.clone();
+        let proxy = proxy.clone();
+        let activity = activity.clone();
+        let reads = activity.clone();
+
         async move {
             let started = Instant::now();
             let tcp = connect_tcp(&address, proxy.as_ref()).await?;
             activity.record_handshake(started);
             let tcp = InspectReader::new(tcp, move |bytes| reads.record_read(bytes.len()));
+
             // Measured again, because a proxy may have answered the TCP handshake.
             let started = Instant::now();
             let stream = tls.connect(server_name, tcp).await?;
@@ -109,6 +118,7 @@ pub fn connect_tls_observed(
             io::Result::Ok(TokioIo::new(stream))
         }
     });
+
     endpoint(timeouts).connect_with_connector_lazy(connector)
 }
 
@@ -118,7 +128,7 @@ pub fn connect_tls_observed(
 /// If the address is invalid or the connection fails.
 pub async fn connect_tcp(address: &str, proxy: Option<&HttpProxy>) -> io::Result<TcpStream> {
     match proxy.zip(split_host_port(address)) {
-        Some((proxy, (host, port))) if proxy.applies_to(host) => {
+        Some((proxy, (host, port))) if proxy.applies_to(host, port) => {
             proxy.connect(host, port).await.inspect(reduce_latency)
         }
         _ => tcp(address).await,
@@ -156,8 +166,8 @@ async fn tcp(address: impl tokio::net::ToSocketAddrs) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Sends small messages at once, and keeps the kernel's queue short, because pings wait behind it. The connection also works
-/// without these options.
+/// Sends small messages at once, and keeps the kernel's queue short, because pings wait behind it.
+/// The connection also works without these options.
 pub(super) fn reduce_latency(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]

@@ -52,6 +52,7 @@ impl HandshakeFailure {
         let tls = error
             .get_ref()
             .and_then(|inner| inner.downcast_ref::<rustls::Error>());
+
         match tls {
             None => Self::Closed,
             Some(rustls::Error::NoCertificatesPresented) => Self::NoCertificate,
@@ -73,7 +74,8 @@ pub struct HandshakeMetrics {
 }
 
 impl HandshakeMetrics {
-    /// Registers `tls_handshakes` and `tls_handshake_failures{reason}` under the prefix of `registry`.
+    /// Registers `tls_handshakes` and `tls_handshake_failures{reason}` under the prefix of
+    /// `registry`.
     pub fn register(registry: &mut Registry) -> Self {
         Self {
             done: register(registry, "tls_handshakes", "TLS handshakes that succeeded"),

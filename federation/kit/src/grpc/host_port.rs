@@ -3,8 +3,8 @@
 /// Maximum length of `host:port`, in bytes.
 pub const MAX_HOST_PORT: usize = 261;
 
-/// Whether `text` is `host:port` with a non-zero port. The host is a name, an IPv4 address, or an IPv6 address in
-/// brackets. Names are resolved when connecting.
+/// Whether `text` is `host:port` with a non-zero port. The host is a name, an IPv4 address, or an
+/// IPv6 address in brackets. Names are resolved when connecting.
 #[must_use]
 pub fn is_host_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else {
@@ -37,6 +37,7 @@ mod tests {
         ] {
             assert!(is_host_port(good), "{good}");
         }
+
         let long = format!("{}:1", "a".repeat(300));
         for wrong in [
             "",
@@ -51,6 +52,7 @@ mod tests {
         ] {
             assert!(!is_host_port(wrong), "{wrong}");
         }
+
         assert_eq!(split_host_port("[::1]:7400"), Some(("::1", 7400)));
     }
 }

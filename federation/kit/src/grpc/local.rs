@@ -96,7 +96,8 @@ impl Stream for LocalIncoming {
                 accept
                     .poll(cx, |cx| listener.poll_accept(cx))
                     .map(|(stream, peer)| {
-                        // Messages are small in both directions. Without the option the connection still works.
+                        // Messages are small in both directions. Without the option the connection
+                        // still works.
                         let _ = stream.set_nodelay(true);
                         Some(Ok(LocalConnection::Tcp(stream, peer)))
                     })

@@ -20,7 +20,7 @@ use tonic::transport::{Channel, Server};
 use tower::ServiceExt;
 
 use super::*;
-use crate::testing::eventually;
+use federation_testkit::eventually;
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -34,6 +34,7 @@ impl Pki {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new([]).unwrap();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+
         let certificate = params.self_signed(&key).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add(certificate.der().clone()).unwrap();
@@ -58,6 +59,7 @@ impl Pki {
         let verifier = WebPkiClientVerifier::builder(Arc::clone(&self.roots))
             .build()
             .unwrap();
+
         let mut config = ServerConfig::builder()
             .with_client_cert_verifier(verifier)
             .with_single_cert(vec![certificate], key)
@@ -77,12 +79,14 @@ impl Pki {
                 .unwrap(),
             None => builder.with_no_client_auth(),
         };
+
         config.alpn_protocols = vec![b"h2".to_vec()];
         Arc::new(config)
     }
 }
 
-/// Serves `/peer` on a TLS listener. The response is the length of the client's certificate in bytes.
+/// Serves `/peer` on a TLS listener. The response is the length of the client's certificate in
+/// bytes.
 async fn serve(
     pki: &Pki,
     metrics: &HandshakeMetrics,
@@ -96,10 +100,12 @@ async fn serve(
     .await
     .unwrap()
     .max_handshakes(handshakes);
+
     let address = incoming.local_addr();
     let peer =
         async |Extension(peer): Extension<TlsPeer>| peer.chain.first().unwrap().len().to_string();
     let routes = Routes::from(axum::Router::new().route("/peer", get(peer)));
+
     let serve = async move {
         Server::builder()
             .add_routes(routes)
@@ -136,6 +142,7 @@ async fn tls_request_carries_client_certificate() {
     let (address, server) = serve(&pki, &metrics, MAX_HANDSHAKES).await;
     let leaf = pki.leaf();
     let length = leaf.0.len().to_string();
+
     assert_eq!(
         ask(dial(address, pki.client(Some(leaf))), "/peer")
             .await
@@ -143,6 +150,7 @@ async fn tls_request_carries_client_certificate() {
         length
     );
     assert_eq!(metrics.successes(), 1);
+
     server.abort();
 }
 
@@ -190,12 +198,14 @@ async fn silent_client_times_out_and_frees_handshake_slot() {
     let (address, server) = serve(&pki, &metrics, 1).await;
     let begun = tokio::time::Instant::now();
     let silent = TcpStream::connect(address).await.unwrap();
+
     eventually(LONG, async || {
         metrics.failures(HandshakeFailure::Timeout) == 1
     })
     .await
     .unwrap();
     assert!(begun.elapsed() >= HANDSHAKE_TIMEOUT);
+
     ask(dial(address, pki.client(Some(pki.leaf()))), "/peer")
         .await
         .unwrap();
@@ -246,6 +256,7 @@ async fn bind_unix_keeps_files_that_are_not_sockets() {
         bind_unix(&path).await.unwrap_err().kind(),
         std::io::ErrorKind::AlreadyExists
     );
+
     let long = directory.path().join("x".repeat(110));
     assert_eq!(
         bind_unix(&long).await.unwrap_err().kind(),
@@ -261,14 +272,17 @@ async fn loopback_tcp_listener_serves_requests() {
         .unwrap();
     let address = incoming.local_addr();
     let routes = Routes::from(axum::Router::new().route("/hello", get(async || "hello")));
+
     let server = tokio::spawn(
         Server::builder()
             .add_routes(routes)
             .serve_with_incoming(incoming),
     );
+
     assert_eq!(
         ask(connect_local(&address), "/hello").await.unwrap(),
         "hello"
     );
+
     server.abort();
 }

@@ -21,6 +21,7 @@ use super::accept::AcceptLoop;
 use super::authentication::ClientLimits;
 use super::connect::reduce_latency;
 use super::handshake_metrics::{HandshakeFailure, HandshakeMetrics};
+use super::read_budget::BudgetedStream;
 use super::tls_peer::TlsConnection;
 use crate::bind::{self, BindError};
 use crate::connection_limit::{Activity, ConnectionLimit, Slot, Source};
@@ -28,15 +29,23 @@ use crate::connection_limit::{Activity, ConnectionLimit, Slot, Source};
 /// Maximum duration of a TLS handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of concurrent handshakes. Each source address has a fair share. The listener always accepts, because a
-/// flood would otherwise fill the kernel's queue for all sources.
+/// Maximum number of concurrent handshakes. Each source address has a fair share. The listener
+/// always accepts, because a flood would otherwise fill the kernel's queue for all sources.
 pub const MAX_HANDSHAKES: usize = 2_048;
 
-/// How long a handshake counts as busy after its ClientHello. Exceeds the stall time of the longest supported link.
+/// How long a handshake counts as busy after its ClientHello. Exceeds the stall time of the longest
+/// supported link.
 const BUSY_TIME: Duration = Duration::from_secs(4);
+/// The same on a public port. Exceeds two round trips of the longest supported link.
+const PUBLIC_BUSY_TIME: Duration = Duration::from_secs(1);
 
-/// A bound listener, as a stream of connections with a complete TLS handshake. Failed handshakes are counted and
-/// skipped: the stream never yields an error and never ends. Dropping the stream cancels running handshakes.
+/// What a handshake may read, in bytes. Enough for a ClientHello and ten RSA certificates; rustls
+/// would buffer 64 KiB.
+const HANDSHAKE_BYTES: u64 = 20 * 1024;
+
+/// A bound listener, as a stream of connections with a complete TLS handshake. Failed handshakes
+/// are counted and skipped: the stream never yields an error and never ends. Dropping the stream
+/// cancels running handshakes.
 #[derive(Debug)]
 pub struct TlsIncoming {
     listener: TcpListener,
@@ -52,6 +61,7 @@ struct Handshake {
     config: Arc<ServerConfig>,
     metrics: HandshakeMetrics,
     clients: Option<ClientLimits>,
+    busy_time: Duration,
 }
 
 impl std::fmt::Debug for Handshake {
@@ -72,6 +82,7 @@ impl TlsIncoming {
     ) -> Result<Self, BindError> {
         let listener = bind::tcp(address).await?;
         let local = bind::bound(&listener, address)?;
+
         Ok(Self {
             listener,
             local,
@@ -79,6 +90,7 @@ impl TlsIncoming {
                 config,
                 metrics,
                 clients: None,
+                busy_time: BUSY_TIME,
             },
             accept: AcceptLoop::default(),
             limit: ConnectionLimit::new(MAX_HANDSHAKES),
@@ -90,6 +102,14 @@ impl TlsIncoming {
     #[must_use]
     pub fn max_handshakes(mut self, max: usize) -> Self {
         self.limit = ConnectionLimit::new(max.max(1));
+        self
+    }
+
+    /// Evicts stalled handshakes sooner. Behind kube-proxy all clients have the same sources, so
+    /// only its age tells the handshake of a flood from that of a member.
+    #[must_use]
+    pub const fn public(mut self) -> Self {
+        self.acceptor.busy_time = PUBLIC_BUSY_TIME;
         self
     }
 
@@ -115,10 +135,11 @@ impl Handshake {
         slot: Slot<Source>,
     ) -> Option<TlsConnection> {
         reduce_latency(&tcp);
+
         let (failure, error) = tokio::select! {
             biased;
             result = timeout(HANDSHAKE_TIMEOUT, self.accept(tcp, slot.activity())) => match result {
-                Ok(Ok(stream)) => match TlsConnection::new(stream, peer).limit(self.clients.as_ref()) {
+                Ok(Ok(stream)) => match self.admit(TlsConnection::new(stream, peer)) {
                     Some(connection) => {
                         self.metrics.succeeded();
                         return Some(connection);
@@ -130,21 +151,35 @@ impl Handshake {
             },
             () = slot.evicted() => (HandshakeFailure::Overloaded, None),
         };
+
         self.record_failure(peer, failure, error);
         None
+    }
+
+    fn admit(&self, connection: TlsConnection) -> Option<TlsConnection> {
+        match &self.clients {
+            Some(limits) if connection.peer().chain.is_empty() => connection.limit(limits),
+            _ => Some(connection),
+        }
     }
 
     async fn accept(
         &self,
         tcp: TcpStream,
         activity: &Activity,
-    ) -> io::Result<TlsStream<TcpStream>> {
-        let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
+    ) -> io::Result<TlsStream<BudgetedStream>> {
+        let stream = BudgetedStream {
+            tcp,
+            budget: Some(HANDSHAKE_BYTES),
+        };
+        let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let busy = activity.begin();
+
         let mut handshake = pin!(hello.into_stream(Arc::clone(&self.config)));
-        if let Ok(result) = timeout(BUSY_TIME, &mut handshake).await {
+        if let Ok(result) = timeout(self.busy_time, &mut handshake).await {
             return result;
         }
+
         drop(busy);
         handshake.await
     }
@@ -166,6 +201,7 @@ impl Stream for TlsIncoming {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
+
         loop {
             // When the set is empty, the listener provides the next wake-up.
             while let Poll::Ready(Some(ended)) = this.handshakes.poll_join_next(cx) {
@@ -175,6 +211,7 @@ impl Stream for TlsIncoming {
                     Err(error) => tracing::error!(%error, "tls handshake task failed"),
                 }
             }
+
             match this.accept.poll(cx, |cx| this.listener.poll_accept(cx)) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready((tcp, peer)) => match this.limit.admit(peer.into()) {

@@ -8,14 +8,14 @@ use std::task::{Context, Poll};
 
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use super::authentication::{Authentication, ClientLimits, Expiry};
+use super::read_budget::BudgetedStream;
 
-/// The peer of a TLS connection, available in the extensions of each request. The listener's `ServerConfig` has
-/// verified the chain, and a request cannot change it.
+/// The peer of a TLS connection, available in the extensions of each request. The listener's
+/// `ServerConfig` has verified the chain, and a request cannot change it.
 #[derive(Debug, Clone)]
 pub struct TlsPeer {
     /// Address of the peer. Not a proof of identity.
@@ -29,23 +29,25 @@ pub struct TlsPeer {
 /// An accepted TLS connection.
 #[derive(Debug)]
 pub struct TlsConnection {
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<BudgetedStream>,
     peer: TlsPeer,
     expiry: Expiry,
 }
 
 impl TlsConnection {
-    pub(super) fn new(stream: TlsStream<TcpStream>, address: SocketAddr) -> Self {
+    pub(super) fn new(stream: TlsStream<BudgetedStream>, address: SocketAddr) -> Self {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let chain = chain
             .iter()
             .map(|certificate| certificate.clone().into_owned())
             .collect();
+
         let peer = TlsPeer {
             address,
             chain,
             authentication: Authentication::default(),
         };
+
         Self {
             stream,
             peer,
@@ -53,19 +55,25 @@ impl TlsConnection {
         }
     }
 
-    /// Applies `limits` if the client has no certificate. `None` if there is no room for the connection.
-    pub(super) fn limit(mut self, limits: Option<&ClientLimits>) -> Option<Self> {
-        if let Some(limits) = limits
-            && self.peer.chain.is_empty()
-        {
-            (self.peer.authentication, self.expiry) = limits.admit(self.peer.address)?;
-        }
+    /// Treats the connection as unauthenticated, even if it has a certificate. `None` if `limits`
+    /// has no room for it.
+    #[must_use]
+    pub fn limit(mut self, limits: &ClientLimits) -> Option<Self> {
+        (self.peer.authentication, self.expiry) = limits.admit(self.peer.address)?;
+        self.stream.get_mut().0.budget = limits.read_budget;
         Some(self)
     }
 
-    /// Writes also check the expiry, because a server does not read while a client blocks its writes.
-    fn open_stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
+    /// Writes also check the expiry, because a server does not read while a client blocks its
+    /// writes.
+    fn open_stream(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> io::Result<Pin<&mut TlsStream<BudgetedStream>>> {
         self.expiry.check(cx)?;
+        if !self.peer.authentication.is_pending() {
+            self.stream.get_mut().0.budget = None;
+        }
         Ok(Pin::new(&mut self.stream))
     }
 

@@ -12,15 +12,17 @@ use tokio::net::{UnixListener, UnixStream};
 use super::accept::AcceptLoop;
 use crate::bind::BindError;
 
-/// Maximum path length in bytes: `sun_path` holds 107 and a final zero, and [`SUFFIX`] is added temporarily.
+/// Maximum path length in bytes: `sun_path` holds 107 and a final zero, and [`SUFFIX`] is added
+/// temporarily.
 const MAX_PATH: usize = 103;
 
-/// The socket is bound with this suffix, gets its mode, and is then renamed. Other users can therefore never connect to
-/// it, and clients never find a socket that does not accept connections yet.
+/// The socket is bound with this suffix, gets its mode, and is then renamed. Other users can
+/// therefore never connect to it, and clients never find a socket that does not accept connections
+/// yet.
 const SUFFIX: &str = ".new";
 
-/// A bound Unix socket, as a stream of connections. Dropping it removes the socket file, unless another process has
-/// replaced the file.
+/// A bound Unix socket, as a stream of connections. Dropping it removes the socket file, unless
+/// another process has replaced the file.
 #[derive(Debug)]
 pub struct UnixIncoming {
     listener: UnixListener,
@@ -35,8 +37,8 @@ struct FileId {
     inode: u64,
 }
 
-/// Binds a Unix socket with mode 0600. Replaces the socket file of a process that has ended. A socket that another
-/// process listens on, or a file of another type, is an error.
+/// Binds a Unix socket with mode 0600. Replaces the socket file of a process that has ended. A
+/// socket that another process listens on, or a file of another type, is an error.
 ///
 /// # Errors
 /// When the path is in use, too long, in a missing directory, or not writable.
@@ -46,13 +48,16 @@ pub async fn bind_unix(path: &Path) -> Result<UnixIncoming, BindError> {
         let problem = format!("the path is longer than {MAX_PATH} bytes");
         return Err(fail(io::Error::new(io::ErrorKind::InvalidInput, problem)));
     }
+
     existing_socket(path).await.map_err(fail)?;
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(SUFFIX);
+
     let temporary = PathBuf::from(temporary);
     if existing_socket(&temporary).await.map_err(fail)? == ExistingSocket::Stale {
         std::fs::remove_file(&temporary).map_err(fail)?;
     }
+
     let listener = UnixListener::bind(&temporary).map_err(fail)?;
     let finish = || {
         std::fs::set_permissions(&temporary, std::fs::Permissions::from_mode(0o600))?;
@@ -60,11 +65,13 @@ pub async fn bind_unix(path: &Path) -> Result<UnixIncoming, BindError> {
         std::fs::rename(&temporary, path)?;
         Ok(file)
     };
+
     let file = finish().map_err(|error| {
         // Best effort: the error above matters.
         let _ = std::fs::remove_file(&temporary);
         fail(error)
     })?;
+
     Ok(UnixIncoming {
         listener,
         path: path.to_owned(),
@@ -92,6 +99,7 @@ async fn existing_socket(path: &Path) -> io::Result<ExistingSocket> {
             "the path exists and is not a socket",
         ));
     }
+
     match UnixStream::connect(path).await {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Ok(ExistingSocket::Stale),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ExistingSocket::None),

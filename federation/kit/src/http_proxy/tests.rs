@@ -6,38 +6,46 @@ use super::*;
 
 const ESTABLISHED: &str = "HTTP/1.1 200 Connection established\r\nVia: 1.1 fake\r\n\r\n";
 
-/// Connects through a proxy that sends `response` byte by byte, and then `pong` for `ping`. Returns the request, and
-/// the answer to `ping` or the error, with `PROXY` for the proxy's address.
+/// Connects through a proxy that sends `response` byte by byte, and then `pong` for `ping`. Returns
+/// the request, and the answer to `ping` or the error, with `PROXY` for the proxy's address.
 async fn connect(user_info: &str, host: &str, response: &str) -> (String, Result<String, String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let proxy = HttpProxy::new(&format!("http://{user_info}{address}"), "").unwrap();
+
     let serve = async {
-        let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+        let mut stream = listener.accept().await.unwrap().0;
+        let mut request = Vec::new();
         stream.set_nodelay(true).unwrap();
         while !request.ends_with(b"\r\n\r\n") {
             request.push(stream.read_u8().await.unwrap());
         }
+
         for byte in response.bytes() {
             // The client may have given up.
             let _ = stream.write_u8(byte).await;
             tokio::task::yield_now().await;
         }
+
         if response.ends_with("\n\r\n") || response.ends_with("\n\n") {
             let mut ping = [0; 4];
             if stream.read_exact(&mut ping).await.is_ok() && &ping == b"ping" {
                 stream.write_all(b"pong").await.unwrap();
             }
         }
+
         String::from_utf8(request).unwrap()
     };
+
     let host = host.to_owned();
     let call = tokio::spawn(async move {
-        let (mut stream, mut answer) = (proxy.connect(&host, 443).await?, String::new());
+        let mut stream = proxy.connect(&host, 443).await?;
+        let mut answer = String::new();
         stream.write_all(b"ping").await?;
         stream.read_to_string(&mut answer).await?;
         io::Result::Ok(answer)
     });
+
     (
         serve.await,
         call.await
@@ -81,6 +89,7 @@ fn proxy_url_is_accepted_in_its_usual_forms() {
             format!("{proxy} {proxy:?}"),
             format!("{address} HttpProxy({address:?})")
         );
+
         assert_eq!(
             proxy.credentials,
             credentials.map(|text| BASE64_STANDARD.encode(text).into()),
@@ -98,6 +107,7 @@ fn invalid_proxy_url_is_rejected() {
     ] {
         assert_eq!(HttpProxy::new(url, ""), Err(InvalidProxy::Scheme), "{url}");
     }
+
     for address in [
         "",
         ":1",
@@ -116,6 +126,7 @@ fn invalid_proxy_url_is_rejected() {
             "{address}"
         );
     }
+
     assert_eq!(
         HttpProxy::new("user:secret%40proxy.test:3128", ""),
         Err(InvalidProxy::Address)
@@ -133,6 +144,7 @@ fn uppercase_variables_win_unless_they_are_empty() {
         };
         HttpProxy::from_variables(get).unwrap()
     };
+
     assert_eq!(
         read(&[
             ("HTTPS_PROXY", " "),
@@ -141,6 +153,7 @@ fn uppercase_variables_win_unless_they_are_empty() {
         ]),
         None
     );
+
     let both = [
         ("https_proxy", "b:1"),
         ("HTTPS_PROXY", "a:1"),
@@ -148,6 +161,7 @@ fn uppercase_variables_win_unless_they_are_empty() {
         ("NO_PROXY", "x"),
     ];
     assert_eq!(read(&both), HttpProxy::new("a:1", "x").ok());
+
     let empty = [
         ("https_proxy", "b:1"),
         ("HTTPS_PROXY", ""),
@@ -162,9 +176,10 @@ fn no_proxy_matches_domains_addresses_and_ranges() {
     let applies = |list, host| {
         HttpProxy::new("proxy.test:3128", list)
             .unwrap()
-            .applies_to(host)
+            .applies_to(host, 443)
     };
     let list = "Corp.test, .svc,*.lab.test.  10.0.0.0/8,,192.0.2.1,[fd00::1],fd01::/16,api.test:6443,2.2,.";
+
     for host in [
         "corp.test",
         "a.b.CORP.test.",
@@ -173,6 +188,7 @@ fn no_proxy_matches_domains_addresses_and_ranges() {
     ] {
         assert!(!applies(list, host), "{host}");
     }
+
     for host in [
         "10.1.2.3",
         "::ffff:10.1.2.3",
@@ -182,6 +198,7 @@ fn no_proxy_matches_domains_addresses_and_ranges() {
     ] {
         assert!(!applies(list, host), "{host}");
     }
+
     for host in [
         "mycorp.test",
         "corp.test.example",
@@ -243,6 +260,16 @@ async fn errors_name_the_proxy_the_status_and_the_next_step() {
             "its response is not HTTP; check HTTPS_PROXY",
         ),
         ("", "HTTP/1.1 2000 OK\r\n\r\n", "not HTTP"),
+        (
+            "",
+            "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 403 No\r\n\r\n",
+            "403 Forbidden",
+        ),
+        (
+            "",
+            "HTTP/1.1 101 Switching Protocols\r\n\r\n",
+            "101 Switching Protocols",
+        ),
         ("", "", "without a response"),
         ("", "HTTP/1.1 200 OK\r\n", "incomplete"),
         ("", long.as_str(), "too long"),
@@ -263,6 +290,7 @@ async fn invalid_host_and_stopped_proxy_are_errors() {
     let proxy = HttpProxy::new(&socket.local_addr().unwrap().to_string(), "").unwrap();
     let error = proxy.connect("a.test\r\nVia", 443).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
+
     let error = proxy.connect("a.test", 443).await.unwrap_err();
     assert!(
         error
@@ -270,4 +298,32 @@ async fn invalid_host_and_stopped_proxy_are_errors() {
             .starts_with(&format!("cannot use the HTTP proxy {proxy}: ")),
         "{error}"
     );
+}
+
+#[test]
+fn no_proxy_entry_with_a_port_matches_only_that_port() {
+    let proxy = HttpProxy::new(
+        "proxy.test:3128",
+        ".api.test:7400,192.0.2.1:7400,[fd00::1]:7400,fd00::2:443",
+    )
+    .unwrap();
+
+    for host in ["api.test", "a.api.test", "192.0.2.1", "fd00::1"] {
+        assert!(
+            !proxy.applies_to(host, 7400) && proxy.applies_to(host, 443),
+            "{host}"
+        );
+    }
+
+    assert!(proxy.applies_to("fd00::2", 443) && !proxy.applies_to("fd00::2:443", 7400));
+}
+
+#[tokio::test]
+async fn interim_responses_are_skipped_within_the_size_limit() {
+    let response = |count| "HTTP/1.1 100 Continue\r\nVia: fake\r\n\r\n".repeat(count) + ESTABLISHED;
+    assert_eq!(
+        connect("", "a.test", &response(2)).await.1.as_deref(),
+        Ok("pong")
+    );
+    assert!(read_response(response(1_000).as_bytes()).await.is_err());
 }

@@ -1,7 +1,8 @@
 use super::*;
 use crate::testing::{self, parse};
 
-/// `old` has an earlier release. `shop` and `depot` share a network, in which `depot` has a private address.
+/// `old` has an earlier release. `shop` and `depot` share a network, in which `depot` has a private
+/// address.
 fn clusters() -> SharedMap<ClusterId, Cluster> {
     let mut depot = Cluster {
         network: parse("shop"),
@@ -9,6 +10,7 @@ fn clusters() -> SharedMap<ClusterId, Cluster> {
     };
     depot.connectivity.get_or_insert_default().private_gateways =
         vec![testing::gateway("10.0.0.1:15443")];
+
     let all = [
         testing::cluster("old"),
         testing::with_relays("east", &[]),
@@ -18,6 +20,7 @@ fn clusters() -> SharedMap<ClusterId, Cluster> {
         testing::behind_nat("factory", &["south"]),
         depot,
     ];
+
     all.into_iter()
         .map(|cluster| (cluster.id.clone(), cluster))
         .collect()
@@ -27,6 +30,7 @@ fn clusters() -> SharedMap<ClusterId, Cluster> {
 fn paths_follow_inbound_addresses_and_the_consent_of_both_sides() {
     let clusters = clusters();
     let cluster = |id: &str| clusters.get(&parse(id)).unwrap();
+
     for (caller, exporter, expected) in [
         ("east", "west", "direct, relay south"),
         ("west", "east", "direct"),
@@ -51,6 +55,7 @@ fn paths_follow_inbound_addresses_and_the_consent_of_both_sides() {
 #[test]
 fn reverse_sessions_lead_to_relays_and_to_callers_that_cannot_connect() {
     let clusters = clusters();
+
     for (id, expected) in [
         ("east", ""),
         ("west", "south"),
@@ -60,6 +65,7 @@ fn reverse_sessions_lead_to_relays_and_to_callers_that_cannot_connect() {
         let others = clusters
             .values()
             .filter(|other| own.opens_reverse_sessions_to(other));
+
         assert_eq!(
             others
                 .map(|other| other.id.as_str())
@@ -79,14 +85,17 @@ fn only_current_clusters_of_the_same_network_dial_private_addresses() {
         gateways: public.clone(),
         ..testing::with_relays("west", &[])
     };
+
     west.connectivity
         .get_or_insert_default()
         .private_gateways
         .clone_from(&private);
+
     let in_west = |cluster| Cluster {
         network: parse("west"),
         ..cluster
     };
+
     for (caller, expected) in [
         (in_west(testing::with_relays("east", &[])), &private),
         (testing::with_relays("east", &[]), &public),

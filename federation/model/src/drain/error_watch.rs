@@ -1,7 +1,8 @@
 //! Detects that a drain causes errors.
 //!
-//! It compares the failed calls of each drained service with the minute before the drain. Calls to the drained cluster count as
-//! successful, so that a failing cluster does not abort its own evacuation.
+//! It compares the failed calls of each drained service with the minute before the drain. Calls to
+//! the drained cluster count as successful, so that a failing cluster does not abort its own
+//! evacuation.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,7 +27,8 @@ pub struct ErrorWatch {
     started_at: UnixMillis,
     /// In thousandths of the calls.
     max_increase: u32,
-    /// The drained cluster, whose failures do not count. `None` for a zone, whose traffic moves to the rest of the same cluster.
+    /// The drained cluster, whose failures do not count. `None` for a zone, whose traffic moves to
+    /// the rest of the same cluster.
     ignored_target: Option<ClusterId>,
     /// Reports that arrive before this time add to the baseline.
     baseline_until: UnixMillis,
@@ -36,7 +38,6 @@ pub struct ErrorWatch {
 /// A service whose errors exceed the limit of a drain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailingService {
-    /// The service.
     pub service: ServiceId,
     /// Its failed calls, in thousandths.
     pub failed_share: u32,
@@ -58,7 +59,8 @@ struct Calls {
 }
 
 impl ErrorWatch {
-    /// Watches the services that `scope` affects in `view`. `None` if the drain has no limit for errors.
+    /// Watches the services that `scope` affects in `view`. `None` if the drain has no limit for
+    /// errors.
     pub fn new(
         view: &FederationView,
         cluster: &ClusterId,
@@ -70,6 +72,7 @@ impl ErrorWatch {
             .exports
             .iter()
             .filter(|(_, all)| all.get(cluster).is_some_and(|it| scope.affects(it)));
+
         let services = affected.map(|(service, exporters)| {
             let clients = clients_of(exporters.values().map(AsRef::as_ref));
             (
@@ -80,6 +83,7 @@ impl ErrorWatch {
                 },
             )
         });
+
         Some(Self {
             started_at: drain.at,
             max_increase,
@@ -122,6 +126,7 @@ impl ErrorWatch {
         if now < self.started_at.plus(report.interval_ms.into()) {
             return;
         }
+
         for (service, watched) in self
             .services
             .iter_mut()
@@ -131,6 +136,7 @@ impl ErrorWatch {
             watched
                 .recent
                 .retain(|(at, _)| now.since(*at) < WINDOW_MILLIS);
+
             match watched.recent.back_mut() {
                 _ if calls.all == 0 => {}
                 Some((at, sum)) if now.since(*at) < RESOLUTION_MILLIS => *sum = sum.plus(calls),
@@ -149,9 +155,14 @@ impl ErrorWatch {
             let calls = recent.fold(Calls::default(), |sum, (_, calls)| sum.plus(*calls));
             let limit = watched.baseline.failed_millionths() + u64::from(self.max_increase) * 1_000;
             let is_significant = calls.all >= MIN_CALLS && calls.failed >= MIN_FAILURES;
-            (is_significant && calls.failed_millionths() > limit)
-                .then(|| (calls.failed_millionths(), service))
+
+            if is_significant && calls.failed_millionths() > limit {
+                Some((calls.failed_millionths(), service))
+            } else {
+                None
+            }
         });
+
         let (millionths, service) = failing.max()?;
         let failed_share = u32::try_from(millionths.div_ceil(1_000)).unwrap_or(u32::MAX);
         Some(FailingService {
@@ -175,7 +186,9 @@ impl Calls {
             .imports
             .range((service.clone(), None)..)
             .take_while(|((id, _), _)| id == service);
-        // The baseline covers all targets. Without the calls to the drained cluster, the same failures would be a larger share.
+
+        // The baseline covers all targets. Without the calls to the drained cluster, the same
+        // failures would be a larger share.
         let calls = targets.map(|((_, target), stats)| {
             let is_ignored = target.is_some() && target.as_ref() == ignored_target;
             let failed = if is_ignored {
@@ -183,11 +196,13 @@ impl Calls {
             } else {
                 u64::from(stats.failed_calls())
             };
+
             Self {
                 all: stats.calls().into(),
                 failed,
             }
         });
+
         calls.fold(Self::default(), Self::plus)
     }
 

@@ -17,7 +17,8 @@ pub enum DrainScope {
     Cluster,
     /// One export. The agents of the clients move its traffic.
     Service(ServiceId),
-    /// The endpoints of all exports in one zone. The cluster's own agent publishes them as not ready.
+    /// The endpoints of all exports in one zone. The cluster's own agent publishes them as not
+    /// ready.
     Zone(Zone),
 }
 
@@ -45,7 +46,8 @@ impl DrainScope {
         }
     }
 
-    /// Names this part of `cluster` in a sentence: `east`, `shop/catalog in east` or `zone a of east`.
+    /// Names this part of `cluster` in a sentence: `east`, `shop/catalog in east` or
+    /// `zone a of east`.
     pub fn describe(&self, cluster: &ClusterId) -> String {
         match self {
             Self::Cluster => cluster.to_string(),

@@ -1,69 +1,195 @@
 //! Changes of an export whose size does not depend on the number of its endpoints.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
 use super::{EndpointId, EndpointList};
+use crate::endpoint::Endpoint;
 use crate::export::Export;
+
+/// Which patches a receiver can apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PatchSupport {
+    /// It needs whole exports.
+    None,
+    /// Patches of endpoint lists.
+    Lists,
+    /// Also patches of the addresses of headless exports.
+    ListsAndAddresses,
+}
+
+impl PatchSupport {
+    /// Combines what a peer has announced.
+    pub fn new(accepts_patches: bool, accepts_address_patches: bool) -> Self {
+        match (accepts_patches, accepts_address_patches) {
+            (false, _) => Self::None,
+            (true, false) => Self::Lists,
+            (true, true) => Self::ListsAndAddresses,
+        }
+    }
+}
+
+/// What a patch can replace in an export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EndpointKey {
+    /// An entry of the endpoint list.
+    Listed(EndpointId),
+    /// All headless endpoints with this address.
+    Address(IpAddr),
+}
 
 /// A new version of an export, relative to an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportPatch {
     /// The new version. Its list has only new and changed endpoints.
     pub export: Export,
-    /// The endpoints that it no longer has.
+    /// The listed endpoints that it no longer has.
     pub removed: BTreeSet<EndpointId>,
+    /// If set, the headless endpoints of `export` replace only the endpoints with these addresses.
+    /// Otherwise, they replace all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_addresses: Option<BTreeSet<IpAddr>>,
 }
 
 impl ExportPatch {
-    /// The patch from `old` to `new`. `None` unless both list their endpoints.
-    pub fn between(old: &Export, new: &Export) -> Option<Self> {
-        Self::of(
-            new,
-            old.endpoint_list
+    /// The patch from `old` to `new`. `None` if the receiver needs the whole export.
+    pub fn between(old: &Export, new: &Export, support: PatchSupport) -> Option<Self> {
+        Self::of(new, old.changed_endpoints(new)?, support)
+    }
+
+    /// The patch to `new` from any version that differs at most in the `changed` endpoints. `None`
+    /// if the receiver needs the whole export.
+    pub fn of(
+        new: &Export,
+        changed: impl IntoIterator<Item = EndpointKey>,
+        support: PatchSupport,
+    ) -> Option<Self> {
+        let mut ids = BTreeSet::new();
+        let mut addresses = BTreeSet::new();
+        for key in changed {
+            match key {
+                EndpointKey::Listed(id) => ids.insert(id),
+                EndpointKey::Address(address) => addresses.insert(address),
+            };
+        }
+
+        // A patch names each address twice, so it could exceed the size limit of an export if most
+        // addresses change.
+        let patches_addresses = support == PatchSupport::ListsAndAddresses
+            && addresses.len() < new.endpoints.len() / 2
+            && new.endpoints.is_sorted();
+        let patches_list = support != PatchSupport::None && new.endpoint_list.is_some();
+        if !patches_addresses && !patches_list {
+            return None;
+        }
+
+        let mut export = new.clone();
+        if let Some(list) = &new.endpoint_list {
+            let all = list.endpoints();
+            export.endpoint_list = Some(
+                ids.iter()
+                    .filter_map(|id| Some((*id, all.get(id)?.clone())))
+                    .collect(),
+            );
+            ids.retain(|id| !all.contains_key(id));
+        }
+        if patches_addresses {
+            export
+                .endpoints
+                .retain(|endpoint| addresses.contains(&endpoint.address));
+            export.endpoints.shrink_to_fit();
+        }
+        Some(Self {
+            export,
+            removed: ids,
+            changed_addresses: patches_addresses.then_some(addresses),
+        })
+    }
+
+    /// The new version. `None` if the patch changes an endpoint list that `old` lacks.
+    pub fn apply(&self, old: &Export) -> Option<Export> {
+        let mut new = self.export.clone();
+        if let Some(changed) = &self.export.endpoint_list {
+            let changed = changed.endpoints();
+            let is_kept = |id: &EndpointId| !self.removed.contains(id) && !changed.contains_key(id);
+            let kept = old
+                .endpoint_list
                 .as_ref()?
-                .changed(new.endpoint_list.as_ref()?),
+                .endpoints()
+                .iter()
+                .filter(|(id, _)| is_kept(id));
+
+            new.endpoint_list = Some(
+                kept.chain(changed)
+                    .map(|(id, endpoint)| (*id, endpoint.clone()))
+                    .collect(),
+            );
+        }
+
+        if let Some(changed) = &self.changed_addresses {
+            let kept = old
+                .endpoints
+                .iter()
+                .filter(|endpoint| !changed.contains(&endpoint.address));
+            new.endpoints.reserve_exact(old.endpoints.len());
+            new.endpoints.extend(kept.cloned());
+            new.endpoints.sort();
+        }
+        Some(new)
+    }
+}
+
+impl Export {
+    /// Whether the export has individual endpoints, which a patch can leave out.
+    pub fn is_patchable(&self) -> bool {
+        self.endpoint_list.is_some() || !self.endpoints.is_empty()
+    }
+
+    /// The endpoints that `new` adds, removes or changes. `None` if no patch leads to `new`.
+    pub(crate) fn changed_endpoints(&self, new: &Self) -> Option<Vec<EndpointKey>> {
+        let ids = match (&self.endpoint_list, &new.endpoint_list) {
+            (Some(old), Some(new)) => old.changed(new),
+            (None, None) if self.is_patchable() => Vec::new(),
+            _ => return None,
+        };
+
+        let addresses = changed_addresses(&self.endpoints, &new.endpoints);
+        Some(
+            ids.into_iter()
+                .map(EndpointKey::Listed)
+                .chain(addresses.into_iter().map(EndpointKey::Address))
+                .collect(),
         )
     }
+}
 
-    /// The patch to `new` from any version that differs at most in the `changed` endpoints. `None` unless `new` lists its endpoints.
-    pub fn of(new: &Export, changed: impl IntoIterator<Item = EndpointId>) -> Option<Self> {
-        let all = new.endpoint_list.as_ref()?.endpoints();
-        let (listed, removed): (BTreeSet<_>, _) =
-            changed.into_iter().partition(|id| all.contains_key(id));
-        let listed = listed
-            .into_iter()
-            .filter_map(|id| Some((id, all.get(&id)?.clone())));
-        Some(Self {
-            export: Export {
-                endpoint_list: Some(listed.collect()),
-                ..new.clone()
-            },
-            removed,
-        })
+/// The addresses of the endpoints that only one list has. Unsorted lists also yield unchanged
+/// addresses, which does no harm.
+fn changed_addresses(old: &[Endpoint], new: &[Endpoint]) -> BTreeSet<IpAddr> {
+    let mut old = old.iter().peekable();
+    let mut new = new.iter().peekable();
+    let mut changed = Vec::new();
+
+    while let (Some(before), Some(after)) = (old.peek(), new.peek()) {
+        match before.cmp(after) {
+            Ordering::Less => changed.extend(old.next()),
+            Ordering::Greater => changed.extend(new.next()),
+            Ordering::Equal => {
+                old.next();
+                new.next();
+            }
+        }
     }
 
-    /// The new version. `None` unless `old` lists its endpoints.
-    pub fn apply(&self, old: &Export) -> Option<Export> {
-        let (old, changed) = (
-            old.endpoint_list.as_ref()?,
-            self.export.endpoint_list.as_ref()?.endpoints(),
-        );
-        let is_kept = |id: &EndpointId| !self.removed.contains(id) && !changed.contains_key(id);
-        let endpoints = old
-            .endpoints()
-            .iter()
-            .filter(|(id, _)| is_kept(id))
-            .chain(changed);
-        let list = endpoints
-            .map(|(id, endpoint)| (*id, endpoint.clone()))
-            .collect();
-        Some(Export {
-            endpoint_list: Some(list),
-            ..self.export.clone()
-        })
-    }
+    changed
+        .into_iter()
+        .chain(old)
+        .chain(new)
+        .map(|endpoint| endpoint.address)
+        .collect()
 }
 
 impl EndpointList {

@@ -24,15 +24,18 @@ type Row = (
 );
 
 impl EndpointList {
-    /// The distinct classes, and the index of each endpoint's class. Equal lists have equal results.
+    /// The distinct classes, and the index of each endpoint's class. Equal lists have equal
+    /// results.
     pub fn indexed(&self) -> (Vec<&Arc<EndpointClass>>, Vec<usize>) {
-        let (mut classes, mut known) = (Vec::new(), HashMap::new());
+        let mut classes = Vec::new();
+        let mut known = HashMap::new();
         let indexes = self.0.values().map(|ListedEndpoint { class, .. }| {
             *known.entry(Arc::as_ptr(class)).or_insert_with(|| {
                 classes.push(class);
                 classes.len() - 1
             })
         });
+
         let indexes = indexes.collect();
         (classes, indexes)
     }
@@ -64,6 +67,7 @@ impl TryFrom<Table> for EndpointList {
                     .get(class)
                     .cloned()
                     .ok_or("an endpoint has an unknown class")?;
+
                 Ok((
                     id,
                     ListedEndpoint {
@@ -74,6 +78,7 @@ impl TryFrom<Table> for EndpointList {
                     },
                 ))
             });
+
         endpoints.collect()
     }
 }

@@ -49,6 +49,7 @@ impl<'a> Evaluator<'a> {
             .clusters
             .get(caller.cluster)
             .and_then(|cluster| cluster.region.as_ref());
+
         let policy = policy.map_or_else(|| Cow::Owned(FailoverPolicy::default()), Cow::Borrowed);
         Self {
             caller,
@@ -65,16 +66,19 @@ impl<'a> Evaluator<'a> {
         let id = &export.cluster;
         let cluster = self.caller.clusters.get(id);
         let local = id == self.caller.cluster;
+
         let link = if local {
             None
         } else {
             self.caller.inputs.links.get(id)
         };
+
         let lease = if local {
             None
         } else {
             cluster.map(|cluster| &cluster.lease)
         };
+
         let (ramp_up, next_change_at) = self.ramp_up([
             export.recovery,
             link.map(|link| link.recovery).unwrap_or_default(),
@@ -83,6 +87,7 @@ impl<'a> Evaluator<'a> {
             Some(exporter) if !local => self.paths(exporter, link),
             _ => Vec::new(),
         };
+
         Candidate {
             export,
             reason: self.reason(export, cluster, link, &paths, ramp_up),
@@ -107,7 +112,8 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// The paths that the policy allows, the one in use first. Drained relays come after the others.
+    /// The paths that the policy allows, the one in use first. Drained relays come after the
+    /// others.
     fn paths(&self, exporter: &Cluster, link: Option<&Link>) -> Vec<Path> {
         let clusters = self.caller.clusters;
         let mut paths = match clusters.get(self.caller.cluster) {
@@ -116,6 +122,7 @@ impl<'a> Evaluator<'a> {
         };
         let relay = |path: &Path| clusters.get(path.relay()?);
         paths.retain(|path| relay(path).is_none_or(|relay| self.allows(relay.region.as_ref())));
+
         paths.sort_by_key(|path| {
             let position =
                 |relay: &Cluster| link?.relays.iter().position(|working| *working == relay.id);
@@ -125,6 +132,7 @@ impl<'a> Evaluator<'a> {
                 relay(path).map(|relay| (relay.traffic == Traffic::NONE, position(relay))),
             )
         });
+
         paths
     }
 
@@ -135,6 +143,7 @@ impl<'a> Evaluator<'a> {
                 .ramp_up
                 .allowed_traffic(recovery, self.caller.now)
         });
+
         let traffic = allowed
             .iter()
             .map(|(traffic, _)| *traffic)
@@ -151,31 +160,37 @@ impl<'a> Evaluator<'a> {
         paths: &[Path],
         ramp_up: Traffic,
     ) -> RankReason {
-        let (id, ready) = (&export.cluster, export.ready());
+        let id = &export.cluster;
+        let ready = export.ready();
         if ready == 0 {
             return RankReason::NotReady {
                 total: export.total(),
             };
         }
+
         if cluster.is_some_and(|cluster| cluster.traffic_of(&export.service) == Traffic::NONE) {
             return RankReason::Drained;
         }
+
         let local = id == self.caller.cluster;
         if !local {
             let Some(cluster) = cluster else {
                 return RankReason::UnknownCluster;
             };
+
             if !self.allows(cluster.region.as_ref()) {
                 return RankReason::NotAllowed {
                     region: cluster.region.clone(),
                 };
             }
+
             if !paths
                 .first()
                 .is_some_and(|path| link.is_none_or(|link| link.may_use(path)))
             {
                 return RankReason::NoPath { ready };
             }
+
             match (link.map(|link| link.recovery), &cluster.lease) {
                 (Some(Recovery::Down { since }), _) => {
                     return RankReason::Unreachable { since, ready };
@@ -186,9 +201,11 @@ impl<'a> Evaluator<'a> {
                 _ => {}
             }
         }
+
         if ramp_up == Traffic::NONE {
             return RankReason::Recovering { ready };
         }
+
         match &self.policy.order {
             Order::Weights(weights) if weights.contains_key(id) => RankReason::Weighted {
                 weight: weights.get(id).copied().unwrap_or_default(),
@@ -218,7 +235,8 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// Whether the policy allows `region`. If it restricts regions, a cluster without one is not allowed.
+    /// Whether the policy allows `region`. If it restricts regions, a cluster without one is not
+    /// allowed.
     pub(super) fn allows(&self, region: Option<&Region>) -> bool {
         let allowed = self.policy.allowed_regions.as_ref();
         allowed.is_none_or(|allowed| region.is_some_and(|region| allowed.contains(region)))
@@ -274,8 +292,8 @@ impl Candidate<'_> {
     }
 }
 
-/// Assigns tiers, sorted by tier and cluster. Exporters of the same rank share a tier if their round trips are similar;
-/// those without a measurement come last.
+/// Assigns tiers, sorted by tier and cluster. Exporters of the same rank share a tier if their
+/// round trips are similar; those without a measurement come last.
 pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candidate<'_>)> {
     let micros =
         |candidate: &Candidate<'_>| candidate.round_trip.map_or(u32::MAX, RoundTrip::micros);
@@ -283,8 +301,11 @@ pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candi
     let mut tier = 0_u8;
     let mut first: Option<((u8, u32), u32)> = None;
     let mut tiers: Vec<(u8, Candidate<'_>)> = Vec::with_capacity(candidates.len());
+
     for candidate in candidates {
-        let (rank, round_trip) = (candidate.reason.rank(), micros(&candidate));
+        let rank = candidate.reason.rank();
+        let round_trip = micros(&candidate);
+
         // Latency is ignored where the policy sets the order, and for exporters without traffic.
         let by_latency = matches!(
             candidate.reason,
@@ -293,12 +314,14 @@ pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candi
                 | RankReason::OtherRegion { .. }
                 | RankReason::Recovering { .. }
         );
+
         let same_tier = first.is_some_and(|(first_rank, nearest)| {
             let limit = nearest
                 .saturating_add(nearest / 2)
                 .saturating_add(TIER_TOLERANCE);
             first_rank == rank && (!by_latency || round_trip <= limit)
         });
+
         if !same_tier {
             tier = if first.is_some() {
                 tier.saturating_add(1)
@@ -307,8 +330,10 @@ pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candi
             };
             first = Some((rank, round_trip));
         }
+
         tiers.push((tier, candidate));
     }
+
     tiers.sort_by(|(a, x), (b, y)| (a, &x.export.cluster).cmp(&(b, &y.export.cluster)));
     tiers
 }

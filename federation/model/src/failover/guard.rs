@@ -1,6 +1,7 @@
 //! The check of a drain: which clients would it leave without a target?
 //!
-//! It knows scopes, ports, policies, links, paths, gateways, revocations and other drains. It does not know the subsets that routes select.
+//! It knows scopes, ports, policies, links, paths, gateways, revocations and other drains. It does
+//! not know the subsets that routes select.
 
 use super::scenario::drain;
 use super::{RankReason, RankedExporter, Routing};
@@ -17,7 +18,6 @@ use crate::spiffe_id::SpiffeId;
 /// A client cluster that would lose its last target for a port of a service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stranded {
-    /// The service.
     pub service: ServiceId,
     /// The client cluster.
     pub client: ClusterId,
@@ -46,7 +46,8 @@ impl Routing {
         }
     }
 
-    /// The clients that a full drain would leave without a target, sorted. Call [`Self::complete_drains`] first.
+    /// The clients that a full drain would leave without a target, sorted. Call
+    /// [`Self::complete_drains`] first.
     pub fn stranded_by(&self, cluster: &ClusterId, scope: &DrainScope) -> Vec<Stranded> {
         let mut after = Self {
             view: self.view.clone(),
@@ -54,20 +55,22 @@ impl Routing {
             now: self.now,
             ..Self::default()
         };
+
         drain(&mut after.view, cluster, scope);
         let exports = self
             .view
             .exports
             .values()
             .filter_map(|exporters| exporters.get(cluster));
+
         let mut stranded = Vec::new();
         for export in exports.filter(|export| scope.affects(export)) {
             let service = &export.service;
+
             for client in self.view.clusters.values() {
-                let (before, after) = (
-                    self.targets(service, client),
-                    after.targets(service, client),
-                );
+                let before = self.targets(service, client);
+
+                let after = after.targets(service, client);
                 if before
                     .iter()
                     .zip(&after)
@@ -80,6 +83,7 @@ impl Routing {
                 }
             }
         }
+
         stranded
     }
 
@@ -88,18 +92,21 @@ impl Routing {
         let Some(import) = self.import(service, &client.id) else {
             return Vec::new();
         };
+
         let caller = self.caller(&client.id, &NO_LOADS);
         let target = |exporter: &ClusterId| match self.view.clusters.get(exporter) {
             Some(cluster) if cluster.id == client.id || cluster.lease.is_held() => Target::Reliable,
             Some(_) => Target::Doubtful,
             None => Target::None,
         };
+
         if import.kind == ExportKind::Headless {
             let is_listed = |export: &&Export| {
                 import.clusters.contains(&export.cluster)
                     && export.ready() > 0
                     && caller.may_call(service, &export.cluster)
             };
+
             let best = self
                 .exports(service)
                 .filter(is_listed)
@@ -107,17 +114,20 @@ impl Routing {
                 .max();
             return vec![best.unwrap_or(Target::None)];
         }
+
         let best = |port: &ImportPort| {
             let ranking = caller.rank_port(service, self.exports(service), port);
             let usable = ranking
                 .exporters
                 .iter()
                 .filter(|it| self.is_usable(service, client, it, port.port.protocol));
+
             usable
                 .map(|exporter| target(&exporter.cluster))
                 .max()
                 .unwrap_or(Target::None)
         };
+
         import
             .ports
             .iter()
@@ -140,22 +150,26 @@ impl Routing {
         if is_cut || ranked.reason.ready_endpoints().is_none() {
             return false;
         }
+
         let export = self
             .exports(service)
             .find(|export| export.cluster == ranked.cluster);
         let Some((export, exporter)) = export.zip(self.view.clusters.get(&ranked.cluster)) else {
             return false;
         };
+
         if exporter.id == client.id {
             // Local clients use mTLS only for endpoints that terminate it themselves.
             let is_mtls = protocol == Protocol::Tcp && export.mtls.is_end_to_end();
             return !is_mtls || self.has_valid_identity(export, exporter, protocol);
         }
+
         let has_gateway = |cluster: &Cluster| {
             cluster
                 .gateways_for(client)
                 .is_some_and(|all| !all.is_empty())
         };
+
         let is_open = |path: &Path| match path {
             Path::Direct => has_gateway(exporter),
             Path::Reverse => client
@@ -163,6 +177,7 @@ impl Routing {
                 .is_some_and(|all| !all.is_empty()),
             Path::Relay(relay) => self.view.clusters.get(relay).is_some_and(has_gateway),
         };
+
         let link = self
             .inputs
             .get(&client.id)
@@ -180,9 +195,11 @@ impl Routing {
             let bundle = self.view.bundles.get(id.trust_domain());
             bundle.is_none_or(|bundle| !bundle.revoked.contains(&Revoked::Identity(id.clone())))
         };
+
         let Some(gateway) = SpiffeId::gateway(&exporter.trust_domain) else {
             return false;
         };
+
         match &export.mtls {
             _ if protocol == Protocol::Udp => {
                 export.has_datagrams_from(&gateway) && is_valid(&gateway)

@@ -15,7 +15,6 @@ use crate::shared_map::SharedMap;
 /// A cluster that publishes a host, or has a grant for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostTarget {
-    /// The cluster.
     pub cluster: ClusterId,
     /// Its addresses.
     pub ingress: IngressHost,
@@ -58,8 +57,8 @@ impl HostState {
     }
 }
 
-/// The names that can have answers of their own: all published and all granted hosts. Another name has the answers of the most
-/// specific wildcard among them.
+/// The names that can have answers of their own: all published and all granted hosts. Another name
+/// has the answers of the most specific wildcard among them.
 pub fn global_hosts(clusters: &SharedMap<ClusterId, Cluster>) -> BTreeSet<&GlobalHost> {
     clusters
         .values()
@@ -68,11 +67,14 @@ pub fn global_hosts(clusters: &SharedMap<ClusterId, Cluster>) -> BTreeSet<&Globa
 }
 
 impl Caller<'_> {
-    /// The clusters that publish `host` or have its grant, in the order of preference. Some have a share if any of them has a grant and an address.
+    /// The clusters that publish `host` or have its grant, in the order of preference. Some have a
+    /// share if any of them has a grant and an address.
     ///
-    /// `are_leases_current` is false without a federation server or a quorum. A failed probe alone then removes a cluster.
+    /// `are_leases_current` is false without a federation server or a quorum. A failed probe alone
+    /// then removes a cluster.
     pub fn rank_host(&self, host: &GlobalHost, are_leases_current: bool) -> Vec<HostTarget> {
-        // The most specific grant applies to all clusters, so that it can exclude some from a wildcard.
+        // The most specific grant applies to all clusters, so that it can exclude some from a
+        // wildcard.
         let granted = host.patterns().find(|it| {
             self.clusters
                 .values()
@@ -83,15 +85,18 @@ impl Caller<'_> {
                 .as_ref()
                 .and_then(|pattern| cluster.host_grants.get(pattern))
                 .copied();
+
             let ingress = match host.find_in(&cluster.ingress_hosts) {
                 Some((_, ingress)) => ingress.clone(),
                 None if grant.is_some() => IngressHost::default(),
                 None => return None,
             };
+
             let state = match grant {
                 None => HostState::NotGranted,
                 Some(_) => self.host_state(cluster, &ingress, are_leases_current),
             };
+
             let target = HostTarget {
                 cluster: cluster.id.clone(),
                 ingress,
@@ -150,12 +155,15 @@ impl Caller<'_> {
         are_leases_current: bool,
     ) -> HostState {
         let is_probed_up = self.inputs.links.get(&cluster.id).map(Link::is_reachable);
-        // Either sign alone can be a fault of the control plane or of one link, while external clients still get through.
+
+        // Either sign alone can be a fault of the control plane or of one link, while external
+        // clients still get through.
         let is_lost = match is_probed_up {
             Some(true) => false,
             Some(false) => !cluster.lease.is_held() || !are_leases_current,
             None => !cluster.lease.is_held(),
         };
+
         if !ingress.has_address() {
             HostState::NoAddress
         } else if is_lost && cluster.id != *self.cluster {
@@ -175,19 +183,23 @@ impl Caller<'_> {
             priority: u8::MAX,
             weight: None,
         });
+
         if weight.is_some() || cluster.id == *self.cluster {
             return (priority, [false; 2], 0);
         }
+
         let region = self
             .clusters
             .get(self.cluster)
             .and_then(|own| own.region.as_ref());
         let is_other_region = region.is_none() || region != cluster.region.as_ref();
+
         let round_trip = self
             .inputs
             .links
             .get(&cluster.id)
             .and_then(|link| link.round_trip);
+
         (
             priority,
             [true, is_other_region],

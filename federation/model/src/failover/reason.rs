@@ -13,7 +13,6 @@ pub enum RankReason {
     },
     /// The policy gives it a weight.
     Weighted {
-        /// The weight.
         weight: u32,
         /// Ready endpoints.
         ready: u32,
@@ -32,7 +31,6 @@ pub enum RankReason {
     },
     /// It is in the region of the client cluster.
     SameRegion {
-        /// The region.
         region: Region,
         /// Ready endpoints.
         ready: u32,
@@ -49,7 +47,8 @@ pub enum RankReason {
         /// Ready endpoints.
         ready: u32,
     },
-    /// Its lease has expired and its gateways were not measured. Only its agent is known to be disconnected.
+    /// Its lease has expired and its gateways were not measured. Only its agent is known to be
+    /// disconnected.
     LeaseExpired {
         /// When the lease expired.
         at: UnixMillis,
@@ -63,7 +62,8 @@ pub enum RankReason {
         /// Ready endpoints, as reported by its agent.
         ready: u32,
     },
-    /// The client cluster cannot connect to it directly, and has no working relay that the policy allows.
+    /// The client cluster cannot connect to it directly, and has no working relay that the policy
+    /// allows.
     NoPath {
         /// Ready endpoints, as reported by its agent.
         ready: u32,
@@ -139,6 +139,7 @@ impl RankReason {
     /// The reason as text, with ages at `now`.
     pub fn describe(&self, now: UnixMillis) -> String {
         let age = |since: &UnixMillis| format_age(now.since(*since));
+
         match self {
             Self::Local { ready } => format!("local, {ready} ready"),
             Self::Weighted { weight, ready } => format!("weight {weight}, {ready} ready"),

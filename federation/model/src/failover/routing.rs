@@ -95,7 +95,8 @@ impl Routing {
         }
     }
 
-    /// What each cluster that sees `service` needs to spill over. Empty unless an exporter declares a capacity.
+    /// What each cluster that sees `service` needs to spill over. Empty unless an exporter declares
+    /// a capacity.
     pub fn client_loads(&self, service: &ServiceId) -> BTreeMap<ClusterId, ClientLoad> {
         if self
             .exports(service)
@@ -103,12 +104,15 @@ impl Routing {
         {
             return BTreeMap::new();
         }
+
         let exporters: Vec<&ClusterId> = self
             .exports(service)
             .map(|export| &export.cluster)
             .collect();
         let mut limits = vec![None; exporters.len()];
-        let (mut ids, mut clients) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut clients = Vec::new();
+
         for id in self.view.clusters.keys() {
             let Some(import) = self.import(service, id) else {
                 continue;
@@ -116,22 +120,27 @@ impl Routing {
             let Some(port) = import.ports.first() else {
                 continue;
             };
+
             let evaluation =
                 self.caller(id, &NO_LOADS)
                     .evaluate(service, self.exports(service), port);
+
             let mut offers = Vec::new();
             for ((_, candidate), offer) in evaluation.candidates.iter().zip(evaluation.offers) {
                 let Ok(index) = exporters.binary_search(&&candidate.export.cluster) else {
                     continue;
                 };
+
                 if let Some(limit) = limits.get_mut(index) {
                     *limit = candidate.capacity().map(|capacity| Limit {
                         capacity,
                         room: Utilization::TARGET,
                     });
                 }
+
                 offers.push((index, offer));
             }
+
             ids.push(id);
             clients.push(Client {
                 demand: self.demand_of(service, id),
@@ -139,6 +148,7 @@ impl Routing {
                 rules: evaluation.rules,
             });
         }
+
         let accepted = allocate(&clients, &limits);
         let total = |index: usize| {
             accepted
@@ -146,12 +156,16 @@ impl Routing {
                 .filter_map(|all| all.get(index))
                 .sum::<u64>()
         };
+
         let totals: Vec<u64> = (0..exporters.len()).map(total).collect();
+
         let load = |client: &Client, accepted: &[u64]| {
             // A client may use what it has got, and what is still free.
             let room = |(index, _): &(usize, _)| {
                 let capacity = limits.get(*index)?.as_ref()?.capacity;
-                let (own, total) = (*accepted.get(*index)?, *totals.get(*index)?);
+                let own = *accepted.get(*index)?;
+
+                let total = *totals.get(*index)?;
                 let free = Utilization::TARGET
                     .apply(capacity)
                     .millis()
@@ -159,16 +173,19 @@ impl Routing {
                 if own + free == Utilization::TARGET.apply(capacity).millis() {
                     return None;
                 }
+
                 Some((
                     (*exporters.get(*index)?).clone(),
                     Utilization::of(Rate::from_millis(own + free), capacity),
                 ))
             };
+
             ClientLoad {
                 demand: client.demand,
                 room: client.offers.iter().filter_map(room).collect(),
             }
         };
+
         let loads = clients
             .iter()
             .zip(&accepted)
@@ -176,14 +193,15 @@ impl Routing {
         ids.into_iter().cloned().zip(loads).collect()
     }
 
-    /// The exporters that answer the calls of each cluster to the first port of `service`. Clusters for which it is headless or
-    /// invisible are left out.
+    /// The exporters that answer the calls of each cluster to the first port of `service`. Clusters
+    /// for which it is headless or invisible are left out.
     pub fn routes(&self, service: &ServiceId) -> BTreeMap<ClusterId, Vec<RankedExporter>> {
         let mut loads = self.client_loads(service);
         let route = |id: &ClusterId| {
             let import = self
                 .import(service, id)
                 .filter(|import| import.kind != ExportKind::Headless)?;
+
             let loads =
                 ClientLoads::from_iter(loads.remove(id).map(|load| (service.clone(), load)));
             let ranking = self.caller(id, &loads).rank_port(
@@ -191,15 +209,18 @@ impl Routing {
                 self.exports(service),
                 import.ports.first()?,
             );
+
             // An unreachable exporter has a share as the last resort, but these calls fail.
             let answers = |it: &RankedExporter| {
                 it.share > 0 && !matches!(it.reason, RankReason::Unreachable { .. })
             };
+
             Some((
                 id.clone(),
                 ranking.exporters.into_iter().filter(answers).collect(),
             ))
         };
+
         self.view.clusters.keys().filter_map(route).collect()
     }
 
@@ -209,16 +230,20 @@ impl Routing {
             calls: Rate::ZERO,
             capacity: export.total_capacity(),
         };
+
         let mut exporters: BTreeMap<_, _> = self
             .exports(service)
             .map(|it| (it.cluster.clone(), idle(it)))
             .collect();
-        let (routes, mut unserved) = (self.routes(service), Rate::ZERO);
+        let routes = self.routes(service);
+        let mut unserved = Rate::ZERO;
+
         for (client, demand) in self.demand.get(service).into_iter().flatten() {
             let route = routes.get(client).map(Vec::as_slice).unwrap_or_default();
             if route.is_empty() {
                 unserved = [unserved, *demand].into_iter().sum();
             }
+
             for exporter in route {
                 let load = exporters.entry(exporter.cluster.clone()).or_default();
                 load.calls = [load.calls, demand.scale(exporter.share, TOTAL_SHARE)]
@@ -226,6 +251,7 @@ impl Routing {
                     .sum();
             }
         }
+
         ServiceLoad {
             exporters,
             unserved,
@@ -238,10 +264,12 @@ impl Routing {
             .demand
             .get_key_value(service)
             .map(|(id, demand)| (id.clone(), demand.clone()));
+
         let mut view = self.view.clone();
         if let Some(exporters) = view.exports.get_mut(service) {
             Arc::make_mut(exporters).remove(exporter);
         }
+
         Self {
             view,
             inputs: self.inputs.clone(),

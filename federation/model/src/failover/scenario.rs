@@ -16,7 +16,8 @@ use crate::link::Percentiles;
 use crate::round_trip::RoundTrip;
 use crate::view::FederationView;
 
-/// Simultaneous events, as text: `down(west), drained(south), ready(east/demo/echo)=40%, rtt(east,south)=180ms, cut(east,west)`.
+/// Simultaneous events, as text: `down(west), drained(south), ready(east/demo/echo)=40%,
+/// rtt(east,south)=180ms, cut(east,west)`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario(Vec<Event>);
 
@@ -27,7 +28,8 @@ pub enum Event {
     Down(ClusterId),
     /// The cluster, or one of its services or zones, is drained.
     Drained(ClusterId, DrainScope),
-    /// This percentage of endpoints is ready: of one service, or of all services that the cluster exports.
+    /// This percentage of endpoints is ready: of one service, or of all services that the cluster
+    /// exports.
     Ready(ClusterId, Option<ServiceId>, u8),
     /// The round trip between two clusters takes this many milliseconds, in both directions.
     RoundTrip(ClusterId, ClusterId, u32),
@@ -59,7 +61,6 @@ impl From<Event> for Scenario {
 }
 
 impl Scenario {
-    /// Its events.
     pub fn events(&self) -> &[Event] {
         &self.0
     }
@@ -70,13 +71,17 @@ impl Scenario {
         view: &FederationView,
         inputs: &FailoverInputsByCluster,
     ) -> Result<(FederationView, FailoverInputsByCluster), UnknownTarget> {
-        let (mut after, mut inputs) = (view.clone(), inputs.clone());
+        let mut after = view.clone();
+        let mut inputs = inputs.clone();
+
         let known = |id: &ClusterId| {
             view.clusters
                 .get(id)
                 .ok_or_else(|| UnknownTarget::Cluster(id.clone()))
         };
+
         let mut cuts = Cuts::default();
+
         for event in &self.0 {
             match event {
                 Event::Down(cluster) => set_ready(&mut after, cluster, None, 0)?,
@@ -95,6 +100,7 @@ impl Scenario {
                 Event::Cut(from, to) => cuts.add(&known(from)?.id, &known(to)?.id),
             }
         }
+
         // Cuts come last, because a path through a relay depends on two other links.
         cuts.apply(&after.clusters, &mut inputs);
         Ok((after, inputs))
@@ -111,6 +117,7 @@ pub fn check_scope(
         .exports
         .values()
         .filter_map(|exporters| exporters.get(cluster));
+
     match scope {
         _ if !view.clusters.contains_key(cluster) => Err(UnknownTarget::Cluster(cluster.clone())),
         DrainScope::Cluster => Ok(()),
@@ -127,16 +134,18 @@ pub(super) fn drain(view: &mut FederationView, id: &ClusterId, scope: &DrainScop
     let Some(cluster) = view.clusters.get_mut(id) else {
         return;
     };
+
     match scope {
         DrainScope::Cluster => cluster.traffic = Traffic::NONE,
         DrainScope::Service(_) => {
-            drop(cluster.partial_traffic.insert(scope.clone(), Traffic::NONE))
+            cluster.partial_traffic.insert(scope.clone(), Traffic::NONE);
         }
         DrainScope::Zone(zone) => {
             let exports = view
                 .exports
                 .values()
                 .filter_map(|exporters| exporters.get(id));
+
             for mut export in
                 Vec::from_iter(exports.filter(|export| scope.affects(export)).cloned())
             {
@@ -175,6 +184,7 @@ fn set_ready(
     if !view.clusters.contains_key(cluster) {
         return Err(UnknownTarget::Cluster(cluster.clone()));
     }
+
     let services = view.exports.iter().filter(|(id, exporters)| {
         service.is_none_or(|service| service == *id) && exporters.contains_key(cluster)
     });
@@ -182,10 +192,12 @@ fn set_ready(
     if let (Some(service), []) = (service, services.as_slice()) {
         return Err(UnknownTarget::Export(cluster.clone(), service.clone()));
     }
+
     for service in services {
         let Some(exporters) = view.exports.get_mut(&service) else {
             continue;
         };
+
         if let Some(export) = Arc::make_mut(exporters).get_mut(cluster) {
             for locality in &mut Arc::make_mut(export).localities {
                 let ready = u64::from(locality.total) * u64::from(percent) / 100;
@@ -193,5 +205,6 @@ fn set_ready(
             }
         }
     }
+
     Ok(())
 }

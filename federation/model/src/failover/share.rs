@@ -1,5 +1,5 @@
-//! Divides traffic among exporters. Near ones take all of it while enough of their endpoints are ready, and pass it
-//! on in proportion when they are not.
+//! Divides traffic among exporters. Near ones take all of it while enough of their endpoints are
+//! ready, and pass it on in proportion when they are not.
 
 use crate::drain::Traffic;
 use crate::policy::FailoverPolicy;
@@ -12,7 +12,6 @@ const WHOLE: u64 = 1_000_000_000;
 /// The capacity that one exporter offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Offer {
-    /// Its tier.
     pub(super) tier: u8,
     /// Ready endpoints.
     pub(super) ready: u32,
@@ -61,26 +60,28 @@ impl Offer {
     }
 }
 
-/// The share of each offer in thousandths. They add up to [`TOTAL_SHARE`], or to zero if no endpoint is ready. Offers
-/// must be sorted by tier.
+/// The share of each offer in thousandths. They add up to [`TOTAL_SHARE`], or to zero if no
+/// endpoint is ready. Offers must be sorted by tier.
 ///
-/// A partly drained exporter keeps that part of its share, and the rest goes where it would go after a full drain.
-/// The shares therefore change smoothly during a drain.
+/// A partly drained exporter keeps that part of its share, and the rest goes where it would go
+/// after a full drain. The shares therefore change smoothly during a drain.
 pub(super) fn shares(offers: &[Offer], rules: Rules) -> Vec<u32> {
     let mut sums = vec![0_u64; offers.len()];
     let mut levels: Vec<Traffic> = offers.iter().map(|offer| offer.traffic).collect();
     levels.sort_unstable();
     levels.dedup();
+
     let mut below = 0;
     for level in levels.into_iter().filter(|level| *level > Traffic::NONE) {
-        // Weight of the traffic levels between the previous one and this one, in which only offers with at least this
-        // traffic take part.
+        // Weight of the traffic levels between the previous one and this one, in which only offers
+        // with at least this traffic take part.
         let weight = u64::from(level.get()) - below;
         below = u64::from(level.get());
         for (sum, share) in sums.iter_mut().zip(undrained(offers, rules, level)) {
             *sum += share * weight / 100;
         }
     }
+
     thousandths(&sums)
 }
 
@@ -89,6 +90,7 @@ fn undrained(offers: &[Offer], rules: Rules, level: Traffic) -> Vec<u64> {
     let mut shares = vec![0; offers.len()];
     let mut left = WHOLE;
     let mut of_tiers = shares.iter_mut();
+
     for tier in offers.chunk_by(|a, b| a.tier == b.tier) {
         let shares: Vec<&mut u64> = of_tiers.by_ref().take(tier.len()).collect();
         let counts =
@@ -98,18 +100,22 @@ fn undrained(offers: &[Offer], rules: Rules, level: Traffic) -> Vec<u64> {
             .filter(counts)
             .map(|offer| u64::from(offer.ready))
             .sum();
+
         let total: u64 = tier
             .iter()
             .filter(counts)
             .map(|offer| u64::from(offer.total.max(offer.ready)))
             .sum();
+
         if ready == 0 {
             continue;
         }
+
         // Use 128 bits, because exporters report any number of endpoints.
         let room = u128::from(left) * u128::from(ready) * 100
             / (u128::from(total) * u128::from(rules.enough));
         let room = u64::try_from(room).map_or(left, |room| room.min(left));
+
         let takers = shares
             .into_iter()
             .zip(tier)
@@ -117,6 +123,7 @@ fn undrained(offers: &[Offer], rules: Rules, level: Traffic) -> Vec<u64> {
             .collect();
         left -= divide(room, takers, rules.most);
     }
+
     // Scale up what the exporters have no room for.
     let taken = WHOLE - left;
     if taken > 0 {
@@ -125,11 +132,12 @@ fn undrained(offers: &[Offer], rules: Rules, level: Traffic) -> Vec<u64> {
                 .unwrap_or(WHOLE);
         }
     }
+
     shares
 }
 
-/// Divides `room` among the exporters of one tier and returns how much they took. That is less than `room` if all of
-/// them reach `most`.
+/// Divides `room` among the exporters of one tier and returns how much they took. That is less than
+/// `room` if all of them reach `most`.
 fn divide(room: u64, mut takers: Vec<(&mut u64, &Offer)>, most: u64) -> u64 {
     let mut left = room;
     loop {
@@ -137,9 +145,11 @@ fn divide(room: u64, mut takers: Vec<(&mut u64, &Offer)>, most: u64) -> u64 {
         if parts == 0 {
             return room - left;
         }
+
         let part = |offer: &Offer| {
             u64::try_from(u128::from(left) * offer.capacity() / parts).unwrap_or(left)
         };
+
         let (full, others): (Vec<_>, Vec<_>) = takers
             .into_iter()
             .partition(|(_, offer)| offer.limited && part(offer) >= most);
@@ -149,11 +159,13 @@ fn divide(room: u64, mut takers: Vec<(&mut u64, &Offer)>, most: u64) -> u64 {
             }
             return room;
         }
+
         // Exporters at the limit keep it, and the others divide the rest.
         for (share, _) in full {
             *share = most;
             left -= most;
         }
+
         takers = others;
     }
 }
@@ -164,16 +176,19 @@ pub(super) fn thousandths(sums: &[u64]) -> Vec<u32> {
     if whole == 0 {
         return vec![0; sums.len()];
     }
+
     let part = |sum: &u64| {
         let rounded = (sum * u64::from(TOTAL_SHARE) + whole / 2) / whole;
         u32::try_from(rounded.max(u64::from(*sum > 0))).unwrap_or(TOTAL_SHARE)
     };
     let mut shares: Vec<u32> = sums.iter().map(part).collect();
+
     // The largest share absorbs the rounding error.
     let given: u32 = shares.iter().sum();
     if let Some(largest) = shares.iter_mut().rev().max_by_key(|share| **share) {
         *largest = (*largest + TOTAL_SHARE).saturating_sub(given).max(1);
     }
+
     shares
 }
 
@@ -213,6 +228,7 @@ mod tests {
             last_resort: true,
             ..offer(2, 5, 5)
         };
+
         for (offers, expected) in [
             (vec![], vec![]),
             (vec![offer(0, 10, 10), far], vec![1000, 0]),
@@ -277,11 +293,14 @@ mod tests {
             limited: true,
             ..offer
         };
+
         let weighted = |weight, offer| Offer {
             weight: Some(weight),
             ..offer
         };
-        let (here, far) = (offer(0, 5, 10), limited(offer(1, 5, 5)));
+        let here = offer(0, 5, 10);
+        let far = limited(offer(1, 5, 5));
+
         // Threshold, largest share, offers, expected shares.
         for (threshold, max_share, offers, expected) in [
             (50, 100, vec![here, far], vec![1000, 0]),
@@ -323,6 +342,7 @@ mod tests {
                 max_share,
                 ..FailoverPolicy::default()
             });
+
             assert_eq!(
                 shares(&offers, rules),
                 expected,
@@ -340,6 +360,7 @@ mod tests {
             traffic,
             prop::bool::weighted(0.2),
         );
+
         proptest::collection::vec(one, 1..7).prop_map(|raw| {
             let made = |(tier, ready, more, traffic, last_resort)| {
                 let tier = if last_resort { 9 } else { tier };
@@ -350,6 +371,7 @@ mod tests {
                     ..offer(tier, ready, ready + more)
                 }
             };
+
             let mut offers: Vec<Offer> = raw.into_iter().map(made).collect();
             offers.sort_by_key(|offer| offer.tier);
             offers
@@ -390,7 +412,8 @@ mod tests {
             // Existing endpoints become ready.
             better[which].ready = (offers[which].ready + more).min(offers[which].total);
             better[which].traffic = Traffic::percent(offers[which].traffic.get().saturating_add(traffic));
-            let (before, after) = (shares(&offers, default_rules())[which], shares(&better, default_rules())[which]);
+            let before = shares(&offers, default_rules())[which];
+            let after = shares(&better, default_rules())[which];
             // Rounding can cost two thousandths.
             prop_assert!(after + 2 >= before, "{} of {:?}, then {} of {:?}", before, offers, after, better);
         }

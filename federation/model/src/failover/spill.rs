@@ -1,16 +1,20 @@
 //! Spill-over: divides the demand of client clusters among exporters of limited capacity.
 //!
-//! Each client cluster offers its demand by its usual shares. An exporter accepts its own clients first, and equal parts from the others,
-//! until it has no room. The clients then offer the rest to the remaining exporters. When no room is left, all exporters get a little more,
-//! so that an overload is even. The result depends only on the offered demand, not on where it was served, so it cannot oscillate.
+//! Each client cluster offers its demand by its usual shares. An exporter accepts its own clients
+//! first, and equal parts from the others, until it has no room. The clients then offer the rest to
+//! the remaining exporters. When no room is left, all exporters get a little more, so that an
+//! overload is even. The result depends only on the offered demand, not on where it was served, so
+//! it cannot oscillate.
 
 use super::share::{Offer, Rules, TOTAL_SHARE, shares, thousandths};
 use crate::capacity::{Rate, Utilization};
 use crate::drain::Traffic;
 
-/// Under overload, each round raises the utilization of all exporters by a twentieth, and at least by 5 points: one round ends at 100 %.
+/// Under overload, each round raises the utilization of all exporters by a twentieth, and at least
+/// by 5 points: one round ends at 100 %.
 const STEP_DIVISOR: u32 = 20;
-/// The last round fills exporters to six times their capacity. More demand does not change the shares.
+/// The last round fills exporters to six times their capacity. More demand does not change the
+/// shares.
 const MAX_ROUNDS: usize = 40;
 
 /// What an exporter accepts.
@@ -30,7 +34,8 @@ pub(super) struct Client {
     pub(super) rules: Rules,
 }
 
-/// A part of the demand of a client, offered to one exporter. Sorted in the order in which it is accepted.
+/// A part of the demand of a client, offered to one exporter. Sorted in the order in which it is
+/// accepted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Request {
     is_remote: bool,
@@ -53,19 +58,23 @@ pub(super) fn spill_over(
     if shares(offers, rules).into_iter().zip(limits).all(fits) {
         return None;
     }
+
     let client = Client {
         demand,
         offers: offers.iter().copied().enumerate().collect(),
         rules,
     };
+
     let accepted = allocate(&[client], limits).pop()?;
-    accepted
-        .iter()
-        .any(|amount| *amount > 0)
-        .then(|| thousandths(&accepted))
+    if accepted.iter().any(|amount| *amount > 0) {
+        Some(thousandths(&accepted))
+    } else {
+        None
+    }
 }
 
-/// The calls per 1,000 seconds that each client sends to each exporter. An exporter without a limit accepts everything.
+/// The calls per 1,000 seconds that each client sends to each exporter. An exporter without a limit
+/// accepts everything.
 pub(super) fn allocate(clients: &[Client], limits: &[Option<Limit>]) -> Vec<Vec<u64>> {
     let room =
         |limit: &Option<Limit>| limit.map_or(u64::MAX, |it| it.room.apply(it.capacity).millis());
@@ -77,12 +86,15 @@ pub(super) fn allocate(clients: &[Client], limits: &[Option<Limit>]) -> Vec<Vec<
             .collect(),
         accepted: vec![vec![0; limits.len()]; clients.len()],
     };
+
     let mut level = Utilization::TARGET.0;
+
     for _ in 0..MAX_ROUNDS {
         while allocation.place(clients) {}
         if allocation.waiting.iter().all(|waiting| *waiting == 0) {
             break;
         }
+
         let step = Utilization(level.max(Utilization::FULL.0) / STEP_DIVISOR);
         level += step.0;
         for (free, limit) in allocation.free.iter_mut().zip(limits) {
@@ -90,6 +102,7 @@ pub(super) fn allocate(clients: &[Client], limits: &[Option<Limit>]) -> Vec<Vec<
                 free.saturating_add(limit.map_or(0, |limit| step.apply(limit.capacity).millis()));
         }
     }
+
     allocation.accepted
 }
 
@@ -103,7 +116,8 @@ struct Allocation {
 }
 
 impl Allocation {
-    /// Offers all waiting demand once. Returns whether an exporter has rejected some, which leaves it without room.
+    /// Offers all waiting demand once. Returns whether an exporter has rejected some, which leaves
+    /// it without room.
     fn place(&mut self, clients: &[Client]) -> bool {
         let mut requests: Vec<Vec<Request>> = vec![Vec::new(); self.free.len()];
         let waiting = clients
@@ -111,8 +125,10 @@ impl Allocation {
             .zip(&mut self.waiting)
             .enumerate()
             .filter(|(_, (_, waiting))| **waiting > 0);
+
         for (index, (client, waiting)) in waiting {
             let demand = *waiting;
+
             for ((exporter, offer), share) in client.offers.iter().zip(client.shares(&self.free)) {
                 if share > 0
                     && let Some(requests) = requests.get_mut(*exporter)
@@ -127,22 +143,27 @@ impl Allocation {
                 }
             }
         }
+
         let mut has_rejected = false;
         for (exporter, (mut requests, free)) in requests.into_iter().zip(&mut self.free).enumerate()
         {
             requests.sort_unstable();
+
             for (remaining, request) in (1..=requests.len() as u64).rev().zip(requests) {
                 let granted = request.amount.min(if request.is_remote {
                     *free / remaining
                 } else {
                     *free
                 });
+
                 *free -= granted;
                 has_rejected |= granted < request.amount;
+
                 let accepted = self
                     .accepted
                     .get_mut(request.client)
                     .and_then(|all| all.get_mut(exporter));
+
                 if let Some((accepted, waiting)) =
                     accepted.zip(self.waiting.get_mut(request.client))
                 {
@@ -151,16 +172,19 @@ impl Allocation {
                 }
             }
         }
+
         has_rejected
     }
 }
 
 impl Client {
-    /// The shares among the exporters that have room. A last resort takes no excess from a healthy exporter.
+    /// The shares among the exporters that have room. A last resort takes no excess from a healthy
+    /// exporter.
     fn shares(&self, free: &[u64]) -> Vec<u32> {
         let is_healthy =
             |offer: &Offer| !offer.last_resort && offer.ready > 0 && offer.traffic > Traffic::NONE;
         let has_healthy = self.offers.iter().any(|(_, offer)| is_healthy(offer));
+
         let open = |(exporter, offer): &(usize, Offer)| {
             let is_full = free.get(*exporter).is_none_or(|free| *free == 0);
             if is_full || (has_healthy && offer.last_resort) {
@@ -173,6 +197,7 @@ impl Client {
                 *offer
             }
         };
+
         shares(&Vec::from_iter(self.offers.iter().map(open)), self.rules)
     }
 }

@@ -46,6 +46,7 @@ fn export(id: &str, ready: u32, (name, protocol, port): (&str, Protocol, u16)) -
         protocol,
         ..testing::port(port)
     };
+
     let localities = vec![testing::locality(ready, 5)];
     Arc::new(Export {
         ports: vec![port],
@@ -62,6 +63,7 @@ fn view(given: &[Given]) -> FederationView {
         if !given.connected {
             cluster.lease = Lease::Expired { at: UnixMillis(7) };
         }
+
         if let Some(ready) = given.ready {
             let exporters = view.exports.get_or_insert_with(&service(), Arc::default);
             Arc::make_mut(exporters).insert(
@@ -69,8 +71,10 @@ fn view(given: &[Given]) -> FederationView {
                 export(given.id, ready, ("http", Protocol::Tcp, 80)),
             );
         }
+
         view.clusters.insert(cluster.id.clone(), cluster);
     }
+
     view
 }
 
@@ -84,7 +88,8 @@ fn remove_export(view: &mut FederationView, id: &str) {
 }
 
 fn ranking(from: &str, view: &FederationView, inputs: &FailoverInputs, now: u64) -> Ranking {
-    let (cluster, now) = (&from.parse().unwrap(), UnixMillis(now));
+    let cluster = &from.parse().unwrap();
+    let now = UnixMillis(now);
     Caller {
         cluster,
         clusters: &view.clusters,
@@ -104,6 +109,7 @@ fn order(from: &str, view: &FederationView) -> Vec<(u8, String, String)> {
             exporter.reason.describe(UnixMillis(100)),
         )
     };
+
     let ranking = ranking(from, view, &FailoverInputs::default(), 100);
     ranking.exporters.into_iter().map(line).collect()
 }
@@ -132,16 +138,19 @@ fn links(round_trips: &[(&str, u64)]) -> FailoverInputs {
             p90: time,
             p99: time,
         });
+
         let measured = LinkMeasurement {
             reachable: true,
             round_trip,
             ..LinkMeasurement::default()
         };
+
         (
             cluster.parse().unwrap(),
             Link::update(None, &measured, UnixMillis(1)),
         )
     };
+
     FailoverInputs {
         links: round_trips.iter().map(link).collect(),
         ..FailoverInputs::default()
@@ -159,6 +168,7 @@ fn exporters_are_sorted_into_tiers() {
         region: Some(region),
         ..given
     };
+
     let view = view(&[
         in_region("eu", given("east", true, Some(2))),
         in_region("us", given("a-far", true, Some(3))),
@@ -168,6 +178,7 @@ fn exporters_are_sorted_into_tiers() {
         in_region("eu", given("empty", true, Some(0))),
         in_region("eu", given("importer", true, None)),
     ]);
+
     assert_eq!(
         order("east", &view),
         [
@@ -192,10 +203,12 @@ fn tiers_have_no_gaps() {
         given("far", true, Some(3)),
         given("expired", false, Some(3)),
     ]);
+
     let tiers: Vec<_> = order("east", &view)
         .into_iter()
         .map(|(tier, cluster, _)| (tier, cluster))
         .collect();
+
     assert_eq!(
         tiers,
         [
@@ -242,13 +255,17 @@ fn exporter_with_conflicting_port_is_left_out() {
         given("south", true, Some(1)),
         given("west", true, Some(1)),
     ]);
+
     // The name of a port may differ, but not its number.
     set_export(&mut view, "south", ("web", Protocol::Tcp, 80));
     set_export(&mut view, "west", ("other", Protocol::Tcp, 81));
     let expected = ["east", "south"].map(|cluster| line(0, cluster, "no region set, 1 ready"));
     assert_eq!(order("north", &view), expected);
+
     let absent = NonZeroU16::new(443).unwrap();
-    let (inputs, north) = (FailoverInputs::default(), "north".parse().unwrap());
+    let inputs = FailoverInputs::default();
+    let north = "north".parse().unwrap();
+
     let caller = Caller {
         cluster: &north,
         clusters: &view.clusters,
@@ -256,6 +273,7 @@ fn exporter_with_conflicting_port_is_left_out() {
         loads: &NO_LOADS,
         now: UnixMillis(9),
     };
+
     assert_eq!(caller.rank(&view, &service(), absent), Ranking::default());
     assert_eq!(
         caller.rank(&view, &"demo/none".parse().unwrap(), PORT),
@@ -282,6 +300,7 @@ fn drained_cluster_loses_its_share() {
             .get_mut(&"east".parse().unwrap())
             .unwrap()
             .traffic = Traffic::percent(traffic);
+
         let exporters = ranking("east", &view, &FailoverInputs::default(), 9).exporters;
         let share = |id: &str| {
             exporters
@@ -290,6 +309,7 @@ fn drained_cluster_loses_its_share() {
                 .unwrap()
                 .share
         };
+
         assert_eq!([share("east"), share("west")], expected, "{traffic}");
         assert_eq!(
             exporters.iter().any(|it| it.reason == RankReason::Drained),
@@ -308,6 +328,7 @@ fn remote_exporters() -> FederationView {
         region: Some("eu"),
         ..given("east", true, None)
     };
+
     view(&[
         east,
         exporter("a-us", "us"),
@@ -325,17 +346,20 @@ fn nearest_clusters_of_other_regions_share_traffic() {
         shares_of(&ranking("east", &view, &inputs, 9)),
         [("d-eu", 1000)]
     );
+
     remove_export(&mut view, "d-eu");
     assert_eq!(
         shares_of(&ranking("east", &view, &inputs, 9)),
         [("a-us", 500), ("b-us", 500)]
     );
+
     // A cluster without a measurement counts as far.
     let some = links(&[("a-us", 82), ("c-ap", 220)]);
     assert_eq!(
         shares_of(&ranking("east", &view, &some, 9)),
         [("a-us", 1000)]
     );
+
     // Without any measurement, all other regions are in one tier.
     assert_eq!(
         shares_of(&ranking("east", &view, &FailoverInputs::default(), 9)).len(),
@@ -347,13 +371,16 @@ fn nearest_clusters_of_other_regions_share_traffic() {
 fn policy_sets_the_order() {
     let view = remote_exporters();
     let links = links(&[("a-us", 82), ("b-us", 180), ("c-ap", 10), ("d-eu", 120)]);
+
     let clusters = |names: &[&str]| {
         names
             .iter()
             .map(|name| name.parse().unwrap())
             .collect::<Vec<ClusterId>>()
     };
+
     let weights = [("a-us", 3), ("c-ap", 1)].map(|(name, weight)| (name.parse().unwrap(), weight));
+
     for (order, expected) in [
         (Order::Region, vec![("d-eu", 1000)]),
         (Order::Latency, vec![("c-ap", 1000)]),
@@ -371,6 +398,7 @@ fn policy_sets_the_order() {
             order: order.clone(),
             ..FailoverPolicy::default()
         };
+
         let inputs = with(links.clone(), "demo/*", policy);
         let ranking = ranking("east", &view, &inputs, 9);
         assert_eq!(shares_of(&ranking), expected, "{order:?}");
@@ -389,12 +417,15 @@ fn traffic_never_leaves_allowed_regions() {
         allowed_regions,
         ..FailoverPolicy::default()
     };
+
     let inputs = with(FailoverInputs::default(), "*", policy);
     assert_eq!(
         shares_of(&ranking("east", &view, &inputs, 9)),
         [("d-eu", 1000)]
     );
+
     remove_export(&mut view, "d-eu");
+
     let ranking = ranking("east", &view, &inputs, 9);
     assert_eq!(shares_of(&ranking), []);
     assert!(
@@ -412,21 +443,26 @@ fn reachable_gateways_matter_more_than_the_lease() {
     let mut inputs = links(&[("a-us", 82), ("b-us", 82), ("c-ap", 220), ("d-eu", 12)]);
     let near: ClusterId = "d-eu".parse().unwrap();
     let lease = view.clusters[&near].lease.clone();
+
     // The agent is disconnected, and the gateways are reachable.
     view.clusters.get_mut(&near).unwrap().lease = Lease::Expired { at: UnixMillis(7) };
+
     let disconnected = ranking("east", &view, &inputs, 9);
     assert_eq!(shares_of(&disconnected), [("d-eu", 1000)]);
     assert_eq!(
         disconnected.exporters[0].lease_expired_at,
         Some(UnixMillis(7))
     );
+
     // The agent is connected, and the gateways are unreachable.
     view.clusters.get_mut(&near).unwrap().lease = lease;
     inputs.links.get_mut(&near).unwrap().recovery = Recovery::Down {
         since: UnixMillis(8),
     };
+
     let unreachable = ranking("east", &view, &inputs, 9);
     assert_eq!(shares_of(&unreachable), [("a-us", 500), ("b-us", 500)]);
+
     let last = unreachable.exporters.last().unwrap();
     assert_eq!(
         last.reason,
@@ -445,10 +481,12 @@ fn recovered_cluster_gets_traffic_step_by_step() {
         Recovery::Recovered {
             since: UnixMillis(1_000),
         };
+
     let ramp_up = RampUp {
         hold_ms: 1_000,
         ramp_ms: 1_000,
     };
+
     let inputs = with(
         FailoverInputs::default(),
         "*",
@@ -457,6 +495,7 @@ fn recovered_cluster_gets_traffic_step_by_step() {
             ..FailoverPolicy::default()
         },
     );
+
     for (now, expected, next_change_at) in [
         (1_500, vec![("west", 1000)], Some(2_000)),
         (2_000, vec![("east", 100), ("west", 900)], Some(2_100)),
@@ -471,6 +510,7 @@ fn recovered_cluster_gets_traffic_step_by_step() {
             "{now}"
         );
     }
+
     // Without another exporter there is no ramp-up.
     remove_export(&mut view, "west");
     assert_eq!(
@@ -487,6 +527,7 @@ fn panic_mode_uses_expired_clusters() {
         given("south", false, Some(5)),
         given("west", false, Some(0)),
     ]);
+
     for (min_clusters, expected) in [
         (0, vec![("north", 1000)]),
         (1, vec![("north", 1000)]),
@@ -496,6 +537,7 @@ fn panic_mode_uses_expired_clusters() {
             min_clusters,
             ..FailoverPolicy::default()
         };
+
         let ranking = ranking(
             "east",
             &view,
@@ -503,10 +545,12 @@ fn panic_mode_uses_expired_clusters() {
             100,
         );
         assert_eq!(shares_of(&ranking), expected, "{min_clusters}");
+
         let panic_mode = ranking
             .exporters
             .iter()
             .filter(|exporter| exporter.panic_mode);
+
         let panic_mode: Vec<&str> = panic_mode
             .map(|exporter| exporter.cluster.as_str())
             .collect();

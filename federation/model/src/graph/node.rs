@@ -26,11 +26,9 @@ pub enum Grouping {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeKind {
-    /// A namespace.
     Namespace,
     /// A Service, under its local and its clusterset name.
     Service,
-    /// A workload.
     Workload,
     /// An external service.
     External,
@@ -41,13 +39,11 @@ pub enum NodeKind {
 /// A node. Fields that do not apply are empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Node<'a> {
-    /// Its namespace.
     pub namespace: &'a str,
     /// The name of its service or workload.
     pub name: &'a str,
     /// Its cluster, unless it stands for all clusters.
     pub cluster: &'a str,
-    /// Its kind.
     pub kind: NodeKind,
 }
 
@@ -63,7 +59,8 @@ impl FromStr for Grouping {
     }
 }
 
-/// Unique within a graph: `ns/shop`, `svc/shop/web`, `shop/web-v1@east`, `example.com`, `(unknown)@east`.
+/// Unique within a graph: `ns/shop`, `svc/shop/web`, `shop/web-v1@east`, `example.com`,
+/// `(unknown)@east`.
 impl fmt::Display for Node<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
@@ -72,6 +69,7 @@ impl fmt::Display for Node<'_> {
             cluster,
             kind,
         } = self;
+
         match kind {
             NodeKind::Namespace => write!(f, "ns/{namespace}")?,
             NodeKind::Service => write!(f, "svc/{namespace}/{name}")?,
@@ -79,6 +77,7 @@ impl fmt::Display for Node<'_> {
             NodeKind::External => f.write_str(name)?,
             NodeKind::Unknown => f.write_str("(unknown)")?,
         }
+
         if cluster.is_empty() {
             Ok(())
         } else {
@@ -90,6 +89,7 @@ impl fmt::Display for Node<'_> {
 impl<'a> Node<'a> {
     fn workload(id: &'a WorkloadId) -> Self {
         let cluster = id.cluster.as_ref().map_or("", ClusterId::as_str);
+
         match id.name.as_str() {
             "" => Self {
                 namespace: "",
@@ -109,6 +109,7 @@ impl<'a> Node<'a> {
     /// The service of an edge, or else its server.
     fn service(edge: &'a Edge) -> Self {
         let server = Self::workload(&edge.destination);
+
         match (edge.service(), edge.host.as_str()) {
             (Some((namespace, name)), _) => Self {
                 namespace,
@@ -163,6 +164,7 @@ impl<'a> Grouper<'a> {
                 services: BTreeMap::new(),
             };
         }
+
         let mut calls: BTreeMap<(Node<'a>, Node<'a>), u64> = BTreeMap::new();
         for (edge, stats) in edges {
             let [server, service] =
@@ -171,7 +173,9 @@ impl<'a> Grouper<'a> {
                 *calls.entry((server, service)).or_default() += u64::from(stats.calls());
             }
         }
+
         let mut calls: Vec<_> = calls.into_iter().collect();
+
         // The last entry of a workload replaces the others.
         calls.sort_by_key(|(_, calls)| *calls);
         let mut services = BTreeMap::new();
@@ -181,10 +185,9 @@ impl<'a> Grouper<'a> {
 
     /// The nodes of the client and of the server.
     pub(super) fn ends(&self, edge: &'a Edge) -> (Node<'a>, Node<'a>) {
-        let (client, server) = (
-            Node::workload(&edge.source),
-            Node::workload(&edge.destination),
-        );
+        let client = Node::workload(&edge.source);
+        let server = Node::workload(&edge.destination);
+
         match self.grouping {
             Grouping::Workload if server.kind == NodeKind::Workload => (client, server),
             Grouping::Workload => (client, Node::service(edge)),

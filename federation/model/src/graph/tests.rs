@@ -8,10 +8,12 @@ fn clusters() -> [TrafficReport; 2] {
         failed_requests,
         ..TrafficStats::default()
     };
+
     let plaintext = |edge| Edge {
         security: Security::Plaintext,
         ..edge
     };
+
     let east = [
         (
             edge(
@@ -34,6 +36,7 @@ fn clusters() -> [TrafficReport; 2] {
             requests(10, 10),
         ),
     ];
+
     let west = [
         (
             plaintext(edge("", "db.data.svc.cluster.local", "data/db@west")),
@@ -44,6 +47,7 @@ fn clusters() -> [TrafficReport; 2] {
             requests(1, 0),
         ),
     ];
+
     let report = |interval_ms, edges: Vec<(Edge, TrafficStats)>| TrafficReport {
         interval_ms,
         edges: edges
@@ -83,6 +87,7 @@ fn service_graph_merges_workloads_clusters_and_both_names() {
         "shop/ingress svc/shop/web 60",
         "svc/shop/web svc/data/db 40",
     ];
+
     assert_eq!(edges(Grouping::Service, None), expected);
     assert_eq!(
         edges(Grouping::Namespace, Some("east")),
@@ -99,11 +104,13 @@ fn node_adds_the_rates_of_all_clusters_and_has_the_weakest_security() {
         .iter()
         .find(|(node, _)| node.name == "db")
         .unwrap();
+
     let Figures {
         per_minute,
         failed_share,
         ..
     } = inbound.figures();
+
     assert_eq!((inbound.total, per_minute, failed_share), (70, 100.0, 100));
     assert_eq!(
         (inbound.security, inbound.crosses_clusters),

@@ -31,13 +31,13 @@ pub struct ClustersetCalls {
 pub struct CallProblem {
     /// The worst state of the calls.
     pub state: HealthState,
-    /// The cause.
     pub cause: Cause,
     /// The clusters that the cause refers to.
     pub clusters: Vec<ClusterId>,
     /// The calling clusters.
     pub callers: Vec<ClusterId>,
-    /// Services that no caller in `callers` can reach, or that are degraded if there are none; at most [`MAX_NAMED`].
+    /// Services that no caller in `callers` can reach, or that are degraded if there are none;
+    /// at most [`MAX_NAMED`].
     pub services: Vec<ServiceId>,
     /// Number of services that are down for a caller.
     pub down: u32,
@@ -72,6 +72,7 @@ impl ClustersetCalls {
         now: UnixMillis,
     ) -> Self {
         let exports: Vec<&Export> = exports.into_iter().collect();
+
         let callers: Vec<CallerView<'_>> = signals
             .iter()
             .map(|(cluster, own)| CallerView {
@@ -82,6 +83,7 @@ impl ClustersetCalls {
                 now,
             })
             .collect();
+
         let mut calls = Self::default();
         let exporters: BTreeSet<&ClusterId> =
             exports.iter().map(|export| &export.cluster).collect();
@@ -89,42 +91,52 @@ impl ClustersetCalls {
             .iter()
             .map(|caller| caller.is_untroubled(&exporters))
             .collect();
+
         for exports in exports.chunk_by(|a, b| a.service == b.service) {
             let Some(service) = exports.first().map(|export| &export.service) else {
                 continue;
             };
+
             // Almost all calls are healthy, and this check of the exports covers all callers.
             let are_sound = callers
                 .first()
                 .is_some_and(|any| exports.iter().all(|export| any.is_sound(export)));
+
             let mut worst = None::<HealthState>;
             for (caller, is_untroubled) in callers.iter().zip(&is_untroubled) {
                 let visible = exports
                     .iter()
                     .copied()
                     .filter(|export| export.visible_to(caller.cluster));
+
                 if are_sound && *is_untroubled {
                     worst = worst.into_iter().chain([HealthState::Healthy]).min();
                     calls.total += usize::from(visible.take(1).count() > 0);
                     continue;
                 }
+
                 let Some(health) = caller.health(service, visible) else {
                     continue;
                 };
+
                 calls.total += 1;
+
                 // A caller without measurements says nothing about the service.
                 let known = Some(health.state).filter(|state| *state != HealthState::Unknown);
                 worst = known.into_iter().chain(worst).min();
+
                 if health.state != HealthState::Healthy {
                     let unhealthy = calls.unhealthy.entry(service.clone()).or_default();
                     unhealthy.insert(caller.cluster.clone(), health);
                 }
             }
+
             let worst = worst.unwrap_or(HealthState::Unknown);
             if worst != HealthState::Healthy && calls.unhealthy.contains_key(service) {
                 calls.worst.insert(service.clone(), worst);
             }
         }
+
         calls
     }
 
@@ -141,8 +153,8 @@ impl ClustersetCalls {
             .unwrap_or(HealthState::Healthy)
     }
 
-    /// The problems, worst first. `started` contains the start of each known problem; new ones start at `now` unless
-    /// their cause has a time.
+    /// The problems, worst first. `started` contains the start of each known problem; new ones
+    /// start at `now` unless their cause has a time.
     ///
     /// Disconnected agents are reported as problems of their clusters, not here.
     pub fn problems(
@@ -160,6 +172,7 @@ impl ClustersetCalls {
                 ) {
                     continue;
                 }
+
                 let measured = matches!(cause, Cause::ConnectionsFail | Cause::RequestsFail);
                 let service_key = measured.then(|| service.clone());
                 let key = CallProblemKey {
@@ -167,6 +180,7 @@ impl ClustersetCalls {
                     clusters: health.clusters.clone(),
                     service: service_key,
                 };
+
                 let group = groups.entry(key).or_default();
                 group.callers.insert(caller);
                 let state = group.services.entry(service).or_insert(health.state);
@@ -174,6 +188,7 @@ impl ClustersetCalls {
                 group.since = group.since.into_iter().chain(health.since).min();
             }
         }
+
         let mut problems: Vec<_> = groups
             .into_iter()
             .map(|(key, group)| {
@@ -185,6 +200,7 @@ impl ClustersetCalls {
                 (key, problem)
             })
             .collect();
+
         problems.sort_by(|(_, a), (_, b)| a.cmp(b));
         problems
     }
@@ -210,17 +226,20 @@ impl Group<'_> {
             .copied()
             .min()
             .unwrap_or(HealthState::Degraded);
+
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let worst = || {
             self.services
                 .iter()
                 .filter(|(_, of_service)| **of_service == state)
         };
+
         let down = if state == HealthState::Down {
             worst().count()
         } else {
             0
         };
+
         CallProblem {
             state,
             cause: key.cause,
@@ -246,6 +265,7 @@ fn names<T: fmt::Display>(named: &[T], all: usize) -> String {
             .collect::<Vec<_>>()
             .join(", ")
     };
+
     match (named, all) {
         ([], _) => "none".to_owned(),
         ([only], 1) => only.to_string(),
@@ -271,11 +291,13 @@ impl fmt::Display for CallProblem {
         let [clusters, callers] =
             [&self.clusters, &self.callers].map(|clusters| names(clusters, clusters.len()));
         let have = if count == 1 { "has" } else { "have" };
+
         let effect = if down {
             "traffic fails"
         } else {
             "other clusters answer"
         };
+
         match self.cause {
             Cause::NoGateway => {
                 let clusters_have = if self.clusters.len() > 1 {
@@ -283,6 +305,7 @@ impl fmt::Display for CallProblem {
                 } else {
                     "has"
                 };
+
                 let are = if count == 1 { "is" } else { "are" };
                 let state = if down { "unreachable" } else { "degraded" };
                 write!(

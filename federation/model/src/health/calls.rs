@@ -41,13 +41,16 @@ pub enum Cause {
     NoGateway,
     /// The gateways of the exporting cluster do not respond to the calling one.
     GatewaysUnreachable,
-    /// The exporting cluster has no inbound address, and the earlier release of the calling one connects only directly.
+    /// The exporting cluster has no inbound address, and the earlier release of the calling one
+    /// connects only directly.
     CallerOutdated,
     /// Neither cluster has an inbound address, and the exporting one has no usable relay.
     NoRelay,
-    /// The exporting cluster has no inbound address and no usable relay, and the calling one accepts no reverse sessions.
+    /// The exporting cluster has no inbound address and no usable relay, and the calling one
+    /// accepts no reverse sessions.
     NoInternalPort,
-    /// Only relays lead to the exporting cluster, and the failover policy allows none of their regions.
+    /// Only relays lead to the exporting cluster, and the failover policy allows none of their
+    /// regions.
     RelayNotAllowed,
     /// Connections fail, according to the gateways and Envoys of the calling cluster.
     ConnectionsFail,
@@ -141,7 +144,6 @@ impl Cause {
 /// Health of the calls from one cluster to one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallHealth {
-    /// The state.
     pub state: HealthState,
     /// The cause; absent if healthy.
     pub cause: Option<Cause>,
@@ -179,6 +181,7 @@ impl fmt::Display for CallHealth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clusters: Vec<&str> = self.clusters.iter().map(ClusterId::as_str).collect();
         let clusters = clusters.join(", ");
+
         match self.cause {
             None => f.write_str("no problem is known"),
             Some(Cause::NoGateway) => write!(f, "no east-west gateway runs in {clusters}"),
@@ -248,14 +251,18 @@ impl CallHealth {
         let Some(cause) = obstacles.iter().map(|obstacle| obstacle.cause).min() else {
             return Self::HEALTHY;
         };
+
         let same = || obstacles.iter().filter(|obstacle| obstacle.cause == cause);
         let since = same().filter_map(|obstacle| obstacle.since);
-        // Calls fail since the last cluster became unusable, and are degraded since the first one did.
+
+        // Calls fail since the last cluster became unusable, and are degraded since the first one
+        // did.
         let since = if state == HealthState::Down {
             since.max()
         } else {
             since.min()
         };
+
         Self::new(
             state,
             cause,
@@ -266,14 +273,17 @@ impl CallHealth {
 }
 
 impl CallerView<'_> {
-    /// The health of calls to `service`; `None` if it is not exported to the cluster. `exports` are those that the cluster
-    /// may see.
+    /// The health of calls to `service`; `None` if it is not exported to the cluster. `exports` are
+    /// those that the cluster may see.
     pub fn health<'e>(
         &self,
         service: &ServiceId,
         exports: impl IntoIterator<Item = &'e Export>,
     ) -> Option<CallHealth> {
-        let (mut unusable, mut weak, mut usable) = (Vec::new(), Vec::new(), 0_usize);
+        let mut unusable = Vec::new();
+        let mut weak = Vec::new();
+        let mut usable = 0_usize;
+
         for export in exports {
             let path_problem = self.path_problem(&export.cluster, Some(service));
             match self.obstacle(service, export, path_problem) {
@@ -289,9 +299,11 @@ impl CallerView<'_> {
                 }
             }
         }
+
         if usable == 0 && unusable.is_empty() {
             return None;
         }
+
         let own = || vec![self.cluster.clone()];
         if let Some(since) = self.own.disconnected_since {
             return Some(CallHealth::new(
@@ -301,11 +313,14 @@ impl CallerView<'_> {
                 Some(since),
             ));
         }
+
         if usable == 0 {
             return Some(CallHealth::from_obstacles(HealthState::Down, &unusable));
         }
+
         if self.own.gateways_stopped {
-            // Only clients with an Envoy need no gateway, and nothing measures the failures of the others.
+            // Only clients with an Envoy need no gateway, and nothing measures the failures of the
+            // others.
             return Some(CallHealth::new(
                 HealthState::Down,
                 Cause::NoGateway,
@@ -313,19 +328,21 @@ impl CallerView<'_> {
                 None,
             ));
         }
-        if let Some((cause, most)) = self
+
+        if let Some(failure) = self
             .own
             .failing_calls
             .get(service)
             .and_then(|calls| calls.failure())
         {
-            let state = if most {
+            let state = if failure.is_down {
                 HealthState::Down
             } else {
                 HealthState::Degraded
             };
-            return Some(CallHealth::new(state, cause, Vec::new(), None));
+            return Some(CallHealth::new(state, failure.cause, Vec::new(), None));
         }
+
         // Operators drain clusters and restrict regions on purpose.
         let unintended =
             |obstacle: &Obstacle<'_>| !matches!(obstacle.cause, Cause::Drained | Cause::NotAllowed);
@@ -333,9 +350,11 @@ impl CallerView<'_> {
         Some(CallHealth::from_obstacles(HealthState::Degraded, &weak))
     }
 
-    /// Whether the calls of the cluster are healthy if all exports of `exporters` are [sound](Self::is_sound).
+    /// Whether the calls of the cluster are healthy if all exports of `exporters` are
+    /// [sound](Self::is_sound).
     pub(super) fn is_untroubled(&self, exporters: &BTreeSet<&ClusterId>) -> bool {
         let own = self.own;
+
         let is_down = |link: &Link| matches!(link.recovery, Recovery::Down { .. });
         own.disconnected_since.is_none()
             && !own.gateways_stopped
@@ -376,6 +395,7 @@ impl CallerView<'_> {
                 since,
             })
         };
+
         if export.ready() == 0 {
             let since = match export.recovery {
                 Recovery::Down { since } => Some(since),
@@ -383,10 +403,12 @@ impl CallerView<'_> {
             };
             return obstacle(Cause::NoReadyEndpoints, since);
         }
+
         let cluster = self.clusters.get(&export.cluster);
         if cluster.is_some_and(|cluster| cluster.traffic_of(service) == Traffic::NONE) {
             return obstacle(Cause::Drained, None);
         }
+
         let failing = || {
             let since = self
                 .own
@@ -395,9 +417,11 @@ impl CallerView<'_> {
                 .get(&export.cluster)?;
             obstacle(Cause::ConnectionsFail, Some(*since))
         };
+
         if export.cluster == *self.cluster {
             return failing();
         }
+
         let inputs = &self.own.inputs;
         let caller = Caller {
             cluster: self.cluster,
@@ -409,6 +433,7 @@ impl CallerView<'_> {
         if !inputs.policies.is_empty() && !caller.may_call(service, &export.cluster) {
             return obstacle(Cause::NotAllowed, None);
         }
+
         if self
             .signals
             .get(&export.cluster)
@@ -416,9 +441,11 @@ impl CallerView<'_> {
         {
             return obstacle(Cause::NoGateway, None);
         }
+
         if let Some(cause) = path_problem.filter(|cause| *cause != Cause::DirectLinkCut) {
             return obstacle(cause, None);
         }
+
         match inputs.links.get(&export.cluster).map(|link| link.recovery) {
             Some(Recovery::Down { since }) => obstacle(Cause::GatewaysUnreachable, Some(since)),
             _ => failing(),
@@ -434,9 +461,11 @@ impl CallerView<'_> {
                 since,
             })
         };
+
         if u64::from(export.ready()) * 100 < u64::from(export.total()) * MIN_READY_PERCENT {
             return obstacle(Cause::FewReadyEndpoints, None);
         }
+
         let since = self.signals.get(&export.cluster)?.disconnected_since?;
         obstacle(Cause::ExporterDisconnected, Some(since))
     }

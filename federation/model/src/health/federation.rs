@@ -10,8 +10,8 @@ use super::problem::Problem;
 
 /// A server that lags by more entries than this has a problem.
 const MAX_LAG: u64 = 1_000;
-/// Milliseconds without an answer from a majority after which a leader counts as lost. Heartbeats are sent five times a
-/// second.
+/// Milliseconds without an answer from a majority after which a leader counts as lost. Heartbeats
+/// are sent five times a second.
 const QUORUM_MILLIS: u64 = 2_000;
 
 /// The status from which problems are found.
@@ -33,7 +33,8 @@ pub struct FederationHealth {
     pub shared_cas: Vec<Vec<String>>,
     /// Agents that a server refused, because of their identity or their trust domain.
     pub refused_agents: BTreeSet<RefusedAgent>,
-    /// Clusters with a valid lease whose agent is connected to no server, and for how many milliseconds.
+    /// Clusters with a valid lease whose agent is connected to no server, and for how many
+    /// milliseconds.
     pub disconnected_agents: Vec<(String, u64)>,
     /// Unhealthy calls between clusters.
     pub calls: Vec<CallProblem>,
@@ -46,7 +47,6 @@ pub struct FederationHealth {
 /// What needs attention in a cluster: its proxies, and the failures that its agent reports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProxyProblems {
-    /// The cluster.
     pub cluster: String,
     /// Running pods (`namespace/name`) that should have a sidecar but have none.
     pub pods_without_sidecar: Vec<String>,
@@ -60,17 +60,20 @@ pub struct ProxyProblems {
     pub failures: LocalFailures,
 }
 
-/// An agent that is not the one that its cluster belongs to, or that has another trust domain than its cluster.
+/// An agent that is not the one that its cluster belongs to, or that has another trust domain than
+/// its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct RefusedAgent {
     /// The cluster in its certificate.
     pub cluster: String,
     /// Its instance id, as in the agent's `/status`.
     pub instance: String,
-    /// Whether two running agents have this id, because a data directory or Secret was copied. Neither is refused.
+    /// Whether two running agents have this id, because a data directory or Secret was copied.
+    /// Neither is refused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub copied: bool,
-    /// The trust domain of the agent, if the cause is that no operator has assigned it to the cluster.
+    /// The trust domain of the agent, if the cause is that no operator has assigned it to the
+    /// cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
 }
@@ -78,7 +81,6 @@ pub struct RefusedAgent {
 /// The status of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerHealth {
-    /// Its id.
     pub id: u64,
     /// Whether it is a voter.
     pub votes: bool,
@@ -107,7 +109,6 @@ pub enum ServerAnswer {
 /// A cluster with an expired lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExpiredCluster {
-    /// The cluster.
     pub cluster: String,
     /// Milliseconds since the lease expired.
     pub millis: u64,
@@ -125,12 +126,14 @@ impl FederationHealth {
         let voters = self.servers.iter().filter(|server| server.votes).count();
         let is_stalled = |server: &ServerHealth| self.stalled_servers.contains(&server.id);
         let is_available = |server: &&ServerHealth| !is_unreachable(server) && !is_stalled(server);
+
         let reachable = self
             .servers
             .iter()
             .filter(|server| server.votes)
             .filter(is_available)
             .count();
+
         match self.quorum_millis {
             // The server has just started, and knows no members yet.
             _ if voters == 0 => {}
@@ -145,12 +148,14 @@ impl FederationHealth {
             }
             _ => {}
         }
+
         let up = |server: &ServerHealth| match &server.answer {
             ServerAnswer::Up {
                 revision, version, ..
             } => Some((*revision, version.clone())),
             ServerAnswer::Unreachable(_) | ServerAnswer::NotQueried => None,
         };
+
         let newest = self
             .servers
             .iter()
@@ -158,6 +163,7 @@ impl FederationHealth {
             .map(|(revision, _)| revision)
             .max()
             .unwrap_or(0);
+
         for server in &self.servers {
             if matches!(
                 server.answer,
@@ -168,6 +174,7 @@ impl FederationHealth {
             ) {
                 problems.push(Problem::DiskFull { server: server.id });
             }
+
             match &server.answer {
                 ServerAnswer::Unreachable(reason) => {
                     problems.push(Problem::ServerUnreachable {
@@ -191,6 +198,7 @@ impl FederationHealth {
                 ServerAnswer::Up { .. } | ServerAnswer::NotQueried => {}
             }
         }
+
         problems.extend(
             self.expired
                 .iter()
@@ -201,16 +209,20 @@ impl FederationHealth {
                     exports: expired.exports,
                 }),
         );
+
         // Servers without a quorum refuse the agents.
         let is_consequence = problems
             .iter()
             .any(|problem| matches!(problem, Problem::NoLeader { .. } | Problem::NoQuorum { .. }));
+
         if !is_consequence {
             for (cluster, millis) in self.disconnected_agents.iter().cloned() {
                 problems.push(Problem::AgentDisconnected { cluster, millis });
             }
         }
+
         problems.extend(self.calls.iter().cloned().map(Problem::Calls));
+
         for proxies in self.proxies.iter().cloned() {
             let ProxyProblems {
                 cluster,
@@ -220,6 +232,7 @@ impl FederationHealth {
                 error,
                 failures,
             } = proxies;
+
             for (kind, causes) in failures {
                 problems.push(Problem::Local(LocalFailure {
                     kind,
@@ -227,12 +240,14 @@ impl FederationHealth {
                     causes,
                 }));
             }
+
             if !policies.is_empty() {
                 problems.push(Problem::PolicyNotEnforced {
                     cluster: cluster.clone(),
                     policies,
                 });
             }
+
             if !pods_without_sidecar.is_empty() {
                 let cluster = cluster.clone();
                 problems.push(Problem::PodsWithoutSidecar {
@@ -240,6 +255,7 @@ impl FederationHealth {
                     pods: pods_without_sidecar,
                 });
             }
+
             if !rejecting.is_empty() {
                 problems.push(Problem::ConfigurationRejected {
                     cluster,
@@ -248,38 +264,45 @@ impl FederationHealth {
                 });
             }
         }
+
         if self.conflicts > 0 {
             problems.push(Problem::ConflictingExports {
                 services: self.conflicts,
             });
         }
+
         problems.extend(
             self.shared_cas
                 .iter()
                 .cloned()
                 .map(|clusters| Problem::SharedCa { clusters }),
         );
+
         problems.extend(
             self.refused_agents
                 .iter()
                 .cloned()
                 .map(Problem::AgentRefused),
         );
+
         let certificates = self.expiring_certificates.iter().cloned();
         problems.extend(
             certificates.map(|(what, seconds)| Problem::CertificateExpiring { what, seconds }),
         );
+
         let mut versions: Vec<String> = self
             .servers
             .iter()
             .filter_map(up)
             .map(|(_, version)| version)
             .collect();
+
         versions.sort();
         versions.dedup();
         if versions.len() > 1 {
             problems.push(Problem::MixedVersions { versions });
         }
+
         problems.sort_by(|a, b| (a.severity(), a).cmp(&(b.severity(), b)));
         problems
     }
@@ -301,11 +324,13 @@ mod tests {
             rejecting: vec!["shop/f".to_owned()],
             error: "lds: invalid".to_owned(),
         };
+
         let health = FederationHealth {
             has_leader: true,
             proxies: vec![proxies],
             ..FederationHealth::default()
         };
+
         let texts: Vec<String> = health.problems().iter().map(ToString::to_string).collect();
         assert_eq!(
             texts,
@@ -323,6 +348,7 @@ mod tests {
             version: "1".to_owned(),
             disk_full: false,
         };
+
         let servers = (1..=3)
             .map(|id| ServerHealth {
                 id,
@@ -330,12 +356,14 @@ mod tests {
                 answer: up.clone(),
             })
             .collect();
+
         let health = FederationHealth {
             has_leader: true,
             servers,
             stalled_servers: [3].into(),
             ..FederationHealth::default()
         };
+
         assert_eq!(
             health.problems(),
             [
@@ -355,13 +383,16 @@ mod tests {
             version: "1".to_owned(),
             disk_full: false,
         };
+
         let unreachable = ServerAnswer::Unreachable("refused".to_owned());
+
         let problems = |answers: [&ServerAnswer; 3]| {
             let server = |(id, answer): (u64, &ServerAnswer)| ServerHealth {
                 id,
                 votes: true,
                 answer: answer.clone(),
             };
+
             let servers = (1..).zip(answers).map(server).collect();
             FederationHealth {
                 has_leader: true,
@@ -370,10 +401,12 @@ mod tests {
             }
             .problems()
         };
+
         assert_eq!(
             problems([&up, &ServerAnswer::NotQueried, &ServerAnswer::NotQueried]),
             []
         );
+
         assert_eq!(
             problems([&up, &up, &unreachable]),
             [

@@ -15,7 +15,8 @@ pub type LocalFailures = BTreeMap<FailureKind, Vec<String>>;
 pub enum FailureKind {
     /// The agent cannot list or watch a kind.
     WatchesFailing,
-    /// The API server rejects writes of the agent, or another controller owns or reverts the objects.
+    /// The API server rejects writes of the agent, or another controller owns or reverts the
+    /// objects.
     WritesRejected,
     /// The cluster's DNS does not forward `clusterset.local` to the agent.
     DnsNotForwarded,
@@ -27,13 +28,16 @@ pub enum FailureKind {
     ExportsUnavailable,
     /// The agent cannot rotate or store the CA of the cluster.
     CaUnmanaged,
-    /// The cluster names a relay that does not exist or does not relay. The servers find this in the catalog.
+    /// The cluster names a relay that does not exist or does not relay. The servers find this in
+    /// the catalog.
     RelayUnusable,
+    /// Proxies run another minor release of Envoy than the tested one.
+    EnvoyUntested,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -42,6 +46,7 @@ impl FailureKind {
         Self::ExportsUnavailable,
         Self::CaUnmanaged,
         Self::RelayUnusable,
+        Self::EnvoyUntested,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -55,6 +60,7 @@ impl FailureKind {
             Self::ExportsUnavailable => "exports_unavailable",
             Self::CaUnmanaged => "ca_unmanaged",
             Self::RelayUnusable => "relay_unusable",
+            Self::EnvoyUntested => "envoy_untested",
         }
     }
 
@@ -81,6 +87,7 @@ impl FailureKind {
             }
             Self::CaUnmanaged => format!("the agent of {cluster} cannot rotate or store its CA"),
             Self::RelayUnusable => format!("{cluster} cannot use a relay that it names"),
+            Self::EnvoyUntested => format!("{cluster} runs an untested release of Envoy"),
         }
     }
 }
@@ -97,7 +104,6 @@ pub struct LocalFailure {
     /// What fails.
     #[serde(rename = "problem")]
     pub kind: FailureKind,
-    /// The cluster.
     pub cluster: String,
     /// At least one cause.
     pub causes: Vec<String>,
@@ -113,17 +119,20 @@ mod tests {
         let failures = FailureKind::ALL
             .map(|kind| (kind, vec!["the cause".to_owned()]))
             .into();
+
         let proxies = vec![ProxyProblems {
             cluster: "east".to_owned(),
             failures,
             ..ProxyProblems::default()
         }];
+
         let problems = FederationHealth {
             proxies,
             ..FederationHealth::default()
         }
         .problems();
         assert_eq!(problems.len(), FailureKind::ALL.len());
+
         for (problem, kind) in problems.into_iter().zip(FailureKind::ALL) {
             assert_eq!(FailureKind::from_code(problem.code()), Some(kind));
             assert_eq!(problem.clusters(), ["east"]);

@@ -1,4 +1,5 @@
-//! Problems of the paths between clusters: a missing path, a cut direct link, and relays that cannot relay.
+//! Problems of the paths between clusters: a missing path, a cut direct link, and relays that
+//! cannot relay.
 
 use super::calls::{CallerView, Cause};
 use crate::cluster::Cluster;
@@ -7,8 +8,8 @@ use crate::ids::{ClusterId, ServiceId};
 use crate::shared_map::SharedMap;
 
 impl CallerView<'_> {
-    /// Why the cluster has no usable path to `exporter`, or [`Cause::DirectLinkCut`] if a relay replaces the direct link. With a
-    /// `service`, its failover policy restricts the relays.
+    /// Why the cluster has no usable path to `exporter`, or [`Cause::DirectLinkCut`] if a relay
+    /// replaces the direct link. With a `service`, its failover policy restricts the relays.
     pub(super) fn path_problem(
         &self,
         exporter: &ClusterId,
@@ -18,6 +19,7 @@ impl CallerView<'_> {
             .clusters
             .get(exporter)
             .filter(|exporter| exporter.id != *self.cluster)?;
+
         let relayed = self
             .own
             .inputs
@@ -27,6 +29,7 @@ impl CallerView<'_> {
         if relayed.is_none() && !exporter.has_no_inbound() {
             return None;
         }
+
         let caller = self.clusters.get(self.cluster)?;
         let mut paths = exporter.paths_from(caller, self.clusters);
         let needs_relay = match paths.first() {
@@ -35,10 +38,12 @@ impl CallerView<'_> {
             None if caller.gateways_for(exporter).is_none() => return Some(Cause::NoRelay),
             None => return Some(Cause::NoInternalPort),
         };
+
         paths.retain(|path| relayed.is_none_or(|link| link.may_use(path)));
         if paths.is_empty() {
             return Some(Cause::GatewaysUnreachable);
         }
+
         let policy = service.and_then(|service| self.own.inputs.policy(service));
         let regions = policy.and_then(|(_, policy)| policy.allowed_regions.as_ref());
         let is_allowed =
@@ -51,7 +56,12 @@ impl CallerView<'_> {
         if !paths.iter().any(is_allowed) {
             return Some(Cause::RelayNotAllowed);
         }
-        (relayed.is_some() && !needs_relay).then_some(Cause::DirectLinkCut)
+
+        if relayed.is_some() && !needs_relay {
+            Some(Cause::DirectLinkCut)
+        } else {
+            None
+        }
     }
 }
 
@@ -63,6 +73,7 @@ pub fn unusable_relays(cluster: &Cluster, clusters: &SharedMap<ClusterId, Cluste
                 "no cluster named {id} has joined; correct connectivity.relays"
             ));
         };
+
         let cause = match &relay.connectivity {
             _ if relay.relays_for(cluster) => return None,
             None => "has an earlier release; upgrade it",
@@ -73,8 +84,10 @@ pub fn unusable_relays(cluster: &Cluster, clusters: &SharedMap<ClusterId, Cluste
                 "lacks an inbound address or an internal port; add it, or name another relay"
             }
         };
+
         Some(format!("{id} {cause}"))
     };
+
     // All clusters can share one list of relays.
     cluster
         .named_relays()

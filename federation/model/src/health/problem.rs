@@ -33,7 +33,6 @@ impl Severity {
 /// A problem with what an operator needs to know about it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// The problem.
     #[serde(flatten)]
     pub problem: Problem,
     /// How urgent it is.
@@ -46,7 +45,8 @@ pub struct Finding {
 
 impl From<Problem> for Finding {
     fn from(problem: Problem) -> Self {
-        let (severity, text) = (problem.severity(), problem.to_string());
+        let severity = problem.severity();
+        let text = problem.to_string();
         Self {
             severity,
             text,
@@ -105,10 +105,7 @@ pub enum Problem {
         entries: u64,
     },
     /// Several clusters use the same CA key, so each can issue certificates for the others.
-    SharedCa {
-        /// The clusters.
-        clusters: Vec<String>,
-    },
+    SharedCa { clusters: Vec<String> },
     /// Calls between clusters fail or are degraded.
     Calls(CallProblem),
     /// The disk of a server is full, so it refuses changes.
@@ -116,11 +113,11 @@ pub enum Problem {
         /// The id of the server.
         server: u64,
     },
-    /// An agent was refused, because its cluster belongs to another agent or has another trust domain.
+    /// An agent was refused, because its cluster belongs to another agent or has another trust
+    /// domain.
     AgentRefused(RefusedAgent),
     /// The lease of a cluster has expired.
     ClusterExpired {
-        /// The cluster.
         cluster: String,
         /// For how many milliseconds.
         millis: u64,
@@ -129,7 +126,6 @@ pub enum Problem {
     },
     /// The agent of a cluster is connected to no server. Its lease is still valid.
     AgentDisconnected {
-        /// The cluster.
         cluster: String,
         /// For how many milliseconds.
         millis: u64,
@@ -141,21 +137,19 @@ pub enum Problem {
     },
     /// Security policies are invalid, or miss the workloads that they are meant for.
     PolicyNotEnforced {
-        /// Their cluster.
         cluster: String,
         /// The policies, each with the cause.
         policies: Vec<String>,
     },
     /// Pods should have a sidecar but have none.
     PodsWithoutSidecar {
-        /// Their cluster.
         cluster: String,
         /// The pods (`namespace/name`).
         pods: Vec<String>,
     },
-    /// Envoys reject their configuration, and keep the previous one. After a rejected policy, they deny all clients. Also the errors of node proxies.
+    /// Envoys reject their configuration, and keep the previous one. After a rejected policy, they
+    /// deny all clients. Also the errors of node proxies.
     ConfigurationRejected {
-        /// Their cluster.
         cluster: String,
         /// The Envoys, by pod or node id.
         proxies: Vec<String>,
@@ -171,10 +165,7 @@ pub enum Problem {
         seconds: i64,
     },
     /// The servers run different versions, as they do during an upgrade.
-    MixedVersions {
-        /// The versions.
-        versions: Vec<String>,
-    },
+    MixedVersions { versions: Vec<String> },
     /// A failure that the agent of a cluster reports.
     #[serde(untagged)]
     Local(LocalFailure),
@@ -204,6 +195,7 @@ impl Problem {
             | Self::Local(_)
             | Self::MixedVersions { .. } => false,
         };
+
         if critical {
             Severity::Critical
         } else {
@@ -236,7 +228,8 @@ impl Problem {
         }
     }
 
-    /// Distinguishes it from other problems with the same code. Stays the same while the problem lasts.
+    /// Distinguishes it from other problems with the same code. Stays the same while the problem
+    /// lasts.
     pub fn subject(&self) -> String {
         match self {
             Self::Calls(calls) if calls.clusters.is_empty() => calls
@@ -279,6 +272,7 @@ impl Problem {
             | Self::CertificateExpiring { .. }
             | Self::MixedVersions { .. } => Vec::new(),
         };
+
         if clusters.is_empty() {
             vec![String::new()]
         } else {

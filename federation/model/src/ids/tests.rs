@@ -30,6 +30,7 @@ fn invalid_labels_are_rejected() {
             }),
         ),
     ];
+
     for (text, want) in cases {
         assert_eq!(text.parse::<ClusterId>().map(|_| ()), want, "{text:?}");
     }
@@ -53,6 +54,7 @@ fn service_id_needs_namespace_and_name() {
         "demo/echo".parse::<ServiceId>().unwrap().host(),
         "echo.demo.svc.clusterset.local"
     );
+
     assert!(matches!(
         "echo".parse::<ServiceId>(),
         Err(InvalidServiceId::NoSlash(_))
@@ -70,6 +72,7 @@ fn instance_id_has_32_hex_digits() {
             .parse::<InstanceId>()
             .is_ok()
     );
+
     assert!("0123".parse::<InstanceId>().is_err());
     assert!(
         "0123456789ABCDEF0123456789abcdef"

@@ -52,6 +52,7 @@ fn served(import: &Import) -> Vec<Served<'_>> {
         );
         rows.push((port, clusters.iter().map(ClusterId::as_str).collect()));
     }
+
     rows
 }
 
@@ -66,6 +67,7 @@ fn single_export_is_imported_unchanged() {
     only.session_affinity = SessionAffinity::ClientIp {
         timeout_seconds: 60,
     };
+
     let import = merge(std::slice::from_ref(&only));
     assert_eq!(import.service, only.service);
     assert_eq!(import.session_affinity, only.session_affinity);
@@ -82,6 +84,7 @@ fn ports_are_merged_and_served_by_their_exporters() {
         export("east", 1, &[HTTP]),
         export("west", 2, &[ADMIN, HTTP]),
     ]);
+
     assert_eq!(
         served(&import),
         [(HTTP, vec!["east", "west"]), (ADMIN, vec!["west"])]
@@ -124,6 +127,7 @@ fn oldest_export_wins_port_conflict() {
             ],
         ),
     ];
+
     for (what, newer, want) in cases {
         let import = merge(&[export("east", 1, &[HTTP]), export("west", 2, &[newer])]);
         assert_eq!(served(&import), want, "{what}");
@@ -217,6 +221,7 @@ fn first_cluster_by_name_wins_between_exports_of_the_same_age() {
 #[test]
 fn every_conflict_is_reported() {
     type Change = fn(&mut Export);
+
     let cases: [(Change, Option<Conflict>); 12] = [
         (|_| {}, None),
         (|e| e.generation = Generation(9), None),
@@ -250,6 +255,7 @@ fn every_conflict_is_reported() {
             Some(Conflict::AnnotationsConflict),
         ),
     ];
+
     for (change, want) in cases {
         let mut other = export("west", 2, &[HTTP]);
         change(&mut other);
@@ -265,6 +271,7 @@ fn conflicts_list_the_newer_exporters() {
         export("west", 2, &[ADMIN]),
         export("south", 3, &[HTTP]),
     ];
+
     let import = merge(&exports);
     assert_eq!(
         import.conflicts[&Conflict::PortConflict],
@@ -280,11 +287,13 @@ fn different_affinity_timeout_is_a_config_conflict() {
         session_affinity: SessionAffinity::ClientIp { timeout_seconds },
         ..export(cluster, age, &[HTTP])
     };
+
     let import = merge(&[with_timeout("east", 1, 10), with_timeout("west", 2, 20)]);
     assert_eq!(
         conflicts(&import),
         [Conflict::SessionAffinityConfigConflict]
     );
+
     assert_eq!(
         import.session_affinity,
         SessionAffinity::ClientIp {
@@ -300,12 +309,14 @@ fn headless_exports_with_different_ip_families_conflict() {
         ip_families: families.iter().copied().collect(),
         ..export(cluster, age, &[HTTP])
     };
+
     let v4 = headless("east", 1, &[IpFamily::IPv4]);
     let import = merge(&[
         v4.clone(),
         headless("west", 2, &[IpFamily::IPv4, IpFamily::IPv6]),
     ]);
     assert_eq!(conflicts(&import), [Conflict::IPFamilyConflict]);
+
     assert!(
         merge(&[v4.clone(), headless("west", 2, &[IpFamily::IPv4])])
             .conflicts
@@ -326,7 +337,9 @@ fn any_exports() -> impl Strategy<Value = Vec<Export>> {
             number,
         ))
     });
+
     let any_ports = proptest::collection::vec(any_port, 0..4);
+
     let one = (0..3u64, any::<bool>(), any_ports, 0..3u32).prop_map(
         |(age, headless, ports, timeout_seconds)| {
             let mut export = export("x", age, &[]);
@@ -338,6 +351,7 @@ fn any_exports() -> impl Strategy<Value = Vec<Export>> {
             export
         },
     );
+
     // One export per cluster, as in the catalog.
     proptest::collection::vec(one, 1..5).prop_map(|mut exports| {
         for (export, cluster) in exports.iter_mut().zip(["north", "east", "south", "west"]) {

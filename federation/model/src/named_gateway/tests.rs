@@ -24,6 +24,7 @@ fn register(addresses: &[u8], last: Option<&Cluster>) -> Cluster {
         named,
     }
     .resolve(&answer(addresses), last);
+
     Cluster {
         gateways: own.addresses,
         named_gateways: own.named,
@@ -67,6 +68,7 @@ fn drain_of_all_published_addresses_drains_the_name() {
         dialed(&west.resolve_gateways(&answer(&[2, 4]), |_| false)),
         [1, 4].map(at)
     );
+
     west.gateway_traffic.insert(at(3), Traffic::NONE);
     assert_eq!(
         dialed(&west.resolve_gateways(&answer(&[2, 4]), |_| false)),

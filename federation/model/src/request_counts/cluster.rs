@@ -46,8 +46,9 @@ pub enum Counted {
 }
 
 impl ClusterCounts {
-    /// Counts a request, unless a limit is reached. Each limit has a counter, the highest number of requests, and whether other
-    /// clusters count for it, too. New counters belong to the share of `namespace`.
+    /// Counts a request, unless a limit is reached. Each limit has a counter, the highest number of
+    /// requests, and whether other clusters count for it, too. New counters belong to the share of
+    /// `namespace`.
     pub fn count(
         &mut self,
         namespace: &str,
@@ -55,6 +56,7 @@ impl ClusterCounts {
         now: UnixMillis,
     ) -> Counted {
         self.forget_ended(now);
+
         let mut missing = 0;
         for (counter, most, _) in limits {
             let requests = self.counters.get(&(counter.ends, *counter));
@@ -65,9 +67,11 @@ impl ClusterCounts {
             }
             missing += usize::from(requests.is_none_or(|requests| requests.own == 0));
         }
+
         if !self.make_room(namespace, missing, limits) {
             return Counted::Full;
         }
+
         for (counter, _, is_shared) in limits {
             let key = (counter.ends, *counter);
             let requests = self.counters.entry(key).or_default();
@@ -78,20 +82,23 @@ impl ClusterCounts {
                     .or_default()
                     .insert(key);
             }
+
             if let Some(update) = requests.update.take() {
                 self.foreign.remove(&update);
             }
+
             requests.own = requests.own.saturating_add(1);
             requests.is_shared = *is_shared;
             if *is_shared {
                 self.unsent.insert(*counter);
             }
         }
+
         Counted::Allowed
     }
 
-    /// Evicts counters of the namespace with the most, while it has more than `namespace` needs. The counter that ends first
-    /// loses the least. Returns whether `missing` further counters fit.
+    /// Evicts counters of the namespace with the most, while it has more than `namespace` needs.
+    /// The counter that ends first loses the least. Returns whether `missing` further counters fit.
     fn make_room(
         &mut self,
         namespace: &str,
@@ -103,18 +110,21 @@ impl ClusterCounts {
         if excess == 0 {
             return true;
         }
+
         let needed = self
             .namespaces
             .get(namespace)
             .map_or(0, BTreeSet::len)
             .saturating_add(missing);
         let in_use: BTreeSet<_> = limits.iter().map(|(counter, ..)| counter).collect();
+
         for _ in 0..excess {
             let largest = self
                 .namespaces
                 .values()
                 .filter(|keys| keys.len() > needed)
                 .max_by_key(|keys| keys.len());
+
             let victim = largest
                 .into_iter()
                 .flatten()
@@ -122,11 +132,13 @@ impl ClusterCounts {
             let Some(&victim) = victim else { return false };
             self.remove(victim);
         }
+
         true
     }
 
-    /// Records how many requests all other clusters have counted. The servers do not say which cluster counted, so the
-    /// counter without an update for the longest time makes room. Its next update restores it.
+    /// Records how many requests all other clusters have counted. The servers do not say which
+    /// cluster counted, so the counter without an update for the longest time makes room. Its next
+    /// update restores it.
     pub fn learn(&mut self, others: impl IntoIterator<Item = RequestCount>) {
         for RequestCount { counter, requests } in others {
             let key = (counter.ends, counter);
@@ -135,10 +147,12 @@ impl ClusterCounts {
             if known.namespace.is_some() {
                 continue;
             }
+
             self.last_update = self.last_update.saturating_add(1);
             if let Some(previous) = known.update.replace(self.last_update) {
                 self.foreign.remove(&previous);
             }
+
             self.foreign.insert(self.last_update, key);
             if self.foreign.len() > MAX_FOREIGN
                 && let Some((_, oldest)) = self.foreign.pop_first()
@@ -183,10 +197,12 @@ impl ClusterCounts {
         else {
             return;
         };
+
         self.unsent.remove(&key.1);
         if let Some(update) = update {
             self.foreign.remove(&update);
         }
+
         if let Some(namespace) = namespace
             && let Some(keys) = self.namespaces.get_mut(&namespace)
         {

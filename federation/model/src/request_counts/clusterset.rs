@@ -8,7 +8,8 @@ use crate::{ClusterId, UnixMillis};
 /// The clocks of servers may differ by this time.
 const TOLERANCE_MS: u64 = 60_000;
 
-/// The requests to each cluster. Every change has a number, so that a reader can ask for what is new.
+/// The requests to each cluster. Every change has a number, so that a reader can ask for what is
+/// new.
 #[derive(Debug, Default)]
 pub struct ClustersetCounts {
     counters: BTreeMap<Counter, Requests>,
@@ -39,8 +40,9 @@ impl ClustersetCounts {
 
     /// Records what a cluster has counted. Returns whether that is new.
     ///
-    /// Above [`MAX_COUNTERS`], the cluster loses its counter without a change for the longest time. Its agent may have evicted
-    /// that counter, and otherwise sends the whole count with the next request.
+    /// Above [`MAX_COUNTERS`], the cluster loses its counter without a change for the longest time.
+    /// Its agent may have evicted that counter, and otherwise sends the whole count with the next
+    /// request.
     pub fn record(&mut self, cluster: &ClusterId, count: RequestCount, now: UnixMillis) -> bool {
         self.forget_ended(now);
         let RequestCount { counter, requests } = count;
@@ -48,6 +50,7 @@ impl ClustersetCounts {
         if requests == 0 || counter.ends <= now || counter.ends > latest {
             return false;
         }
+
         let known = self
             .counters
             .get(&counter)
@@ -55,6 +58,7 @@ impl ClustersetCounts {
         if known.is_some_and(|known| known.requests >= requests) {
             return false;
         }
+
         self.last_change = self.last_change.saturating_add(1);
         let change = self.last_change;
         let entry = self.counters.entry(counter).or_default();
@@ -62,6 +66,7 @@ impl ClustersetCounts {
             .remove(&std::mem::replace(&mut entry.change, change));
         self.by_change.insert(change, counter);
         self.by_end.insert((counter.ends, counter));
+
         let own = self.by_cluster.entry(cluster.clone()).or_default();
         if let Some(previous) = entry
             .clusters
@@ -69,19 +74,22 @@ impl ClustersetCounts {
         {
             own.remove(&previous.change);
         }
+
         own.insert(change, counter);
         if own.len() > MAX_COUNTERS
             && let Some((_, oldest)) = own.pop_first()
         {
             self.evict(cluster, oldest);
         }
+
         true
     }
 
-    /// What all clusters except `reader` have counted, if it changed after the change with the number `after`. Replaces that number.
-    /// Returns at most [`MAX_COUNTERS`].
+    /// What all clusters except `reader` have counted, if it changed after the change with the
+    /// number `after`. Replaces that number. Returns at most [`MAX_COUNTERS`].
     pub fn of_others(&self, reader: &ClusterId, after: &mut u64) -> Vec<RequestCount> {
         let mut changed = self.by_change.range(after.saturating_add(1)..);
+
         let mut counts = Vec::new();
         for (change, counter) in changed.by_ref().take(MAX_COUNTERS) {
             *after = *change;
@@ -90,9 +98,11 @@ impl ClustersetCounts {
                 .get(counter)
                 .into_iter()
                 .flat_map(|requests| &requests.clusters);
+
             let others = clusters.filter(|(cluster, _)| *cluster != reader);
             let requests =
                 others.fold(0, |sum: u64, (_, other)| sum.saturating_add(other.requests));
+
             if requests > 0 {
                 counts.push(RequestCount {
                     counter: *counter,
@@ -100,10 +110,12 @@ impl ClustersetCounts {
                 });
             }
         }
+
         if changed.next().is_none() {
             // The last changes can belong to intervals that have ended.
             *after = self.last_change;
         }
+
         counts
     }
 
@@ -117,6 +129,7 @@ impl ClustersetCounts {
         let Some(entry) = self.counters.get_mut(&counter) else {
             return;
         };
+
         entry.clusters.remove(cluster);
         if entry.clusters.is_empty() {
             self.by_change.remove(&entry.change);
@@ -133,6 +146,7 @@ impl ClustersetCounts {
             let Some(ended) = self.counters.remove(&counter) else {
                 continue;
             };
+
             self.by_change.remove(&ended.change);
             for (cluster, requests) in &ended.clusters {
                 if let Some(own) = self.by_cluster.get_mut(cluster) {

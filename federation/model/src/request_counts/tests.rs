@@ -21,6 +21,7 @@ fn counters_differ_by_limit_client_and_interval() {
         |limit, client, interval, now| Counter::new(limit, client, interval, UnixMillis(now)).id;
     let first = of("a", "b", 1_000, 5_000);
     assert_eq!(first, of("a", "b", 1_000, 5_999));
+
     for other in [
         of("ab", "", 1_000, 5_000),
         of("a", "b", 2_000, 5_000),
@@ -28,17 +29,20 @@ fn counters_differ_by_limit_client_and_interval() {
     ] {
         assert_ne!(first, other);
     }
+
     assert_eq!(counter("a").ends, UnixMillis(1_001_000));
 }
 
 #[test]
 fn refused_requests_use_up_no_other_limit() {
-    let (mut counts, [a, b]) = (ClusterCounts::default(), [counter("a"), counter("b")]);
+    let mut counts = ClusterCounts::default();
+    let [a, b] = [counter("a"), counter("b")];
     assert_eq!(allowed(&mut counts, &[(a, 2, false), (b, 5, false)]), 2);
     assert_eq!(
         counts.count("demo", &[(a, 2, false)], NOW),
         Counted::Refused(a.ends)
     );
+
     assert_eq!(allowed(&mut counts, &[(b, 5, false)]), 3);
     assert_eq!(
         counts.count(
@@ -60,10 +64,12 @@ fn too_many_counters_are_refused_until_old_ones_end() {
             Counted::Allowed
         );
     }
+
     assert_eq!(
         counts.count("demo", &[(counter("b"), 1, false)], NOW),
         Counted::Full
     );
+
     let later = counter("b").ends;
     assert_eq!(
         counts.count(
@@ -79,7 +85,8 @@ fn too_many_counters_are_refused_until_old_ones_end() {
 fn clusters_share_a_limit_through_the_servers() {
     let clusters: [ClusterId; 2] = ["east", "west"].map(|id| id.parse().unwrap());
     let [mut east, mut west] = [ClusterCounts::default(), ClusterCounts::default()];
-    let (mut server, limit) = (ClustersetCounts::default(), counter("a"));
+    let mut server = ClustersetCounts::default();
+    let limit = counter("a");
     for _ in 0..3 {
         assert_eq!(
             east.count("demo", &[(limit, 5, true), (counter("b"), 5, false)], NOW),
@@ -130,13 +137,15 @@ fn clusters_share_a_limit_through_the_servers() {
 
 #[test]
 fn servers_forget_ended_intervals_and_refuse_those_too_far_away() {
-    let (mut server, cluster) = (ClustersetCounts::default(), "east".parse().unwrap());
+    let mut server = ClustersetCounts::default();
+    let cluster = "east".parse().unwrap();
     let count = RequestCount {
         counter: counter("a"),
         requests: 1,
     };
     assert!(server.record(&cluster, count, NOW));
     assert!(!server.record(&cluster, count, count.counter.ends));
+
     let mut seen = 0;
     assert_eq!(server.of_others(&"west".parse().unwrap(), &mut seen), []);
     assert_eq!(
@@ -144,6 +153,7 @@ fn servers_forget_ended_intervals_and_refuse_those_too_far_away() {
         server.last_change(),
         "a reader would ask for the ended interval forever"
     );
+
     let ends = NOW.plus(10 * MAX_INTERVAL_MS);
     let distant = RequestCount {
         counter: Counter {
@@ -168,7 +178,8 @@ fn many(number: usize) -> impl Iterator<Item = RequestCount> {
 
 #[test]
 fn namespaces_get_equal_shares_of_the_counters() {
-    let (mut counts, mut new) = (ClusterCounts::default(), many(3 * MAX_COUNTERS));
+    let mut counts = ClusterCounts::default();
+    let mut new = many(3 * MAX_COUNTERS);
     let mut fill = |counts: &mut ClusterCounts, namespace| {
         let results = new
             .by_ref()
@@ -177,6 +188,7 @@ fn namespaces_get_equal_shares_of_the_counters() {
             .take_while(|counted| *counted == Counted::Allowed)
             .count()
     };
+
     assert_eq!(fill(&mut counts, "many"), MAX_COUNTERS);
     assert_eq!(allowed(&mut counts, &[(counter("a"), 2, false)]), 2);
     assert_eq!(fill(&mut counts, "many"), 0);
@@ -202,12 +214,14 @@ fn repeated_limit_in_one_request_takes_one_counter() {
 
 #[test]
 fn counters_of_other_clusters_displace_no_local_or_newer_counter() {
-    let (mut counts, [a, b]) = (ClusterCounts::default(), [counter("a"), counter("b")]);
+    let mut counts = ClusterCounts::default();
+    let [a, b] = [counter("a"), counter("b")];
     counts.learn([RequestCount {
         counter: a,
         requests: 1,
     }]);
     assert_eq!(counts.count("demo", &[(a, 5, true)], NOW), Counted::Allowed);
+
     counts.learn(many(cluster::MAX_FOREIGN + 1));
     counts.learn([RequestCount {
         counter: b,
@@ -222,15 +236,19 @@ fn counters_of_other_clusters_displace_no_local_or_newer_counter() {
 #[test]
 fn server_evicts_the_stalest_counter_of_a_full_cluster() {
     let [east, west]: [ClusterId; 2] = ["east", "west"].map(|id| id.parse().unwrap());
-    let (mut server, first) = (ClustersetCounts::default(), many(1).next().unwrap());
+    let mut server = ClustersetCounts::default();
+    let first = many(1).next().unwrap();
     server.record(&west, first, NOW);
+
     for count in many(MAX_COUNTERS) {
         server.record(&east, count, NOW);
     }
+
     let new = RequestCount {
         counter: counter("a"),
         requests: 1,
     };
+
     assert!(server.record(&east, new, NOW));
     assert_eq!(server.of(&east, new.counter), Some(new));
     assert_eq!(

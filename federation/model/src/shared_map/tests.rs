@@ -60,7 +60,8 @@ proptest! {
 
     #[test]
     fn map_equals_btree_map_and_clones_do_not_change(steps in steps(), bound: u16) {
-        let (mut map, mut expected) = (SharedMap::new(), BTreeMap::new());
+        let mut map = SharedMap::new();
+        let mut expected = BTreeMap::new();
         let mut kept = Vec::new();
         for step in steps {
             match step {
@@ -98,6 +99,7 @@ fn change_copies_one_branch_and_one_leaf() {
     let before = sorted(10_000);
     let mut after = before.clone();
     assert_eq!(unshared(&after, &before), (0, 0));
+
     after.insert(5_000, 1);
     *after.get_mut(&5_001).unwrap() = 2;
     assert_eq!(unshared(&after, &before), (1, 1));

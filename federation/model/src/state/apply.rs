@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Lease, MAX_GATEWAYS};
 use crate::command::{Batch, Command, Registration};
 use crate::connectivity::MAX_RELAYS;
 use crate::drain::{Drain, Traffic};
-use crate::endpoint_list::EndpointId;
+use crate::endpoint_list::EndpointKey;
 use crate::export::Export;
 use crate::global_host::{MAX_GLOBAL_HOSTS, MAX_HOST_ADDRESSES};
 use crate::ids::{
@@ -19,7 +19,7 @@ use crate::item::ItemKey;
 use crate::named_gateway::MAX_NAMED_GATEWAYS;
 use crate::rejection::{Rejection, check_limits};
 use crate::session::Session;
-use crate::token::{JoinToken, KeyHash, TokenHash};
+use crate::token::JoinToken;
 
 /// The result of a command.
 pub type Outcome = Result<(), Rejection>;
@@ -34,48 +34,60 @@ pub struct Applied {
     /// Previous versions of exports that were removed or whose scope changed.
     pub previous_exports: Vec<Arc<Export>>,
     /// The changed endpoints of the exports that watchers can patch, by their index in `changed`.
-    pub changed_endpoints: BTreeMap<usize, Vec<EndpointId>>,
+    pub changed_endpoints: BTreeMap<usize, Vec<EndpointKey>>,
 }
 
 impl State {
-    /// Applies the log entry at `revision`. A rejected command changes nothing and does not affect others.
+    /// Applies the log entry at `revision`. A rejected command changes nothing and does not affect
+    /// others.
     ///
-    /// Time never goes back: an entry with an older time than its predecessor gets the predecessor's time. That
-    /// happens when entries overtake each other, or when a new leader's clock is slightly behind.
+    /// Time never goes back: an entry with an older time than its predecessor gets the
+    /// predecessor's time. That happens when entries overtake each other, or when a new leader's
+    /// clock is slightly behind.
     pub fn apply(&mut self, revision: Revision, batch: &Batch) -> Applied {
         let pristine = self.is_pristine();
         self.now = self.now.max(batch.at);
         let at = self.now;
-        // A state from before incarnations existed keeps zero: its replicas are upgraded one by one and would not
-        // agree on a value.
+
+        // A state from before incarnations existed keeps zero: its replicas are upgraded one by one
+        // and would not agree on a value.
         if pristine {
             self.incarnation = Incarnation(at.0);
         }
+
         self.revision = revision;
-        let (mut outcomes, mut changed, mut previous_exports) =
-            (Vec::new(), Vec::new(), Vec::new());
+        let mut outcomes = Vec::new();
+        let mut changed = Vec::new();
+        let mut previous_exports = Vec::new();
         let mut changed_endpoints = BTreeMap::new();
+
         for command in &batch.commands {
             let old = command
                 .export()
                 .and_then(|new| self.export(&new.service, &new.cluster))
                 .cloned();
-            let (record, first) = (PendingRecord::new(self, command), changed.len());
+            let record = PendingRecord::new(self, command);
+            let first = changed.len();
+
             let outcome = self.apply_command(at, command, &mut changed, &mut previous_exports);
             if outcome.is_ok() {
                 self.record(at, record, changed.get(first..).unwrap_or_default());
             }
+
             if changed.len() > first {
                 // The key of the export is the last one.
                 changed_endpoints.extend(
                     old.and_then(|old| Some((changed.len() - 1, self.changed_endpoints(&old)?))),
                 );
             }
+
             outcomes.push(outcome);
         }
+
         self.advance_rotations(at, &mut changed);
         self.advance_drains(at, &mut changed);
         self.advance_gateway_drains(at, &mut changed);
+
         Applied {
             outcomes,
             changed,
@@ -99,6 +111,7 @@ impl State {
         if let Some(cluster) = command.agent_of() {
             self.check_membership(cluster)?;
         }
+
         match command {
             Command::Configure { vips } => {
                 if self.next_vip == 0 {
@@ -189,19 +202,33 @@ impl State {
             } => {
                 // Remove expired tokens, so that their number stays bounded.
                 self.tokens.retain(|_, token| token.expires > at);
+
                 let token = JoinToken {
                     hash: *hash,
                     cluster: cluster.clone(),
                     expires: *expires,
                     used_by: None,
                     trust_domain: None,
+                    replaces_owner: false,
                 };
+
                 // A retried command must not reset a token that was used in the meantime.
                 self.tokens.entry(*hash).or_insert(token);
                 Ok(())
             }
             Command::RedeemToken { hash, cluster, key } => {
-                self.redeem_token(at, hash, cluster, *key, changed)
+                self.redeem_token(hash, cluster, *key, changed)
+            }
+            Command::AllowReplacement { hash, by: _ } => {
+                self.tokens
+                    .get_mut(hash)
+                    .ok_or(Rejection::UnknownToken)?
+                    .replaces_owner = true;
+                Ok(())
+            }
+            Command::JoinCluster(join) => self.join_cluster(join, changed),
+            Command::AdoptCluster { cluster, owner } => {
+                self.adopt_cluster(cluster, *owner, changed)
             }
             Command::Rotate {
                 cluster,
@@ -311,6 +338,7 @@ impl State {
             .map(|host| host.addresses.len())
             .max()
             .unwrap_or(0);
+
         check_limits(&[
             ("gateways", new.gateways.len(), MAX_GATEWAYS),
             (
@@ -335,12 +363,15 @@ impl State {
                 MAX_HOST_ADDRESSES,
             ),
         ])?;
+
         self.check_domain_is_free(&new.cluster, &new.trust_domain)?;
         self.check_domain_change(&new.cluster, &new.trust_domain)?;
         if self.clusters.contains_key(&new.cluster) {
             self.check_lease(&new.cluster, &new.instance)?;
         }
+
         let until = self.lease_until(at, &new.cluster);
+
         let present = self.clusters.get(&new.cluster);
         let cluster = Cluster {
             id: new.cluster.clone(),
@@ -370,9 +401,11 @@ impl State {
                 .map(|present| present.host_grants.clone())
                 .unwrap_or_default(),
         };
+
         // A cluster that changes its trust domain loses the old bundle.
         let is_visible = present.is_none_or(|present| !present.same_for_watchers(&cluster));
         let previous = self.clusters.insert(new.cluster.clone(), cluster);
+
         if let Some(old) = previous
             .map(|c| c.trust_domain)
             .filter(|d| d != &new.trust_domain)
@@ -381,9 +414,11 @@ impl State {
             self.rotations.remove(&old);
             changed.push(ItemKey::Bundle(old));
         }
+
         if is_visible {
             changed.push(ItemKey::Cluster(new.cluster.clone()));
         }
+
         Ok(())
     }
 
@@ -399,9 +434,11 @@ impl State {
             stream,
             registration_seq,
         } = opening;
+
         let Registration {
             cluster, instance, ..
         } = registration;
+
         let present = self.sessions.get(cluster);
         let again = present.filter(|present| present.number == number && present.stream == stream);
         if again.is_none() && number <= self.session_number(cluster) {
@@ -410,15 +447,18 @@ impl State {
                 present: self.session_number(cluster),
             });
         }
+
         if again.is_some_and(|present| present.registration_seq > registration_seq) {
             // A late duplicate: the stream has registered again since.
             return Ok(());
         }
+
         // A new session starts without withdrawals, because commands of the old one are rejected.
         let withdrawn = again
             .map(|present| present.withdrawn.clone())
             .unwrap_or_default();
         self.register(at, registration, changed)?;
+
         let session = Session {
             number,
             stream,
@@ -426,41 +466,8 @@ impl State {
             instance: instance.clone(),
             withdrawn,
         };
-        self.sessions.insert(cluster.clone(), session);
-        Ok(())
-    }
 
-    fn redeem_token(
-        &mut self,
-        at: UnixMillis,
-        hash: &TokenHash,
-        cluster: &ClusterId,
-        key: KeyHash,
-        changed: &mut Vec<ItemKey>,
-    ) -> Outcome {
-        let token = self.tokens.get_mut(hash).ok_or(Rejection::UnknownToken)?;
-        if &token.cluster != cluster {
-            return Err(Rejection::TokenForOtherCluster {
-                cluster: token.cluster.clone(),
-            });
-        }
-        if token.used_by.is_some_and(|used_by| used_by != key) {
-            return Err(Rejection::TokenUsed);
-        }
-        if token.expires <= at {
-            return Err(Rejection::TokenExpired { at: token.expires });
-        }
-        // A repeated join must not undo a later assignment.
-        if token.used_by.replace(key).is_none()
-            && let Some(domain) = token.trust_domain.clone()
-        {
-            self.set_assigned_domain(cluster, domain);
-        }
-        if let Some(removed) = self.removed_clusters.get_mut(cluster) {
-            removed.rejoined = true;
-            // Clusters see no difference yet, but this wakes the tasks that verify its certificates.
-            changed.push(ItemKey::Cluster(cluster.clone()));
-        }
+        self.sessions.insert(cluster.clone(), session);
         Ok(())
     }
 
@@ -485,6 +492,7 @@ impl State {
         let found = found.ok_or_else(|| Rejection::UnknownCluster {
             cluster: cluster.clone(),
         })?;
+
         match &found.lease {
             Lease::Held {
                 instance: holder,

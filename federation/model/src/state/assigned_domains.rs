@@ -1,7 +1,8 @@
 //! Which trust domain a cluster may have.
 //!
-//! Policies, aliases and revocations name trust domains. A cluster that could choose its own would gain the access of
-//! those names, or escape a denial. So only an operator gives it another one than `<cluster>.<clusterset>`.
+//! Policies, aliases and revocations name trust domains. A cluster that could choose its own would
+//! gain the access of those names, or escape a denial. So only an operator gives it another one
+//! than `<cluster>.<clusterset>`.
 
 use super::State;
 use super::apply::Outcome;
@@ -12,7 +13,8 @@ use crate::token::TokenHash;
 use crate::trust_domain::TrustDomain;
 
 impl State {
-    /// Whether `cluster` may register with `domain`: its present or its assigned trust domain, or the default if it has neither.
+    /// Whether `cluster` may register with `domain`: its present or its assigned trust domain, or
+    /// the default if it has neither.
     pub fn allows_trust_domain(
         &self,
         cluster: &ClusterId,
@@ -23,6 +25,7 @@ impl State {
             .clusters
             .get(cluster)
             .map(|present| &present.trust_domain);
+
         match [present, self.assigned_domains.get(cluster)] {
             [None, None] => {
                 TrustDomain::of_cluster(cluster, clusterset).is_ok_and(|own| own == *domain)
@@ -43,15 +46,18 @@ impl State {
                 owner: owner.id.clone(),
             });
         }
+
         if self.relationships.contains_key(domain) {
             return Err(Rejection::TrustDomainFederated {
                 trust_domain: domain.clone(),
             });
         }
+
         Ok(())
     }
 
-    /// Rejects a change without an assignment. The proposing server has checked it, but possibly in an outdated state.
+    /// Rejects a change without an assignment. The proposing server has checked it, but possibly in
+    /// an outdated state.
     pub(super) fn check_domain_change(&self, cluster: &ClusterId, domain: &TrustDomain) -> Outcome {
         // Servers of earlier sets accept the change, and all servers must reach the same state.
         if self.command_set >= ASSIGNED_DOMAINS_COMMAND_SET
@@ -66,6 +72,7 @@ impl State {
                 trust_domain: domain.clone(),
             });
         }
+
         Ok(())
     }
 
@@ -77,6 +84,7 @@ impl State {
         token: Option<&TokenHash>,
     ) -> Outcome {
         self.check_domain_is_free(cluster, domain)?;
+
         match token {
             None => self.set_assigned_domain(cluster, domain.clone()),
             Some(hash) => {
@@ -86,6 +94,7 @@ impl State {
                     .trust_domain = Some(domain.clone());
             }
         }
+
         Ok(())
     }
 

@@ -1,13 +1,15 @@
-//! Audit records of commands. A record is prepared before the command is applied and written if the command had an
-//! effect.
+//! Audit records of commands. A record is prepared before the command is applied and written if the
+//! command had an effect.
 
 use super::State;
+use super::owners::JoinKind;
 use crate::audit::{Actor, Change, Operation};
 use crate::command::{Command, Registration};
 use crate::drain::DrainScope;
 use crate::export::Export;
 use crate::ids::{ClusterId, Revision, UnixMillis};
 use crate::item::ItemKey;
+use crate::token::Join;
 
 /// A record that is written if the command has an effect.
 #[derive(Debug)]
@@ -34,6 +36,7 @@ impl PendingRecord {
             };
             Self::IfChanged(agent(&export.cluster), change)
         };
+
         match command {
             Command::Configure { vips } if state.vip_ranges == *vips || state.next_vip > 0 => {
                 Self::None
@@ -62,7 +65,8 @@ impl PendingRecord {
             Command::PutBundle {
                 cluster, bundle, ..
             } => {
-                let (trust_domain, sequence) = (bundle.trust_domain.clone(), bundle.sequence);
+                let trust_domain = bundle.trust_domain.clone();
+                let sequence = bundle.sequence;
                 Self::IfChanged(
                     agent(cluster),
                     Change::BundlePublished {
@@ -87,7 +91,25 @@ impl PendingRecord {
                     },
                 )
             }
-            Command::RedeemToken { hash, cluster, .. } => match state.tokens.get(hash) {
+            Command::AllowReplacement { hash, by } => match state.tokens.get(hash) {
+                Some(token) if !token.replaces_owner => {
+                    let change = Change::ReplacementAllowed {
+                        cluster: token.cluster.clone(),
+                    };
+                    Self::IfAccepted(Actor::Operator(by.clone()), change)
+                }
+                _ => Self::None,
+            },
+            Command::AdoptCluster { cluster, .. } => {
+                Self::IfChanged(agent(cluster), Change::OwnerRecorded)
+            }
+            Command::JoinCluster(join)
+                if state.classify_join(join) == Ok(JoinKind::Replacement) =>
+            {
+                Self::IfAccepted(agent(&join.cluster), Change::OwnerReplaced)
+            }
+            Command::JoinCluster(Join { hash, cluster, .. })
+            | Command::RedeemToken { hash, cluster, .. } => match state.tokens.get(hash) {
                 Some(token) if token.used_by.is_none() => {
                     Self::IfAccepted(agent(cluster), Change::TokenRedeemed)
                 }
@@ -133,7 +155,8 @@ impl PendingRecord {
                 by,
                 ..
             } => {
-                let (cluster, trust_domain) = (cluster.clone(), trust_domain.clone());
+                let cluster = cluster.clone();
+                let trust_domain = trust_domain.clone();
                 let change = Change::TrustDomainAssigned {
                     cluster,
                     trust_domain,
@@ -153,7 +176,11 @@ impl PendingRecord {
                 if is_revoked != *lifted {
                     return Self::None;
                 }
-                let (trust_domain, what, lifted) = (trust_domain.clone(), what.clone(), *lifted);
+
+                let trust_domain = trust_domain.clone();
+                let what = what.clone();
+                let lifted = *lifted;
+
                 Self::IfAccepted(
                     Actor::Operator(by.clone()),
                     Change::Revoked {
@@ -169,8 +196,8 @@ impl PendingRecord {
                 by,
                 ..
             } => {
-                let (trust_domain, endpoint) =
-                    (trust_domain.clone(), relationship.endpoint.to_string());
+                let trust_domain = trust_domain.clone();
+                let endpoint = relationship.endpoint.to_string();
                 Self::IfAccepted(
                     Actor::Operator(by.clone()),
                     Change::Federated {
@@ -186,7 +213,8 @@ impl PendingRecord {
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
             Command::PutFederatedBundle { bundle } => {
-                let (trust_domain, sequence) = (bundle.trust_domain.clone(), bundle.sequence);
+                let trust_domain = bundle.trust_domain.clone();
+                let sequence = bundle.sequence;
                 Self::IfChanged(
                     Actor::Servers,
                     Change::BundlePublished {
@@ -232,7 +260,10 @@ impl PendingRecord {
                 failed_share,
                 ..
             } => {
-                let (cluster, scope, service) = (cluster.clone(), scope.clone(), service.clone());
+                let cluster = cluster.clone();
+                let scope = scope.clone();
+                let service = service.clone();
+
                 let change = Change::DrainAborted {
                     cluster,
                     scope,
@@ -286,6 +317,7 @@ impl State {
 
     pub(super) fn record(&mut self, at: UnixMillis, pending: PendingRecord, changed: &[ItemKey]) {
         let revision = self.revision;
+
         match pending {
             PendingRecord::IfAccepted(actor, change) => {
                 self.audit.record(revision, at, actor, change)

@@ -21,19 +21,23 @@ impl State {
         changed: &mut Vec<ItemKey>,
     ) -> Outcome {
         if owner.trust_domain != new.trust_domain {
-            let (cluster, trust_domain) = (owner.id.clone(), new.trust_domain.clone());
+            let cluster = owner.id.clone();
+            let trust_domain = new.trust_domain.clone();
             return Err(Rejection::NotOwner {
                 cluster,
                 trust_domain,
             });
         }
+
         check_bounds(new)?;
         match self.bundles.get(&new.trust_domain) {
             Some(present) if present == new => return Ok(()),
             Some(present) if present.sequence >= new.sequence => return Err(stale(new, present)),
             _ => {}
         }
+
         self.advance_rotation_by_owner(at, new);
+
         // Drop the fields that only the servers set.
         let bundle = Bundle {
             rotation: None,
@@ -41,9 +45,18 @@ impl State {
             federated: false,
             ..new.clone()
         };
+
         self.bundles.insert(new.trust_domain.clone(), bundle);
         changed.push(ItemKey::Bundle(new.trust_domain.clone()));
         Ok(())
+    }
+
+    /// Removes the CAs of a cluster, and ends their rotation.
+    pub(super) fn remove_bundle(&mut self, domain: TrustDomain, changed: &mut Vec<ItemKey>) {
+        self.rotations.remove(&domain);
+        if self.bundles.remove(&domain).is_some() {
+            changed.push(ItemKey::Bundle(domain));
+        }
     }
 
     /// Adds a federated trust domain or changes its bundle endpoint.
@@ -59,12 +72,14 @@ impl State {
             .values()
             .find(|cluster| &cluster.trust_domain == domain)
         {
-            let (trust_domain, owner) = (domain.clone(), owner.id.clone());
+            let trust_domain = domain.clone();
+            let owner = owner.id.clone();
             return Err(Rejection::TrustDomainTaken {
                 trust_domain,
                 owner,
             });
         }
+
         if !self.relationships.contains_key(domain) {
             check_limits(&[(
                 "federated trust domains",
@@ -72,9 +87,12 @@ impl State {
                 MAX_RELATIONSHIPS,
             )])?;
         }
+
         if let Some(bundle) = bootstrap {
             check_bounds(bundle)?;
-            // Sequence 0: any bundle from the endpoint replaces the operator's one (SPIFFE Federation section 4.2).
+
+            // Sequence 0: any bundle from the endpoint replaces the operator's one (SPIFFE
+            // Federation section 4.2).
             let bundle = Bundle::new(
                 domain.clone(),
                 bundle.authorities.clone(),
@@ -83,8 +101,10 @@ impl State {
             );
             self.bundles.insert(domain.clone(), bundle);
         }
+
         self.relationships
             .insert(domain.clone(), relationship.clone());
+
         // Report the change even without a bundle, to wake the task that fetches it.
         changed.push(ItemKey::Bundle(domain.clone()));
         Ok(())
@@ -101,14 +121,17 @@ impl State {
                 trust_domain: domain.clone(),
             });
         }
+
         if self.bundles.remove(domain).is_some() {
             changed.push(ItemKey::Bundle(domain.clone()));
         }
+
         Ok(())
     }
 
-    /// Stores a fetched bundle. One without a sequence always replaces the present one. With a sequence it must be
-    /// newer, because it may be an old copy or a replay (SPIFFE Federation section 4.2).
+    /// Stores a fetched bundle. One without a sequence always replaces the present one. With a
+    /// sequence it must be newer, because it may be an old copy or a replay (SPIFFE Federation
+    /// section 4.2).
     pub(super) fn put_federated_bundle(
         &mut self,
         new: &Bundle,
@@ -120,6 +143,7 @@ impl State {
                 trust_domain: domain.clone(),
             });
         }
+
         check_bounds(new)?;
         let bundle = Bundle::new(
             domain.clone(),
@@ -127,6 +151,7 @@ impl State {
             new.sequence,
             new.refresh_hint,
         );
+
         match self.bundles.get(domain) {
             Some(present) if *present == bundle => return Ok(()),
             Some(present) if bundle.sequence > 0 && present.sequence >= bundle.sequence => {
@@ -134,6 +159,7 @@ impl State {
             }
             _ => {}
         }
+
         self.bundles.insert(domain.clone(), bundle);
         changed.push(ItemKey::Bundle(domain.clone()));
         Ok(())
@@ -147,6 +173,7 @@ fn check_bounds(bundle: &Bundle) -> Outcome {
         .map(|a| a.0.len())
         .max()
         .unwrap_or(0);
+
     check_limits(&[
         (
             "CA certificates",

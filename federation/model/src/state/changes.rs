@@ -1,5 +1,5 @@
-//! The change log: which items changed at which revision. It is kept beside the state; its end is part of each
-//! snapshot, so that watchers can resume after a server restarts.
+//! The change log: which items changed at which revision. It is kept beside the state; its end is
+//! part of each snapshot, so that watchers can resume after a server restarts.
 
 mod endpoints;
 
@@ -11,14 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use self::endpoints::EndpointHistory;
 use super::Applied;
-use crate::endpoint_list::EndpointId;
+use crate::endpoint_list::EndpointKey;
 use crate::export::{Export, ExportScope, MAX_NAMES};
 use crate::ids::{ClusterId, Revision, UnixMillis};
 use crate::item::ItemKey;
 use crate::shared_map::SharedMap;
 
-/// A bounded log with the last change of each item, in order. It contains keys; readers look up the present value, so
-/// that a slow watcher gets one message for many changes of an item. Clones share data like those of a [`SharedMap`].
+/// A bounded log with the last change of each item, in order. It contains keys; readers look up the
+/// present value, so that a slow watcher gets one message for many changes of an item. Clones share
+/// data like those of a [`SharedMap`].
 #[derive(Debug, Clone)]
 pub struct ChangeLog {
     capacity: usize,
@@ -76,13 +77,14 @@ impl Change {
         self.at
     }
 
-    /// The endpoints of an export that changed after `revision`. `None` if a watcher at that revision needs the whole export.
-    pub fn endpoints_after(&self, revision: Revision) -> Option<impl Iterator<Item = EndpointId>> {
+    /// The endpoints of an export that changed after `revision`. `None` if a watcher at that
+    /// revision needs the whole export.
+    pub fn endpoints_after(&self, revision: Revision) -> Option<impl Iterator<Item = EndpointKey>> {
         self.endpoints.as_ref()?.after(revision)
     }
 
-    /// Whether `cluster` may have seen the item before. If it cannot see it now, it must get a removal. Other
-    /// clusters must not learn the key.
+    /// Whether `cluster` may have seen the item before. If it cannot see it now, it must get a
+    /// removal. Other clusters must not learn the key.
     pub fn may_have_been_visible_to(&self, cluster: &ClusterId) -> bool {
         match &self.viewers {
             PastViewers::None => false,
@@ -153,7 +155,8 @@ impl ChangeLog {
         }
     }
 
-    /// Continues a log from the `tail` in a snapshot taken at `now`. Without a tail it starts at `now`.
+    /// Continues a log from the `tail` in a snapshot taken at `now`. Without a tail it starts at
+    /// `now`.
     pub fn resume(capacity: usize, now: Revision, tail: Option<ChangeLogTail>) -> Self {
         let Some(tail) = tail else {
             return Self::new(capacity, now);
@@ -179,6 +182,7 @@ impl ChangeLog {
         let complete_after =
             last_left_out.map_or(self.complete_after, |(position, _)| position.revision);
         let kept = self.list.iter().skip(left_out);
+
         ChangeLogTail {
             complete_after,
             changes: kept
@@ -195,6 +199,7 @@ impl ChangeLog {
             changed_endpoints,
             outcomes: _,
         } = applied;
+
         for (number, (index, key)) in (0u32..).zip(changed.into_iter().enumerate()) {
             let viewers = match &key {
                 // All clusters can see these.
@@ -210,11 +215,13 @@ impl ChangeLog {
                         .filter(|export| &export.service == service && &export.cluster == cluster),
                 ),
             };
+
             let endpoints = changed_endpoints.get(&index).map(|changed| {
                 let mut history = self.endpoint_history(&key);
                 history.record(revision, changed);
                 history
             });
+
             self.put(
                 Position { revision, number },
                 Change {
@@ -242,7 +249,9 @@ impl ChangeLog {
         {
             change.viewers = change.viewers.and(earlier.viewers);
         }
+
         self.list.insert(position, change);
+
         while self.list.len() > self.capacity {
             let Some((first, key)) = self
                 .list
@@ -252,6 +261,7 @@ impl ChangeLog {
             else {
                 return;
             };
+
             self.list.remove(&first);
             self.positions.remove(&key);
             self.complete_after = first.revision;

@@ -18,6 +18,7 @@ impl State {
             .drains
             .iter()
             .map(|(cluster, drain)| (cluster, &DrainScope::Cluster, drain));
+
         let partial = self.partial_drains.iter().flat_map(|(cluster, drains)| {
             drains
                 .iter()
@@ -26,7 +27,8 @@ impl State {
         whole.chain(partial)
     }
 
-    /// Changes with each drain that starts. A server names it in the drain that it has checked in this state.
+    /// Changes with each drain that starts. A server names it in the drain that it has checked in
+    /// this state.
     pub fn drain_sequence(&self) -> u64 {
         self.drain_sequence
     }
@@ -45,15 +47,19 @@ impl State {
                 cluster: cluster.clone(),
             });
         }
+
         let present = self.find_drain(cluster, scope);
+
         // The traffic in the cluster's record is as old as the last log entry.
         drain.from = present
             .map(|present| present.current(drain.at).traffic(drain.at))
             .unwrap_or_default();
+
         if *scope == DrainScope::Cluster {
             self.drains.insert(cluster.clone(), drain);
             return Ok(());
         }
+
         let count = self.partial_drains.get(cluster).map_or(0, BTreeMap::len)
             + usize::from(present.is_none());
         check_limits(&[("drained services and zones", count, MAX_PARTIAL_DRAINS)])?;
@@ -64,8 +70,8 @@ impl State {
         Ok(())
     }
 
-    /// Starts a drain that a server has checked with `Routing::stranded_by`. That check is not part of `apply`, because the ranking
-    /// differs between releases.
+    /// Starts a drain that a server has checked with `Routing::stranded_by`. That check is not part
+    /// of `apply`, because the ranking differs between releases.
     pub(super) fn start_drain(
         &mut self,
         cluster: &ClusterId,
@@ -96,6 +102,7 @@ impl State {
                 cluster: cluster.clone(),
             });
         }
+
         self.put_drain(
             cluster,
             scope,
@@ -103,7 +110,8 @@ impl State {
         )
     }
 
-    /// Applies `Command::Drain`. Its check must stay as it is, so that old log entries keep their result.
+    /// Applies `Command::Drain`. Its check must stay as it is, so that old log entries keep their
+    /// result.
     pub(super) fn drain(
         &mut self,
         at: UnixMillis,
@@ -115,7 +123,8 @@ impl State {
         if to == Traffic::NONE && !force {
             let mut services = self.services_only_in(cluster);
             if let Some(first) = services.next().cloned() {
-                let (cluster, services) = (cluster.clone(), 1 + services.count() as u64);
+                let cluster = cluster.clone();
+                let services = 1 + services.count() as u64;
                 return Err(Rejection::LastExporter {
                     cluster,
                     services,
@@ -123,6 +132,7 @@ impl State {
                 });
             }
         }
+
         self.put_drain(
             cluster,
             &DrainScope::Cluster,
@@ -130,7 +140,8 @@ impl State {
         )
     }
 
-    /// Services that a caller reaches only in `cluster`. Disconnected and drained clusters are ignored.
+    /// Services that a caller reaches only in `cluster`. Disconnected and drained clusters are
+    /// ignored.
     fn services_only_in<'a>(
         &'a self,
         cluster: &'a ClusterId,
@@ -140,6 +151,7 @@ impl State {
             let to = self.drains.get(&other.id).map(|drain| drain.to);
             other.id != *cluster && other.lease.is_held() && to != Some(Traffic::NONE)
         };
+
         self.exports.iter().filter_map(move |(service, exporters)| {
             let export = exporters.get(cluster).filter(|export| export.ready() > 0)?;
             let ready = exporters.values().filter(|export| export.ready() > 0);
@@ -150,6 +162,7 @@ impl State {
             if others.iter().any(|other| !other.has_no_inbound()) {
                 return None;
             }
+
             let drained = clusters.get(cluster)?;
             let depends_on_it = |caller: &Cluster| {
                 let reaches = |to: &Cluster| {
@@ -159,49 +172,61 @@ impl State {
                     && reaches(drained)
                     && !others.iter().copied().any(reaches)
             };
-            clusters.values().any(depends_on_it).then_some(service)
+
+            if clusters.values().any(depends_on_it) {
+                Some(service)
+            } else {
+                None
+            }
         })
     }
 
-    /// Updates the records of all drained clusters. It runs after each log entry; lease renewals are frequent enough that no timer is
-    /// needed.
+    /// Updates the records of all drained clusters. It runs after each log entry; lease renewals
+    /// are frequent enough that no timer is needed.
     pub(super) fn advance_drains(&mut self, at: UnixMillis, changed: &mut Vec<ItemKey>) {
         let advance = |drain: &mut Drain| {
             *drain = drain.current(at);
             is_active(drain, at)
         };
+
         let drained: BTreeSet<ClusterId> = self
             .drains
             .keys()
             .chain(self.partial_drains.keys())
             .cloned()
             .collect();
+
         self.drains.retain(|_, drain| advance(drain));
         self.partial_drains.retain(|_, drains| {
             drains.retain(|_, drain| advance(drain));
             !drains.is_empty()
         });
+
         for id in drained {
             let Some(cluster) = self.clusters.get_mut(&id) else {
                 continue;
             };
+
             let whole = self.drains.get(&id);
             let partial = self.partial_drains.get(&id).into_iter().flatten();
             let all = whole
                 .map(|drain| (&DrainScope::Cluster, drain))
                 .into_iter()
                 .chain(partial.clone());
+
             let closing = all.filter(|(_, drain)| drain.closes_at().is_some_and(|time| time <= at));
             let closing: BTreeSet<_> = closing.map(|(scope, _)| scope.clone()).collect();
             let traffic = whole.map(|drain| drain.traffic(at)).unwrap_or_default();
             let parts: BTreeMap<_, _> = partial
                 .map(|(scope, drain)| (scope.clone(), drain.traffic(at)))
                 .collect();
+
             if (traffic, &parts, &closing)
                 != (cluster.traffic, &cluster.partial_traffic, &cluster.closing)
             {
-                (cluster.traffic, cluster.partial_traffic, cluster.closing) =
-                    (traffic, parts, closing);
+                cluster.traffic = traffic;
+                cluster.partial_traffic = parts;
+                cluster.closing = closing;
                 changed.push(ItemKey::Cluster(id));
             }
         }

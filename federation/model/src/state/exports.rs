@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Outcome, State};
-use crate::endpoint_list::{EndpointId, ExportPatch};
+use crate::endpoint_list::{EndpointKey, ExportPatch};
 use crate::export::{Export, ExportKind};
 use crate::ids::{ClusterId, Generation, ServiceId, UnixMillis};
 use crate::item::ItemKey;
@@ -24,9 +24,11 @@ impl State {
             ..
         } = &patch.export;
         let present = self.export(service, cluster);
+
         // A repeated command finds its own result.
         let applicable =
             present.filter(|present| [base, *generation].contains(&present.generation));
+
         applicable
             .and_then(|present| patch.apply(present))
             .ok_or_else(|| {
@@ -38,17 +40,14 @@ impl State {
             })
     }
 
-    /// The endpoints in which the present version of an export differs from `old`. `None` if a watcher cannot patch `old`, because
-    /// it may not have seen it, or a version has no list.
-    pub(super) fn changed_endpoints(&self, old: &Export) -> Option<Vec<EndpointId>> {
+    /// The endpoints in which the present version of an export differs from `old`. `None` if a
+    /// watcher cannot patch `old`, because it may not have seen it, or no patch leads to the
+    /// present version.
+    pub(super) fn changed_endpoints(&self, old: &Export) -> Option<Vec<EndpointKey>> {
         let new = self
             .export(&old.service, &old.cluster)
             .filter(|new| new.scope == old.scope)?;
-        Some(
-            old.endpoint_list
-                .as_ref()?
-                .changed(new.endpoint_list.as_ref()?),
-        )
+        old.changed_endpoints(new)
     }
 
     pub(super) fn put_export(
@@ -64,6 +63,7 @@ impl State {
         if let Some(present) = present.filter(|p| p.generation > new.generation) {
             return Err(stale(&new.service, new.generation, present.generation));
         }
+
         let withdrawn = self
             .sessions
             .get(&new.cluster)
@@ -74,21 +74,25 @@ impl State {
         {
             return Err(stale(&new.service, new.generation, until));
         }
+
         let gets_vip =
             new.kind == ExportKind::ClusterSetIp && !self.vips.contains_key(&new.service);
         if gets_vip {
             self.assign_vip(&new.service)?;
         }
+
         self.unused_vips.remove(&new.service);
         if let Some(session) = self.sessions.get_mut(&new.cluster) {
             session.withdrawn.remove(&new.service);
         }
+
         let first_seen = present.map_or(at, |p| p.first_seen);
         let unchanged = present.is_some_and(|p| p.same_content(new));
         let recovery = present
             .map(|p| p.recovery.observe_endpoints(p.ready(), new.ready(), at))
             .unwrap_or_default();
         let exporters = self.exports.get_or_insert_with(&new.service, BTreeMap::new);
+
         exporters.insert(
             new.cluster.clone(),
             Arc::new(Export {
@@ -97,15 +101,17 @@ impl State {
                 ..new.clone()
             }),
         );
+
         if !unchanged {
-            // List the VIP first, so that importers get the address before the service. Its visibility depends on the
-            // scope of the exports.
+            // List the VIP first, so that importers get the address before the service. Its
+            // visibility depends on the scope of the exports.
             if gets_vip || present.is_none_or(|present| present.scope != new.scope) {
                 changed.push(ItemKey::Vip(new.service.clone()));
                 previous_exports.extend(present.cloned());
             }
             changed.push(ItemKey::Export(new.service.clone(), new.cluster.clone()));
         }
+
         Ok(())
     }
 
@@ -124,19 +130,23 @@ impl State {
         {
             return Err(stale(service, generation, present.generation));
         }
+
         // Record the withdrawal even if the export is missing: the export command may still arrive.
         if let Some(session) = self.sessions.get_mut(cluster) {
             session.withdrawn.record(service, generation);
         }
+
         let Some(present) = present else {
             return Ok(());
         };
+
         if let Some(exporters) = self.exports.get_mut(service) {
             exporters.remove(cluster);
             if exporters.is_empty() {
                 self.exports.remove(service);
             }
         }
+
         previous_exports.push(present);
         changed.push(ItemKey::Export(service.clone(), cluster.clone()));
         changed.push(ItemKey::Vip(service.clone()));

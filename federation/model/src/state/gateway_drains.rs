@@ -12,8 +12,8 @@ use crate::item::ItemKey;
 use crate::rejection::Rejection;
 
 impl State {
-    /// Starts to change the traffic of one gateway to `to`. The drain persists if the gateway disappears and comes
-    /// back.
+    /// Starts to change the traffic of one gateway to `to`. The drain persists if the gateway
+    /// disappears and comes back.
     pub(super) fn drain_gateway(
         &mut self,
         at: UnixMillis,
@@ -27,18 +27,23 @@ impl State {
                 cluster: cluster.clone(),
             });
         };
+
         let present = self.gateway_drains.get(cluster);
         let drain = |address: &SocketAddr| present.and_then(|drains| drains.get(address));
-        // Callers dial either the private or the public addresses, so one of the same list must remain.
+
+        // Callers dial either the private or the public addresses, so one of the same list must
+        // remain.
         let is_private = found
             .private_gateways()
             .iter()
             .any(|private| private.address == gateway);
+
         let list = if is_private {
             found.private_gateways()
         } else {
             &found.gateways
         };
+
         let mut announced = list.iter().map(|gateway| &gateway.address);
         if drain(&gateway).is_none() && !announced.clone().any(|address| *address == gateway) {
             return Err(Rejection::UnknownGateway {
@@ -46,6 +51,7 @@ impl State {
                 gateway,
             });
         }
+
         let remains =
             |address: &SocketAddr| drain(address).is_none_or(|drain| drain.to != Traffic::NONE);
         if to == Traffic::NONE && !announced.any(|address| *address != gateway && remains(address))
@@ -55,9 +61,11 @@ impl State {
                 gateway,
             });
         }
+
         let from = drain(&gateway)
             .map(|drain| drain.traffic(at))
             .unwrap_or_default();
+
         let drains = self.gateway_drains.entry(cluster.clone()).or_default();
         if drains.len() >= MAX_GATEWAYS {
             // Most of that many drains belong to addresses that are gone.
@@ -67,6 +75,7 @@ impl State {
                     .any(|gateway| gateway.address == *address)
             });
         }
+
         drains.insert(gateway, Drain::new(at, duration_ms, from, to));
         Ok(())
     }
@@ -77,6 +86,7 @@ impl State {
             let Some(cluster) = self.clusters.get_mut(id) else {
                 return false;
             };
+
             drains.retain(|_, drain| is_active(drain, at));
             let drained = cluster
                 .all_gateways()
@@ -85,10 +95,12 @@ impl State {
             let traffic = drained
                 .map(|(address, drain)| (*address, drain.traffic(at)))
                 .collect();
+
             if cluster.gateway_traffic != traffic {
                 cluster.gateway_traffic = traffic;
                 changed.push(ItemKey::Cluster(id.clone()));
             }
+
             !drains.is_empty()
         });
     }

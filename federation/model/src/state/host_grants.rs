@@ -24,10 +24,12 @@ impl State {
                 .ok_or_else(|| Rejection::UnknownCluster {
                     cluster: id.clone(),
                 })?;
+
             let count =
                 cluster.host_grants.len() + usize::from(!cluster.host_grants.contains_key(host));
             check_limits(&[("granted hosts of a cluster", count, MAX_GLOBAL_HOSTS)])?;
         }
+
         for (id, cluster) in &mut self.clusters {
             let grant = grants.get(id).copied();
             let before = match grant {
@@ -38,6 +40,7 @@ impl State {
                 changed.push(ItemKey::Cluster(id.clone()));
             }
         }
+
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! Invariants that hold after any sequence of commands. Property tests and the simulation check them.
+//! Invariants that hold after any sequence of commands. Property tests and the simulation check
+//! them.
 
 use std::collections::BTreeSet;
 
@@ -18,26 +19,31 @@ impl State {
                     export.service
                 ));
             }
+
             if export.kind == ExportKind::ClusterSetIp && !self.vips.contains_key(&export.service) {
                 violations.push(format!("exported service {} has no VIP", export.service));
             }
         }
+
         let addresses: BTreeSet<_> = self
             .vips
             .values()
             .chain(&self.free_vips)
             .map(|vip| vip.v4)
             .collect();
+
         let known = self.vips.len() + self.free_vips.len();
         if addresses.len() != known {
             violations.push("two services share a VIP".to_owned());
         }
+
         if known != self.next_vip as usize {
             violations.push(format!(
                 "{} VIPs were assigned, but there are {known}",
                 self.next_vip
             ));
         }
+
         for service in self.unused_vips.keys().filter(|service| {
             self.exports.contains_key(*service) || !self.vips.contains_key(*service)
         }) {
@@ -45,6 +51,7 @@ impl State {
                 "{service} is exported or has no VIP, but is listed as unused"
             ));
         }
+
         for service in self
             .exports
             .iter()
@@ -53,14 +60,17 @@ impl State {
         {
             violations.push(format!("service {service} has no export"));
         }
+
         let domains: BTreeSet<_> = self.clusters.values().map(|c| &c.trust_domain).collect();
         if domains.len() != self.clusters.len() {
             violations.push("two clusters share a trust domain".to_owned());
         }
+
         for (cluster, session) in &self.sessions {
             if !self.clusters.contains_key(cluster) {
                 violations.push(format!("session of {cluster} has no registered cluster"));
             }
+
             for service in session
                 .withdrawn
                 .services()
@@ -70,30 +80,37 @@ impl State {
                     "export of {service} by {cluster} is both there and withdrawn"
                 ));
             }
+
             if session.withdrawn.len() > MAX_WITHDRAWN {
                 violations.push(format!(
                     "the session of {cluster} has too many withdrawn services"
                 ));
             }
         }
+
         for domain in self.relationships.keys().filter(|d| domains.contains(d)) {
             violations.push(format!("{domain} belongs to a cluster and is federated"));
         }
+
         let owned = |d: &&TrustDomain| domains.contains(d) || self.relationships.contains_key(*d);
         for domain in self.bundles.keys().filter(|d| !owned(d)) {
             violations.push(format!("bundle of {domain} has no owner"));
         }
+
         for domain in self.rotations.keys().filter(|d| !domains.contains(d)) {
             violations.push(format!("the rotation of {domain} has no cluster"));
         }
+
         let drains = self
             .drains
             .keys()
             .chain(self.partial_drains.keys())
             .chain(self.gateway_drains.keys());
+
         for cluster in drains.filter(|cluster| !self.clusters.contains_key(cluster)) {
             violations.push(format!("the drained cluster {cluster} does not exist"));
         }
+
         for cluster in self
             .failover_inputs
             .keys()
@@ -101,11 +118,15 @@ impl State {
         {
             violations.push(format!("the failover inputs of {cluster} have no cluster"));
         }
+
         for (cluster, removed) in &self.removed_clusters {
-            if !removed.rejoined && self.clusters.contains_key(cluster) {
+            if !removed.rejoined
+                && (self.clusters.contains_key(cluster) || self.owners.contains_key(cluster))
+            {
                 violations.push(format!("cluster {cluster} exists although it was removed"));
             }
         }
+
         violations
     }
 }

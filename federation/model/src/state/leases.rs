@@ -16,6 +16,7 @@ impl State {
         changed: &mut Vec<ItemKey>,
     ) -> Outcome {
         self.check_lease(cluster, instance)?;
+
         // A late renewal must not take the lease from an agent that opened a newer session.
         if let Some(session) = self
             .sessions
@@ -27,26 +28,30 @@ impl State {
                 present: session.number,
             });
         }
+
         let until = self.lease_until(at, cluster);
         let Some(found) = self.clusters.get_mut(cluster) else {
             return Err(Rejection::UnknownCluster {
                 cluster: cluster.clone(),
             });
         };
+
         let reconnected = !found.lease.is_held();
         found.lease = Lease::Held {
             instance: instance.clone(),
             until,
         };
+
         // Report only reconnects; watchers ignore renewals.
         if reconnected {
             changed.push(ItemKey::Cluster(cluster.clone()));
         }
+
         Ok(())
     }
 
-    /// When a lease taken or renewed at `at` expires. Never earlier than before, so that a new leader with a slow
-    /// clock does not expire connected clusters.
+    /// When a lease taken or renewed at `at` expires. Never earlier than before, so that a new
+    /// leader with a slow clock does not expire connected clusters.
     pub(super) fn lease_until(&self, at: UnixMillis, cluster: &ClusterId) -> UnixMillis {
         let fresh = at.plus(LEASE_MILLIS);
         match self.clusters.get(cluster).map(|c| &c.lease) {

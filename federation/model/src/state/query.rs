@@ -53,7 +53,6 @@ impl State {
         self.now
     }
 
-    /// The VIP ranges.
     pub fn vip_ranges(&self) -> VipRanges {
         self.vip_ranges
     }
@@ -73,13 +72,15 @@ impl State {
         self.sessions.get(cluster)
     }
 
-    /// The session number of a cluster; after its removal, that of its last session. Zero before the first.
+    /// The session number of a cluster; after its removal, that of its last session. Zero before
+    /// the first.
     pub fn session_number(&self, cluster: &ClusterId) -> SessionNumber {
         let last = || {
             self.removed_clusters
                 .get(cluster)
                 .map(|removed| removed.session)
         };
+
         self.sessions
             .get(cluster)
             .map(|session| session.number)
@@ -150,6 +151,7 @@ impl State {
             .rotations
             .values()
             .filter(|rotation| rotation.since <= applied);
+
         started.any(|rotation| {
             rotation
                 .pending_clusters(&self.clusters)
@@ -167,11 +169,13 @@ impl State {
             .rotations
             .get(&bundle.trust_domain)
             .map(|rotation| rotation.progress);
+
         let revoked = self
             .revoked
             .get(&bundle.trust_domain)
             .cloned()
             .unwrap_or_default();
+
         let federated = self.relationships.contains_key(&bundle.trust_domain);
         Bundle {
             rotation,
@@ -215,8 +219,9 @@ impl State {
         self.clusters.values().filter_map(due).min()
     }
 
-    /// The present value of an item if it exists and `cluster` may see it. All clusters see clusters and bundles. The
-    /// scope of an export controls who sees it and the VIP of its service.
+    /// The present value of an item if it exists and `cluster` may see it. All clusters see
+    /// clusters and bundles. The scope of an export controls who sees it and the VIP of its
+    /// service.
     pub fn visible(&self, cluster: &ClusterId, key: &ItemKey) -> Option<Item> {
         match key {
             ItemKey::Cluster(id) => self.clusters.get(id).cloned().map(Item::Cluster),
@@ -226,14 +231,19 @@ impl State {
                 .map(|bundle| Item::Bundle(self.with_server_fields(bundle))),
             ItemKey::Vip(service) => {
                 let vip = self.vips.get(service)?;
-                self.service_visible(cluster, service)
-                    .then(|| Item::Vip(service.clone(), *vip))
+                if self.service_visible(cluster, service) {
+                    Some(Item::Vip(service.clone(), *vip))
+                } else {
+                    None
+                }
             }
             ItemKey::Export(service, exporter) => {
                 let export = self.export(service, exporter)?;
-                export
-                    .visible_to(cluster)
-                    .then(|| Item::Export(Arc::clone(export)))
+                if export.visible_to(cluster) {
+                    Some(Item::Export(Arc::clone(export)))
+                } else {
+                    None
+                }
             }
         }
     }
@@ -248,22 +258,26 @@ impl State {
     /// The keys of all items after `key`, sorted; all keys for `None`.
     pub fn keys_after(&self, key: Option<&ItemKey>) -> impl Iterator<Item = ItemKey> {
         use ItemKey::{Bundle, Cluster, Export, Vip};
+
         // Per kind, in the order of `ItemKey`: where to start, or `None` to skip the kind.
         let clusters = match key {
             None => Some(Bound::Unbounded),
             Some(Cluster(id)) => Some(Bound::Excluded(id)),
             Some(Bundle(_) | Vip(_) | Export(..)) => None,
         };
+
         let bundles = match key {
             None | Some(Cluster(_)) => Some(Bound::Unbounded),
             Some(Bundle(domain)) => Some(Bound::Excluded(domain)),
             Some(Vip(_) | Export(..)) => None,
         };
+
         let vips = match key {
             None | Some(Cluster(_) | Bundle(_)) => Some(Bound::Unbounded),
             Some(Vip(service)) => Some(Bound::Excluded(service)),
             Some(Export(..)) => None,
         };
+
         let (begun, exports) = match key {
             None | Some(Cluster(_) | Bundle(_) | Vip(_)) => (None, Bound::Unbounded),
             Some(Export(service, cluster)) => (Some((service, cluster)), Bound::Excluded(service)),
@@ -271,6 +285,7 @@ impl State {
         let clusters = clusters
             .into_iter()
             .flat_map(|after| self.clusters.range((after, Bound::Unbounded)));
+
         let bundles = bundles
             .into_iter()
             .flat_map(|after| self.bundles.range((after, Bound::Unbounded)));
@@ -279,6 +294,7 @@ impl State {
             let exporters = self.exports.get(service).into_iter();
             exporters.flat_map(move |all| all.range((Bound::Excluded(cluster), Bound::Unbounded)))
         });
+
         let exports = self
             .exports
             .after(exports)
@@ -286,6 +302,7 @@ impl State {
         let exports = begun
             .chain(exports)
             .map(|(_, export)| Export(export.service.clone(), export.cluster.clone()));
+
         let clusters = clusters.map(|(id, _)| Cluster(id.clone()));
         let bundles = bundles.map(|(domain, _)| Bundle(domain.clone()));
         clusters
@@ -310,6 +327,7 @@ impl State {
                 Arc::new(self.exports.get(service)?.clone()),
             ))
         };
+
         FederationView {
             revision: self.revision,
             clusters: self.clusters.clone().into_iter().collect(),

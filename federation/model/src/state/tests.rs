@@ -5,6 +5,7 @@ mod audit;
 mod drains;
 mod exports;
 mod leases;
+mod owners;
 mod relationships;
 mod rotation;
 mod sessions;
@@ -60,9 +61,11 @@ impl Machine {
                 commands: vec![command],
             },
         );
+
         assert_eq!(self.state.revision(), revision);
         assert_eq!(self.state.violations(), Vec::<String>::new());
         assert_eq!(applied.outcomes.len(), 1);
+
         applied
     }
 
@@ -86,6 +89,7 @@ impl Machine {
             },
             self.state
         );
+
         applied
             .outcomes
             .into_iter()
@@ -156,7 +160,8 @@ fn put_bundle_in(session: u64, from: &str, bundle: Bundle) -> Command {
 
 /// Opens a session.
 fn open(name: &str, agent: u8, session: u64, stream: u64) -> Command {
-    let (session, stream) = (SessionNumber(session), StreamId(stream));
+    let session = SessionNumber(session);
+    let stream = StreamId(stream);
     Command::OpenSession {
         session,
         stream,
@@ -174,6 +179,7 @@ fn first_batch_sets_the_incarnation() {
     let mut state = State::default();
     state.skip_to(Revision(3));
     assert_eq!(state.incarnation(), Incarnation(0));
+
     for (revision, at) in [(4, 70), (5, 80)] {
         let batch = Batch {
             at: UnixMillis(at),
@@ -192,6 +198,7 @@ fn old_state_keeps_incarnation_zero() {
     };
     machine.accept(register("east", 1));
     assert_eq!(machine.state.incarnation(), Incarnation(5));
+
     let mut old = serde_json::to_value(&machine.state).unwrap();
     old.as_object_mut().unwrap().remove("incarnation");
     machine.state = serde_json::from_value(old).unwrap();

@@ -41,6 +41,7 @@ impl State {
         changed: &mut Vec<ItemKey>,
     ) -> Outcome {
         let domain = self.domain_of(cluster)?;
+
         for skipped in without {
             let found = self.clusters.get(skipped);
             let found = found.ok_or_else(|| Rejection::UnknownCluster {
@@ -52,14 +53,17 @@ impl State {
                 });
             }
         }
+
         if let Some(rotation) = self.rotations.get_mut(&domain) {
             if without.is_empty() {
-                let (trust_domain, step) = (domain, rotation.progress.step.name().to_owned());
+                let trust_domain = domain;
+                let step = rotation.progress.step.name().to_owned();
                 return Err(Rejection::RotationUnderWay { trust_domain, step });
             }
             rotation.skipped.extend(without.iter().cloned());
             return Ok(());
         }
+
         // A command repeated after the end of the rotation must not start another one.
         let present = self
             .bundles
@@ -72,6 +76,7 @@ impl State {
                 present,
             });
         }
+
         let rotation = Rotation::new(Step::Requested, self.revision, at, without.clone());
         self.rotations.insert(domain.clone(), rotation);
         changed.push(ItemKey::Bundle(domain));
@@ -91,6 +96,7 @@ impl State {
                 trust_domain: domain,
             });
         };
+
         match rotation.progress {
             Progress {
                 step: Step::Requested,
@@ -122,6 +128,7 @@ impl State {
                 rotation.start_step(aborted, self.revision, at);
             }
         }
+
         changed.push(ItemKey::Bundle(domain));
         Ok(())
     }
@@ -141,6 +148,7 @@ impl State {
         {
             rotation.confirmed.insert(cluster.clone());
         }
+
         Ok(())
     }
 
@@ -151,6 +159,7 @@ impl State {
             .rotations
             .get(domain)
             .map(|rotation| rotation.progress.step);
+
         match (step, bundle.incoming) {
             (None | Some(Step::Requested | Step::Removed), Some(_)) => {
                 let skipped = self
@@ -178,23 +187,26 @@ impl State {
         }
     }
 
-    /// Starts the next step of rotations that all clusters have confirmed. It runs after each log entry, because
-    /// confirmations, removed clusters and expired leases can all complete a step.
+    /// Starts the next step of rotations that all clusters have confirmed. It runs after each log
+    /// entry, because confirmations, removed clusters and expired leases can all complete a step.
     pub(super) fn advance_rotations(&mut self, at: UnixMillis, changed: &mut Vec<ItemKey>) {
         let ready = |rotation: &Rotation| {
             let by_owner = matches!(rotation.progress.step, Step::Requested | Step::Retiring);
             !by_owner && rotation.pending_clusters(&self.clusters).next().is_none()
         };
+
         let ready: Vec<TrustDomain> = self
             .rotations
             .iter()
             .filter(|(_, r)| ready(r))
             .map(|(domain, _)| domain.clone())
             .collect();
+
         for domain in ready {
             let Some(rotation) = self.rotations.get_mut(&domain) else {
                 continue;
             };
+
             let change = match rotation.next() {
                 Some(progress) => {
                     rotation.start_step(progress, self.revision, at);
@@ -212,6 +224,7 @@ impl State {
                     }
                 }
             };
+
             self.audit.record(self.revision, at, Actor::Servers, change);
             changed.push(ItemKey::Bundle(domain));
         }
@@ -229,18 +242,23 @@ impl State {
         if !lifted && !revoked.contains(what) {
             check_limits(&[("revocations", revoked.len() + 1, MAX_REVOKED)])?;
         }
+
         let changes = if lifted {
             revoked.remove(what)
         } else {
             revoked.insert(what.clone())
         };
+
         if revoked.is_empty() {
             self.revoked.remove(domain);
         }
-        // Report the change even if the trust domain has no cluster, to wake the tasks that verify identities.
+
+        // Report the change even if the trust domain has no cluster, to wake the tasks that verify
+        // identities.
         if changes {
             changed.push(ItemKey::Bundle(domain.clone()));
         }
+
         Ok(())
     }
 
@@ -253,11 +271,14 @@ impl State {
         before: &mut Vec<Arc<Export>>,
     ) -> Outcome {
         let session = self.session_number(cluster);
-        let Some(removed) = self.clusters.remove(cluster) else {
+        let registered = self.clusters.remove(cluster);
+        let owner = self.owners.remove(cluster);
+        if registered.is_none() && owner.is_none() {
             return Err(Rejection::UnknownCluster {
                 cluster: cluster.clone(),
             });
-        };
+        }
+
         self.sessions.remove(cluster);
         self.assigned_domains.remove(cluster);
         self.drains.remove(cluster);
@@ -281,9 +302,8 @@ impl State {
         for export in exported {
             self.remove_export(cluster, &export.service, export.generation, changed, before)?;
         }
-        self.rotations.remove(&removed.trust_domain);
-        if self.bundles.remove(&removed.trust_domain).is_some() {
-            changed.push(ItemKey::Bundle(removed.trust_domain));
+        if let Some(registered) = registered {
+            self.remove_bundle(registered.trust_domain, changed);
         }
         changed.push(ItemKey::Cluster(cluster.clone()));
         Ok(())

@@ -10,8 +10,8 @@ use crate::rejection::Rejection;
 const RESERVE_DIVISOR: usize = 16;
 
 impl State {
-    /// Assigns a VIP to a service that has none. Reuses one only when the range is exhausted, because clients may still
-    /// know the address of its previous service.
+    /// Assigns a VIP to a service that has none. Reuses one only when the range is exhausted,
+    /// because clients may still know the address of its previous service.
     pub(super) fn assign_vip(&mut self, service: &ServiceId) -> Outcome {
         let vip = match self.vip_ranges.nth(self.next_vip) {
             Some(vip) => {
@@ -20,12 +20,13 @@ impl State {
             }
             None => self.free_vips.pop_front().ok_or(Rejection::VipsExhausted)?,
         };
+
         self.vips.insert(service.clone(), vip);
         Ok(())
     }
 
-    /// Takes the VIPs back of services that were unused for `keep_ms`. The time starts when this is first called after
-    /// the last export was withdrawn.
+    /// Takes the VIPs back of services that were unused for `keep_ms`. The time starts when this is
+    /// first called after the last export was withdrawn.
     pub(super) fn release_unused_vips(
         &mut self,
         at: UnixMillis,
@@ -39,11 +40,13 @@ impl State {
         {
             self.unused_vips.entry(service.clone()).or_insert(at);
         }
+
         let mut due: Vec<(UnixMillis, ServiceId)> = self
             .unused_vips
             .extract_if(.., |_, since| at.since(*since) >= keep_ms)
             .map(|(s, t)| (t, s))
             .collect();
+
         due.sort();
         for (_, service) in due {
             self.free_vips.extend(self.vips.remove(&service));
@@ -51,27 +54,37 @@ impl State {
         }
     }
 
-    /// The `keep_ms` of a `ReleaseUnusedVips` command that is due because VIPs are scarce, at most the configured `keep_ms`. The
-    /// command releases the VIPs that were unused for the longest time, until the reserve is available.
+    /// The `keep_ms` of a `ReleaseUnusedVips` command that is due because VIPs are scarce, at most
+    /// the configured `keep_ms`. The command releases the VIPs that were unused for the longest
+    /// time, until the reserve is available.
     pub fn early_vip_release(&self, now: UnixMillis, keep_ms: u64) -> Option<u64> {
         let capacity = self.vip_ranges.capacity() as usize;
         let available = capacity.saturating_sub(self.vips.len());
         if available > capacity / 2 {
             return None;
         }
+
         let missing = (capacity / RESERVE_DIVISOR)
             .max(1)
             .saturating_sub(available);
         let mut unused_since: Vec<_> = self.unused_vips.values().collect();
         unused_since.sort_unstable();
+
         if let Some(newest) = unused_since.into_iter().take(missing).next_back() {
             return Some(now.since(*newest).min(keep_ms));
         }
-        // The command records since when a VIP is unused. VIPs with the same time can only be released together.
+
+        // The command records since when a VIP is unused. VIPs with the same time can only be
+        // released together.
         let lacks_time = |service| {
             !self.exports.contains_key(service) && !self.unused_vips.contains_key(service)
         };
-        self.vips.keys().any(lacks_time).then_some(keep_ms)
+
+        if self.vips.keys().any(lacks_time) {
+            Some(keep_ms)
+        } else {
+            None
+        }
     }
 
     /// Whether a VIP was ever assigned. The ranges are then fixed.

@@ -14,27 +14,38 @@ pub const NO_RESPONSE: u16 = 0;
 
 /// The gRPC statuses that OpenTelemetry counts as errors of the server.
 const GRPC_SERVER_ERRORS: [u8; 6] = [2, 4, 12, 13, 14, 15];
-/// Fewer failures do not make a service unhealthy if they are requests, nor down if other traffic succeeds.
+/// Fewer failures do not make a service unhealthy if they are requests, nor down if other traffic
+/// succeeds.
 const MIN_FAILURES: u32 = 5;
 /// Percentage of failures from which a service is down.
 const DOWN_PERCENT: u64 = 50;
 /// Percentage of failures from which a service is degraded.
 const DEGRADED_PERCENT: u64 = 5;
 
-/// Whether a request got no response, a 5xx status, or a gRPC status that blames the server. An unknown status is `None`.
+/// Whether a request got no response, a 5xx status, or a gRPC status that blames the server. An
+/// unknown status is `None`.
 pub fn is_failed_request(status: Option<u16>, grpc_status: Option<u8>) -> bool {
     matches!(status, Some(NO_RESPONSE | 500..=599))
         || grpc_status.is_some_and(|code| GRPC_SERVER_ERRORS.contains(&code))
 }
 
+/// Why traffic is unhealthy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TrafficFailure {
+    pub cause: Cause,
+    /// Whether most of the traffic fails.
+    pub is_down: bool,
+}
+
 impl TrafficStats {
-    /// Whether the target cluster accepted no connection. Its failed requests are no reason: they reached it.
+    /// Whether the target cluster accepted no connection. Its failed requests are no reason: they
+    /// reached it.
     pub fn is_refused(&self) -> bool {
         self.failed_attempts > 0 && self.calls() == 0
     }
 
-    /// Which kind of failure makes this traffic unhealthy, and whether most of it fails.
-    pub fn failure(&self) -> Option<(Cause, bool)> {
+    /// Returns the failure that makes this traffic unhealthy.
+    pub fn failure(&self) -> Option<TrafficFailure> {
         let of_connections = judge(
             Cause::ConnectionsFail,
             self.failed_connections,
@@ -43,14 +54,19 @@ impl TrafficStats {
         if of_connections.is_some() || self.failed_requests < MIN_FAILURES {
             return of_connections;
         }
+
         judge(Cause::RequestsFail, self.failed_requests, self.requests)
     }
 }
 
-fn judge(cause: Cause, failed: u32, all: u32) -> Option<(Cause, bool)> {
+fn judge(cause: Cause, failed: u32, all: u32) -> Option<TrafficFailure> {
     let percent = (u64::from(failed) * 100).checked_div(all.into())?;
     let is_down = percent >= DOWN_PERCENT && (failed >= MIN_FAILURES || failed >= all);
-    (percent >= DEGRADED_PERCENT).then_some((cause, is_down))
+    if percent >= DEGRADED_PERCENT {
+        Some(TrafficFailure { cause, is_down })
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -74,11 +90,13 @@ mod tests {
             failed_connections,
             ..TrafficStats::default()
         };
+
         let requests = |failed_requests, requests| TrafficStats {
             requests,
             failed_requests,
             ..connections(0, 1)
         };
+
         for (stats, expected, failed_share) in [
             (TrafficStats::default(), None, None),
             (
@@ -129,11 +147,9 @@ mod tests {
                 Some(50),
             ),
         ] {
-            assert_eq!(
-                (stats.failure(), stats.failed_share()),
-                (expected, failed_share),
-                "{stats:?}"
-            );
+            let expected = expected.map(|(cause, is_down)| TrafficFailure { cause, is_down });
+            assert_eq!(stats.failure(), expected, "{stats:?}");
+            assert_eq!(stats.failed_share(), failed_share, "{stats:?}");
         }
     }
 }

@@ -44,6 +44,7 @@ impl Latencies {
             passed += u64::from(*count);
             passed >= wanted
         };
+
         self.buckets()
             .find(reaches)
             .map(|(bucket, _)| middle(bucket))
@@ -84,8 +85,8 @@ impl Latencies {
     }
 }
 
-/// Latencies below [`STEPS`] microseconds have a bucket each. Above, the bucket consists of the power of two and the next
-/// [`STEP_BITS`] bits.
+/// Latencies below [`STEPS`] microseconds have a bucket each. Above, the bucket consists of the
+/// power of two and the next [`STEP_BITS`] bits.
 fn bucket(micros: u32) -> u8 {
     if micros < STEPS {
         return u8::try_from(micros).unwrap_or(u8::MAX);
@@ -97,7 +98,9 @@ fn bucket(micros: u32) -> u8 {
 
 /// The middle of a bucket in microseconds.
 fn middle(bucket: u8) -> u32 {
-    let (power, step) = (u32::from(bucket) / STEPS, u32::from(bucket) % STEPS);
+    let power = u32::from(bucket) / STEPS;
+    let step = u32::from(bucket) % STEPS;
+
     match power.checked_sub(1) {
         None => step,
         Some(shift) => {
@@ -129,11 +132,14 @@ mod tests {
 
     #[test]
     fn merged_histograms_have_the_percentiles_of_all_calls() {
-        let (mut fast, mut slow) = (Latencies::default(), Latencies::default());
+        let mut fast = Latencies::default();
+        let mut slow = Latencies::default();
         assert_eq!(fast.percentile(99), None);
+
         fast.record(1_000, 98);
         slow.record(80_000, 2);
         fast.add(&slow);
+
         let near = |found: Option<u32>, micros: u32| {
             found.is_some_and(|found| found.abs_diff(micros) < micros / 10)
         };

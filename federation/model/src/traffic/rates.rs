@@ -1,4 +1,5 @@
-//! Rates of calls. Unlike counts, they can be added for clusters whose reports cover different times.
+//! Rates of calls. Unlike counts, they can be added for clusters whose reports cover different
+//! times.
 
 use serde::Serialize;
 

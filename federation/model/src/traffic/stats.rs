@@ -13,7 +13,8 @@ pub struct TrafficStats {
     pub requests: u32,
     /// See [`is_failed_request`](super::failure::is_failed_request).
     pub failed_requests: u32,
-    /// In a sum with requests: the connections whose requests no proxy counted, and the failed ones of them. [`Self::add`] sets it.
+    /// In a sum with requests: the connections whose requests no proxy counted, and the failed ones
+    /// of them. [`Self::add`] sets it.
     pub opaque_connections: [u32; 2],
     /// Attempts to reach this target cluster that failed, so that another one was tried.
     pub failed_attempts: u32,
@@ -39,14 +40,17 @@ impl TrafficStats {
     /// Adds the calls of another interval or proxy.
     pub fn add(&mut self, other: &Self) {
         if self.requests > 0 || other.requests > 0 {
-            let ([all, failed], [more, more_failed]) = (self.opaque(), other.opaque());
+            let [all, failed] = self.opaque();
+            let [more, more_failed] = other.opaque();
             self.opaque_connections =
                 [all.saturating_add(more), failed.saturating_add(more_failed)];
         }
+
         self.connections = self.connections.saturating_add(other.connections);
         self.failed_connections = self
             .failed_connections
             .saturating_add(other.failed_connections);
+
         self.requests = self.requests.saturating_add(other.requests);
         self.failed_requests = self.failed_requests.saturating_add(other.failed_requests);
         self.failed_attempts = self.failed_attempts.saturating_add(other.failed_attempts);
@@ -87,7 +91,11 @@ impl TrafficStats {
 
     /// Failed calls in thousandths of all calls; `None` without calls.
     pub fn failed_share(&self) -> Option<u32> {
-        (self.calls() > 0).then(|| self.figures(60_000).failed_share)
+        if self.calls() > 0 {
+            Some(self.figures(60_000).failed_share)
+        } else {
+            None
+        }
     }
 }
 
@@ -103,11 +111,13 @@ mod tests {
             failed_requests: 1,
             ..TrafficStats::default()
         };
+
         let gateway = TrafficStats {
             connections: 40,
             failed_connections: 2,
             ..TrafficStats::default()
         };
+
         for parts in [[&envoy, &gateway, &gateway], [&gateway, &gateway, &envoy]] {
             let mut sum = TrafficStats::default();
             parts.into_iter().for_each(|part| sum.add(part));

@@ -31,12 +31,14 @@ fn items_can_be_removed_in_any_order() {
         if reverse {
             keys.reverse();
         }
+
         for key in &keys {
             assert_ne!(view, FederationView::default());
             view.remove(key);
             // A second removal is ignored.
             view.remove(key);
         }
+
         assert_eq!(view, FederationView::default());
     }
 }
@@ -49,6 +51,7 @@ fn upsert_replaces_an_item_with_the_same_key() {
         ..testing::export("east", "demo/echo")
     };
     view.upsert(Item::Export(Arc::new(export)));
+
     let exporters = view.exports.get(&service()).unwrap();
     assert_eq!(exporters.len(), 2);
     assert_eq!(

@@ -1,5 +1,6 @@
-//! Properties of `State::apply`: invariants hold after each command, equal log entries give equal states, rejected
-//! commands change nothing, and a state survives serialization. Few names are used, so that commands affect each other.
+//! Properties of `State::apply`: invariants hold after each command, equal log entries give equal
+//! states, rejected commands change nothing, and a state survives serialization. Few names are
+//! used, so that commands affect each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,8 +37,10 @@ fn export() -> impl Strategy<Value = Export> {
         btree_set(cluster(), 0..3).prop_map(ExportScope::Clusters),
     ];
     let kind = prop_oneof![4 => Just(ExportKind::ClusterSetIp), 1 => Just(ExportKind::Headless)];
+
     // One export in sixteen has too many ports.
     let ports = prop_oneof![15 => 0..3u16, 1 => Just(200)];
+
     (cluster(), service(), 0..6u64, kind, scope, ports, 0..3u32).prop_map(
         |(cluster, service, generation, kind, scope, ports, ready)| Export {
             first_seen: UnixMillis(generation),
@@ -63,6 +66,7 @@ fn registration() -> impl Strategy<Value = Command> {
     let own = cluster()
         .prop_map(|c| (format!("{c}.lab").parse().unwrap(), c))
         .boxed();
+
     let any = (trust_domain(), cluster()).boxed();
     let registration = (prop_oneof![4 => own, 1 => any], instance())
         .prop_map(|((trust_domain, cluster), instance)| Registration {
@@ -72,6 +76,7 @@ fn registration() -> impl Strategy<Value = Command> {
             ..testing::registration(cluster.as_str(), 1)
         })
         .boxed();
+
     let without_session = registration.clone().prop_map(Command::RegisterCluster);
     let open = (session(), 0..3u64, registration).prop_map(|(session, stream, registration)| {
         Command::OpenSession {
@@ -81,6 +86,7 @@ fn registration() -> impl Strategy<Value = Command> {
             registration,
         }
     });
+
     prop_oneof![3 => without_session, 1 => open]
 }
 
@@ -131,6 +137,7 @@ fn operator() -> Operator {
 fn trust_command() -> impl Strategy<Value = Command> {
     let revoked = select(vec!["spiffe://east.lab/a", "spiffe://west.lab/b"])
         .prop_map(|id| Revoked::Identity(id.parse().unwrap()));
+
     prop_oneof![
         4 => (cluster(), 0..5u64, btree_set(cluster(), 0..2)).prop_map(|(cluster, sequence, without)| {
             Command::Rotate { cluster, sequence, without, by: operator() }
@@ -152,6 +159,7 @@ fn drain() -> impl Strategy<Value = Command> {
         select(vec![0, 40, 100]).prop_map(Traffic::percent),
         0..3_000u64,
     );
+
     (one, any::<bool>(), proptest::option::of(1..4u8)).prop_map(
         |((cluster, to, duration_ms), force, gateway_number)| match gateway_number.map(gateway) {
             None => Command::Drain {
@@ -232,7 +240,8 @@ proptest! {
 
     #[test]
     fn equal_log_entries_give_equal_states(batches in batches()) {
-        let (mut one, mut other) = (State::default(), State::default());
+        let mut one = State::default();
+        let mut other = State::default();
         for (revision, batch) in revisions().zip(&batches) {
             prop_assert_eq!(one.apply(revision, batch), other.apply(revision, batch));
         }
@@ -285,7 +294,8 @@ proptest! {
         let mut state = State::default();
         let mut assigned: BTreeMap<ServiceId, Vip> = BTreeMap::new();
         for (revision, batch) in revisions().zip(&batches) {
-            // A service can be withdrawn and lose its VIP within a batch, so each command is its own.
+            // A service can be withdrawn and lose its VIP within a batch, so each command is its
+            // own.
             for command in &batch.commands {
                 state.apply(revision, &Batch { at: batch.at, commands: vec![command.clone()] });
                 let is_exported = |service: &ServiceId| state.exports_of(service).next().is_some();
@@ -324,7 +334,8 @@ proptest! {
     }
 }
 
-/// Clears fields whose changes are not reported: when a lease expires, and the generation of an unchanged export.
+/// Clears fields whose changes are not reported: when a lease expires, and the generation of an
+/// unchanged export.
 fn without_renewals(item: Item) -> Item {
     match item {
         Item::Cluster(mut cluster) => {

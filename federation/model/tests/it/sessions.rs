@@ -1,5 +1,5 @@
-//! Property of publish sessions: late and repeated commands have no effect. The state always equals the one after every
-//! command arrived once and in order.
+//! Property of publish sessions: late and repeated commands have no effect. The state always equals
+//! the one after every command arrived once and in order.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +38,7 @@ fn stream() -> impl Strategy<Value = Stream> {
         1 => Just(Change::Bundle),
         1 => Just(Change::Register),
     ];
+
     (1..3u8, vec(change, 0..8), any::<Index>()).prop_map(|(agent, changes, arrive)| Stream {
         agent,
         changes,
@@ -59,8 +60,8 @@ fn export(service: u8, generation: Generation) -> Export {
     }
 }
 
-/// The commands of a stream; the first one opens it. All streams use one `counter` for generations, like an agent that
-/// continues after the generations in the catalog.
+/// The commands of a stream; the first one opens it. All streams use one `counter` for generations,
+/// like an agent that continues after the generations in the catalog.
 fn commands(number: u64, stream: &Stream, counter: &mut u64) -> Vec<Command> {
     let session = SessionNumber(number);
     let open = |registration_seq: u64, region: Option<String>| Command::OpenSession {
@@ -72,10 +73,14 @@ fn commands(number: u64, stream: &Stream, counter: &mut u64) -> Vec<Command> {
             ..testing::registration("east", stream.agent)
         },
     };
+
     let mut commands = vec![open(0, None)];
+
     for change in &stream.changes {
         *counter += 1;
+
         let generation = Generation(*counter);
+
         let instance = instance(stream.agent);
         commands.push(match change {
             Change::Put(service) => Command::PutExport {
@@ -97,6 +102,7 @@ fn commands(number: u64, stream: &Stream, counter: &mut u64) -> Vec<Command> {
                 let authorities = vec![CaCertificate(counter.to_be_bytes().to_vec())];
                 let trust_domain = "east.lab".parse().unwrap();
                 let bundle = Bundle::new(trust_domain, authorities, *counter, 1);
+
                 Command::PutBundle {
                     cluster: cluster(),
                     instance,
@@ -107,6 +113,7 @@ fn commands(number: u64, stream: &Stream, counter: &mut u64) -> Vec<Command> {
             Change::Register => open(*counter, Some(format!("r{counter}"))),
         });
     }
+
     commands
 }
 
@@ -149,7 +156,8 @@ proptest! {
         streams in vec(stream(), 1..5),
         noise in vec((any::<Index>(), any::<bool>()), 0..60),
     ) {
-        let (mut clean, mut noisy) = (Machine::default(), Machine::default());
+        let mut clean = Machine::default();
+        let mut noisy = Machine::default();
         let mut noise = noise.into_iter();
         let mut counter = 0;
         // Commands that may arrive at any later time, again or for the first time.

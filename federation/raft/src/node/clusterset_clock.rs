@@ -1,17 +1,18 @@
-//! The clusterset's clock. It has no I/O: callers pass the readings of wall clocks and monotonic clocks.
+//! The clusterset's clock. It has no I/O: callers pass the readings of wall clocks and monotonic
+//! clocks.
 //!
-//! The leader's monotonic clock advances the time, starting from the last batch in the log. The wall clock
-//! has two uses. It sets the time when no server knows it: for the first batch ever, and for the first one
-//! after all servers have restarted. And the time slowly follows the leader's wall clock, too slowly for a
-//! wrong clock to expire a lease. So neither a jump of a wall clock nor a change of leader makes the time
-//! jump.
+//! The leader's monotonic clock advances the time, starting from the last batch in the log. The
+//! wall clock has two uses. It sets the time when no server knows it: for the first batch ever, and
+//! for the first one after all servers have restarted. And the time slowly follows the leader's
+//! wall clock, too slowly for a wrong clock to expire a lease. So neither a jump of a wall clock
+//! nor a change of leader makes the time jump.
 
 use std::time::Duration;
 
 use federation_model::UnixMillis;
 
-/// The time moves towards the leader's wall clock by at most 1/1000 of the elapsed time: one millisecond per
-/// second.
+/// The time moves towards the leader's wall clock by at most 1/1000 of the elapsed time: one
+/// millisecond per second.
 const SLEW: u32 = 1_000;
 
 /// The clusterset's time at one server. Monotonic times count from any fixed moment.
@@ -43,15 +44,16 @@ pub(super) enum BatchSource {
 impl ClustersetClock {
     /// Records a batch with the time `at` that was applied at `seen`.
     pub(super) fn observe(&mut self, at: UnixMillis, seen: Duration, source: BatchSource) {
-        // Ignores times that are already known. A server's own batches are applied after their time was
-        // taken, and a new leader that lags may repeat the time of the previous batch. Both would set the
-        // clock back.
+        // Ignores times that are already known. A server's own batches are applied after their time
+        // was taken, and a new leader that lags may repeat the time of the previous batch. Both
+        // would set the clock back.
         if source == BatchSource::Live && at > self.latest {
             self.reading = Some(Reading {
                 at: Duration::from_millis(at.0),
                 seen,
             });
         }
+
         self.latest = self.latest.max(at);
     }
 
@@ -69,6 +71,7 @@ impl ClustersetClock {
                 steady.saturating_add(ahead).saturating_sub(behind)
             }
         };
+
         let at = at.max(Duration::from_millis(self.latest.0));
         self.reading = Some(Reading { at, seen: now });
         self.latest = millis(at);

@@ -1,14 +1,14 @@
 //! Group commit: all proposals that wait while earlier entries are written go into the next entry.
 //!
-//! Several entries are in flight at once, so that the disks and the network work in parallel. Concurrent
-//! proposals of one caller may therefore be committed in any order.
+//! Several entries are in flight at once, so that the disks and the network work in parallel.
+//! Concurrent proposals of one caller may therefore be committed in any order.
 //!
-//! Proposals wait in a queue for each origin, and the queues take turns. An origin gets only a part of each
-//! entry and of the entries in flight, so that a cluster with many changes delays only itself. A follower
-//! that forwards proposals tells the leader their origins.
+//! Proposals wait in a queue for each origin, and the queues take turns. An origin gets only a part
+//! of each entry and of the entries in flight, so that a cluster with many changes delays only
+//! itself. A follower that forwards proposals tells the leader their origins.
 //!
-//! A command may be committed more than once, because a proposal is repeated when the leader fails before it
-//! answers. Commands are therefore idempotent, see `federation_model::Command`.
+//! A command may be committed more than once, because a proposal is repeated when the leader fails
+//! before it answers. Commands are therefore idempotent, see `federation_model::Command`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,7 +47,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 pub(super) struct Committer {
     writer: Writer,
     proposals: mpsc::Receiver<Proposal>,
-    /// Proposals that may be forwarded to another leader. They are never in one entry with local ones.
+    /// Proposals that may be forwarded to another leader. They are never in one entry with local
+    /// ones.
     forwardable: FairQueue<Proposal>,
     local: FairQueue<Proposal>,
     /// Whether `local` comes next.
@@ -93,6 +94,7 @@ impl Committer {
     /// Commits proposals until all [`super::propose::Proposer`]s are gone.
     pub(super) async fn run(mut self) {
         let mut writing = FuturesUnordered::new();
+
         let mut open = true;
         while open || !writing.is_empty() || self.backlog() > 0 {
             while writing.len() < IN_FLIGHT {
@@ -100,12 +102,14 @@ impl Committer {
                 if group.is_empty() {
                     break;
                 }
+
                 let writer = self.writer.clone();
                 writing.push(async move {
                     writer.commit(group).await;
                     origins
                 });
             }
+
             tokio::select! {
                 // Start entries before taking new proposals.
                 biased;
@@ -151,30 +155,36 @@ impl Committer {
             in_flight,
             ..
         } = self;
+
         let limits = SizeLimits {
             total: ENTRY_BYTES,
             per_origin: SHARE_BYTES,
         };
+
         let may_start = |origin: &Origin| {
             in_flight
                 .get(origin)
                 .is_none_or(|entries| *entries < IN_FLIGHT_PER_ORIGIN)
         };
+
         let mut queues = [forwardable, local];
         if self.local_next {
             queues.reverse();
         }
+
         let mut group = Vec::new();
         for queue in queues {
             if group.is_empty() {
                 group = queue.take(limits, |proposal| proposal.bytes, may_start);
             }
         }
+
         self.local_next = !self.local_next;
         let origins: BTreeSet<Origin> = group.iter().map(|(origin, _)| origin.clone()).collect();
         for origin in &origins {
             *in_flight.entry(origin.clone()).or_default() += 1;
         }
+
         (
             origins,
             group.into_iter().map(|(_, proposal)| proposal).collect(),
@@ -194,53 +204,40 @@ impl Committer {
 }
 
 impl Writer {
+    /// Repeats attempts until each proposal of the group has a reply.
     async fn commit(mut self, mut group: Vec<Proposal>) {
         loop {
             let now = Instant::now();
-            let (live, expired): (Vec<_>, Vec<_>) =
-                group.into_iter().partition(|p| p.deadline > now);
+            let (live, expired): (Vec<_>, Vec<_>) = group
+                .into_iter()
+                .partition(|proposal| proposal.deadline > now);
             for proposal in expired {
                 let waited = now.saturating_duration_since(proposal.created);
                 let _ = proposal.reply.send(Err(ProposeError::NoLeader { waited }));
             }
             group = live;
-            // The latest deadline applies, so that a small proposal does not make a large one start again.
-            let (Some(route), Some(deadline)) = (
-                group.first().map(|p| p.route),
-                group.iter().map(|p| p.deadline).max(),
-            ) else {
+
+            let Some(route) = group.first().map(|proposal| proposal.route) else {
                 return;
             };
-            let commands: Vec<Command> = group
+            // The latest deadline applies, so that a small proposal does not make a large one start
+            // again.
+            let deadline = group
                 .iter()
-                .flat_map(|p| p.commands.iter().cloned())
-                .collect();
-            let parts = group
-                .iter()
-                .map(|p| Part {
-                    origin: p.origin.clone(),
-                    commands: p.commands.len(),
-                })
-                .collect();
-            let request = ProposeRequest { commands, parts };
+                .map(|proposal| proposal.deadline)
+                .fold(now, Instant::max);
+
+            let request = combine(&group);
             let leadership = self.leadership.borrow_and_update().clone();
             match self.attempt(&leadership, request, route, deadline).await {
                 Attempt::Committed(committed) => return reply_to_all(group, committed),
-                Attempt::Failed(error) => {
-                    for proposal in group {
-                        let _ = proposal.reply.send(Err(error.clone()));
-                    }
-                    return;
-                }
+                Attempt::Failed(error) => return fail_all(group, &error),
                 Attempt::Retry => {
                     let pause = RETRY_PAUSE.min(deadline.saturating_duration_since(Instant::now()));
                     // A new leader ends the pause. The channel closes when this server stops.
                     if let Ok(Err(_)) = tokio::time::timeout(pause, self.leadership.changed()).await
                     {
-                        for proposal in group {
-                            let _ = proposal.reply.send(Err(ProposeError::Stopped));
-                        }
-                        return;
+                        return fail_all(group, &ProposeError::Stopped);
                     }
                 }
             }
@@ -280,11 +277,13 @@ impl Writer {
             commands,
         });
         let started = Instant::now();
+
         let written = tokio::time::timeout_at(deadline, self.raft.client_write(batch)).await;
         if let Ok(Ok(response)) = &written {
             self.metrics.commit.observe(started.elapsed().as_secs_f64());
             self.metrics.changes.inc_by(response.data.0.len() as u64);
         }
+
         match written {
             Ok(Ok(response)) => Attempt::Committed(Committed {
                 revision: revision_of(Some(&response.log_id)),
@@ -316,14 +315,17 @@ impl Writer {
         let timeout =
             FORWARD_TIMEOUT + transfer_time(self.network.round_trips.longest(), queued_bytes);
         let metrics = self.raft.server_metrics();
+
         let record = metrics
             .borrow()
             .membership_config
             .membership()
             .get_node(&node_id(leader))
             .cloned();
+
         let mut leadership = self.leadership.clone();
         let new_leader = leadership.wait_for(|seen| seen.leader.is_some_and(|now| now != leader));
+
         let reply = tokio::select! {
             // Prefer a reply that has arrived to a new leader.
             biased;
@@ -332,6 +334,7 @@ impl Writer {
             _ = new_leader => return Attempt::Retry,
             () = tokio::time::sleep_until(deadline) => return Attempt::Retry,
         };
+
         match reply {
             Ok(Ok(committed)) => Attempt::Committed(committed),
             Ok(Err(ProposeRefusal::TooLarge)) => Attempt::Failed(ProposeError::TooLarge {
@@ -347,7 +350,29 @@ impl Writer {
     }
 }
 
-/// Sends each proposal the outcomes of its own commands. A reply with too few outcomes counts as missing.
+/// Combines proposals into the request for one entry.
+fn combine(group: &[Proposal]) -> ProposeRequest {
+    let mut commands = Vec::new();
+    let mut parts = Vec::new();
+    for proposal in group {
+        commands.extend_from_slice(&proposal.commands);
+        parts.push(Part {
+            origin: proposal.origin.clone(),
+            commands: proposal.commands.len(),
+        });
+    }
+
+    ProposeRequest { commands, parts }
+}
+
+fn fail_all(group: Vec<Proposal>, error: &ProposeError) {
+    for proposal in group {
+        let _ = proposal.reply.send(Err(error.clone()));
+    }
+}
+
+/// Sends each proposal the outcomes of its own commands. A reply with too few outcomes counts as
+/// missing.
 fn reply_to_all(group: Vec<Proposal>, committed: Committed) {
     let mut outcomes = committed.outcomes.into_iter();
     for proposal in group {
@@ -363,6 +388,7 @@ fn reply_to_all(group: Vec<Proposal>, committed: Committed) {
                 waited: proposal.created.elapsed(),
             })
         };
+
         let _ = proposal.reply.send(reply);
     }
 }

@@ -21,8 +21,8 @@ pub struct NodeConfig {
     pub clusterset: TrustDomain,
     /// The directory for log, vote and snapshots.
     pub data_dir: PathBuf,
-    /// The initial members, including this server; the same list on every server. Once the group exists, only
-    /// the addresses are used.
+    /// The initial members, including this server; the same list on every server. Once the group
+    /// exists, only the addresses are used.
     pub members: BTreeMap<ServerId, Member>,
     /// Whether this server joins an existing group instead of bootstrapping one.
     pub join: bool,

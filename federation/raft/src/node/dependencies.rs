@@ -78,13 +78,16 @@ impl NodeDependencies {
             metrics,
             hooks,
         } = self;
+
         if !members.contains_key(&id) {
             return Err(StartError::NotAMember(id));
         }
+
         let identity = StoreIdentity {
             clusterset: clusterset.clone(),
             server: id,
         };
+
         let new_store_id = StoreId(new_store_id);
         let store = open_blocking(
             disk.as_ref(),
@@ -94,6 +97,7 @@ impl NodeDependencies {
             &metrics,
             hooks,
         )?;
+
         Ok(NodeComponents {
             id,
             clusterset,

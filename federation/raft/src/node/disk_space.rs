@@ -1,5 +1,5 @@
-//! Watches the free disk space. A failed write stops the server for good, so it stops writing before the disk
-//! is full.
+//! Watches the free disk space. A failed write stops the server for good, so it stops writing
+//! before the disk is full.
 
 use std::fmt;
 use std::io;
@@ -12,6 +12,8 @@ use tokio::sync::watch;
 use super::membership::MembershipManager;
 use super::{Leadership, MembershipError};
 use crate::peer::wire::{MembershipRefusal, MembershipRequest};
+use crate::store::engine::free_bytes;
+use crate::types::Raft;
 
 /// Interval between two measurements.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -22,20 +24,16 @@ type Measure = dyn Fn() -> io::Result<u64> + Send + Sync;
 #[derive(Clone)]
 pub struct DiskSpace {
     measure: Arc<Measure>,
-    min_free: u64,
+    pub(super) min_free: u64,
 }
 
 impl DiskSpace {
-    /// Measures the file system of `dir`. The server stops writing when less than `min_free` bytes are free.
+    /// Measures the file system of `dir`. The server stops writing when less than `min_free` bytes
+    /// are free.
     #[must_use]
     pub fn of(dir: &Path, min_free: u64) -> Self {
         let dir = dir.to_owned();
-        Self::measured_by(min_free, move || {
-            let found = nix::sys::statvfs::statvfs(&dir)?;
-            Ok(found
-                .blocks_available()
-                .saturating_mul(found.fragment_size()))
-        })
+        Self::measured_by(min_free, move || free_bytes(&dir))
     }
 
     /// Measures with `measure`, which returns the free bytes and must not block.
@@ -65,20 +63,21 @@ impl fmt::Debug for DiskSpace {
 pub struct DiskStatus {
     /// Free bytes; `None` before the first measurement.
     pub free: Option<u64>,
-    /// Whether the disk is nearly full. The server then does not lead and takes no entries, but still serves
-    /// reads.
+    /// Whether the disk is nearly full. The server then does not lead and takes no entries, but
+    /// still serves reads.
     pub low: bool,
 }
 
 impl DiskStatus {
-    /// The status after a measurement. It becomes low below `min_free`, and recovers only at 5/4 of it, so
-    /// that it does not change with every entry.
+    /// The status after a measurement. It becomes low below `min_free`, and recovers only at 5/4 of
+    /// it, so that it does not change with every entry.
     fn measured(self, free: u64, min_free: u64) -> Self {
         let enough = if self.low {
             min_free.saturating_add(min_free / 4)
         } else {
             min_free
         };
+
         Self {
             free: Some(free),
             low: free < enough,
@@ -86,16 +85,31 @@ impl DiskStatus {
     }
 }
 
-/// Measures the disk space until the server stops. A leader with a nearly full disk transfers leadership.
+/// Measures the disk space until the server stops. A leader with a nearly full disk transfers
+/// leadership.
 pub(super) async fn run(
     disk_space: DiskSpace,
+    raft: Raft,
     status: watch::Sender<DiskStatus>,
     manager: MembershipManager,
     mut leadership: watch::Receiver<Leadership>,
 ) {
-    let (mut last_failure, mut unmeasured, min_free) = (None, false, disk_space.min_free);
+    let mut last_failure = None;
+    let mut unmeasured = false;
+    let min_free = disk_space.min_free;
+    let mut last_purged = None;
+
     loop {
         let before = *status.borrow();
+        // After a purge, `min_free` is enough: the log has no more space to return.
+        let purged = raft.metrics().borrow().purged;
+        let baseline = if purged == last_purged {
+            before
+        } else {
+            DiskStatus::default()
+        };
+        last_purged = purged;
+
         let measured = disk_space.free();
         if let Err(error) = &measured
             && !unmeasured
@@ -103,9 +117,10 @@ pub(super) async fn run(
             tracing::warn!(%error, "free disk space cannot be measured; a full disk will stop this server");
         }
         unmeasured = measured.is_err();
-        let now = measured.map_or(before, |free| before.measured(free, min_free));
+        let now = measured.map_or(before, |free| baseline.measured(free, min_free));
         if now.low != before.low {
             let free = now.free.unwrap_or(0);
+
             if now.low {
                 tracing::error!(
                     free,
@@ -136,6 +151,7 @@ fn log_failure(last: &mut Option<MembershipError>, refusal: Option<MembershipRef
         Some(MembershipRefusal::Refused(error)) => Some(error),
         Some(MembershipRefusal::NotLeader) | None => None,
     };
+
     if *last != failure {
         if let Some(error) = &failure {
             tracing::warn!(%error, "disk of the leader is nearly full, and no other server can lead; writes fail");

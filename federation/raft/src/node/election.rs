@@ -1,8 +1,10 @@
-//! Starts elections. openraft 0.9 has a fixed election timeout and no pre-vote, so its own timer is off.
+//! Starts elections. openraft 0.9 has a fixed election timeout and no pre-vote, so its own timer is
+//! off.
 //!
-//! The timeout here follows the round trip to the leader. After it, a server first asks the voters, and raises its term only
-//! if a quorum has no leader either. So one stalled connection cannot end a term. This only delays elections: the rules for
-//! votes are openraft's, and safety depends on no timer.
+//! The timeout here follows the round trip to the leader. After it, a server first asks the voters,
+//! and raises its term only if a quorum has no leader either. So one stalled connection cannot end
+//! a term. This only delays elections: the rules for votes are openraft's, and safety depends on no
+//! timer.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -32,8 +34,11 @@ pub(crate) struct Elections {
     pub(super) network: Network,
     pub(super) timing: Timing,
     pub(super) followers: watch::Receiver<FollowerHealth>,
-    /// A server with a full disk starts no election.
+    /// A server with a full disk leaves elections to the other voters.
     pub(super) disk_status: watch::Receiver<DiskStatus>,
+    /// True during a leadership transfer. The timer of the former leader starts first, so with slow
+    /// disks it would end the election of its successor.
+    pub(super) transferring: watch::Receiver<bool>,
 }
 
 /// What the timer reads from Raft.
@@ -54,10 +59,12 @@ impl Elections {
             election_max_millis,
             ..
         } = self.timing;
+
         loop {
             let timeout = Duration::from_millis(
                 rand::rng().random_range(election_min_millis..=election_max_millis),
             );
+
             loop {
                 let state = self.state().await?;
                 if self.is_due(&state, timeout) && self.pre_vote(&state, timeout).await? {
@@ -65,8 +72,10 @@ impl Elections {
                 }
                 sleep(INTERVAL).await;
             }
+
             tracing::info!("a quorum has no leader; starting an election");
             self.raft.trigger().elect().await.ok()?;
+
             // Raft may first have to save the vote. The election gets its time after that.
             self.state().await?;
             sleep(timeout).await;
@@ -82,13 +91,16 @@ impl Elections {
         } else {
             state.contact_at
         };
+
         let has_leader = state.vote.is_committed()
             && contact_at.is_some_and(|at| at.elapsed() <= self.tolerated_silence(state.vote));
+
         let last_log_id = if has_leader {
             None
         } else {
-            self.last_log_id().await?
+            last_log_id(&self.raft).await?
         };
+
         Some(GroupView {
             has_leader,
             last_log_id,
@@ -105,6 +117,7 @@ impl Elections {
         } else {
             0
         };
+
         let round_trip = self
             .network
             .round_trips
@@ -117,22 +130,27 @@ impl Elections {
             .membership
             .voter_ids()
             .any(|id| id == node_id(self.network.me));
-        if state.is_leader || !is_voter || self.disk_status.borrow().low {
+
+        // The only voter leads even with a full disk, so that it becomes ready, serves reads and
+        // reports its disk.
+        let is_full = self.disk_status.borrow().low && state.membership.voter_ids().count() > 1;
+        if state.is_leader || !is_voter || is_full || *self.transferring.borrow() {
             return false;
         }
+
         state
             .contact_at
             .is_none_or(|at| at.elapsed() >= self.tolerated_silence(state.vote) + timeout)
     }
 
-    /// Asks each voter repeatedly until a quorum would elect this server. Returns false if the election is no longer due:
-    /// a leader or candidate has called, or the answers have shown a longer round trip.
+    /// Asks each voter repeatedly until a quorum would elect this server. Returns false if the
+    /// election is no longer due: a leader or candidate has called, or the answers have shown a
+    /// longer round trip.
     async fn pre_vote(&self, state: &VoterState, timeout: Duration) -> Option<bool> {
-        let (me, membership, last_log_id) = (
-            self.network.me,
-            &state.membership,
-            self.last_log_id().await?,
-        );
+        let me = self.network.me;
+        let membership = &state.membership;
+        let last_log_id = last_log_id(&self.raft).await?;
+
         let ask = |voter: ServerId, pause| async move {
             sleep(pause).await;
             let record = membership.get_node(&node_id(voter));
@@ -156,11 +174,13 @@ impl Elections {
             if self.state().await? != *state || !self.is_due(state, timeout) {
                 return Some(false);
             }
+
             if agrees {
                 supporters.insert(voter);
             } else {
                 supporters.remove(&voter);
             }
+
             answers.push(ask(voter, INTERVAL));
         }
         Some(true)
@@ -175,23 +195,24 @@ impl Elections {
         });
         state.await.ok()
     }
+}
 
-    /// openraft shows the last log id only in the response to a vote. The lowest possible vote changes nothing.
-    async fn last_log_id(&self) -> Option<Option<LogId>> {
-        Some(
-            self.raft
-                .vote(VoteRequest::new(Vote::default(), None))
-                .await
-                .ok()?
-                .last_log_id,
-        )
-    }
+/// The end of the log, after all writes that Raft has received. `None` if Raft has stopped.
+///
+/// openraft shows it only in the response to a vote. The lowest possible vote changes nothing.
+pub(super) async fn last_log_id(raft: &Raft) -> Option<Option<LogId>> {
+    Some(
+        raft.vote(VoteRequest::new(Vote::default(), None))
+            .await
+            .ok()?
+            .last_log_id,
+    )
 }
 
 /// Whether a voter would elect a candidate whose log ends at `last_log_id`.
 ///
-/// A voter that has lost its data casts no vote. With its support, a candidate with a short log would raise the term forever, and keep
-/// the only electable server from winning.
+/// A voter that has lost its data casts no vote. With its support, a candidate with a short log
+/// would raise the term forever, and keep the only electable server from winning.
 fn would_vote(
     voter: &ServerInfo,
     record: Option<&MemberRecord>,

@@ -70,12 +70,14 @@ impl<T> FairQueue<T> {
                 self.queues.insert(origin, VecDeque::from([item]));
             }
         }
+
         self.len += 1;
         Ok(())
     }
 
-    /// Takes the next group: one item of each queue in turn, repeatedly, up to `limits`. Queues that have
-    /// reached their limit, or for which `may_take` is false, keep their order behind the others.
+    /// Takes the next group: one item of each queue in turn, repeatedly, up to `limits`. Queues
+    /// that have reached their limit, or for which `may_take` is false, keep their order behind the
+    /// others.
     pub(super) fn take(
         &mut self,
         limits: SizeLimits,
@@ -86,6 +88,7 @@ impl<T> FairQueue<T> {
         let mut bytes = 0usize;
         let mut shares: BTreeMap<Origin, usize> = BTreeMap::new();
         let mut skipped = VecDeque::new();
+
         while let Some(origin) = self.order.pop_front() {
             let Some(queue) = self.queues.get_mut(&origin) else {
                 continue;
@@ -93,24 +96,29 @@ impl<T> FairQueue<T> {
             let Some(next) = queue.front().map(&size) else {
                 continue;
             };
+
             let share = shares.get(&origin).map(|share| share.saturating_add(next));
             if share.is_some_and(|share| share > limits.per_origin) || !may_take(&origin) {
                 skipped.push_back(origin);
                 continue;
             }
+
             if !group.is_empty() && bytes.saturating_add(next) > limits.total {
                 self.order.push_front(origin);
                 break;
             }
+
             bytes = bytes.saturating_add(next);
             shares.insert(origin.clone(), share.unwrap_or(next));
             group.extend(queue.pop_front().map(|item| (origin.clone(), item)));
+
             if queue.is_empty() {
                 self.queues.remove(&origin);
             } else {
                 self.order.push_back(origin);
             }
         }
+
         self.order.append(&mut skipped);
         self.len = self.len.saturating_sub(group.len());
         group
@@ -143,9 +151,11 @@ mod tests {
         for name in 0..10 {
             queue.push(origin("busy"), (name, 10)).unwrap();
         }
+
         queue.push(origin("east"), (100, 10)).unwrap();
         queue.push(origin("west"), (200, 10)).unwrap();
         assert_eq!(take(&mut queue, 1_000, 30), [0, 100, 200, 1, 2]);
+
         queue.push(origin("east"), (101, 10)).unwrap();
         assert_eq!(take(&mut queue, 1_000, 30), [3, 101, 4, 5]);
         assert_eq!((queue.len(), take(&mut queue, 1_000, 1_000).len()), (4, 4));
@@ -158,9 +168,11 @@ mod tests {
         for name in [1, 2] {
             queue.push(origin("east"), (name, 60)).unwrap();
         }
+
         queue.push(origin("west"), (3, 60)).unwrap();
         assert_eq!(take(&mut queue, 100, 100), [1]);
         assert_eq!(take(&mut queue, 100, 100), [3]);
+
         // An item larger than the limit gets a group of its own.
         queue.push(origin("west"), (4, 500)).unwrap();
         assert_eq!(take(&mut queue, 100, 100), [2]);
@@ -184,6 +196,7 @@ mod tests {
         for (name, cluster) in [(1, "east"), (2, "west"), (3, "south")] {
             queue.push(origin(cluster), (name, 1)).unwrap();
         }
+
         let limits = SizeLimits {
             total: 9,
             per_origin: 9,
@@ -194,7 +207,8 @@ mod tests {
     }
 
     proptest! {
-        /// Every item is taken once, those of one origin in order, and no origin waits for many rounds.
+        /// Every item is taken once, those of one origin in order, and no origin waits for many
+        /// rounds.
         #[test]
         fn every_origin_is_served_in_order(
             pushes in proptest::collection::vec((0..5_u32, 1..40_usize), 1..200),

@@ -1,7 +1,8 @@
 //! The leader's heartbeats, and which followers acknowledge entries.
 //!
-//! openraft 0.9 sends a follower one request at a time, so its heartbeats pause for a round trip, or for as long as a large
-//! append takes. These heartbeats wait for no response, and use another connection.
+//! openraft 0.9 sends a follower one request at a time, so its heartbeats pause for a round trip,
+//! or for as long as a large append takes. These heartbeats wait for no response, and use another
+//! connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -18,7 +19,8 @@ use super::Timing;
 use crate::peer::client::Network;
 use crate::types::{Membership, Raft, is_quorum};
 
-/// How long a follower on a LAN may leave entries or heartbeats unacknowledged before it is reported.
+/// How long a follower on a LAN may leave entries or heartbeats unacknowledged before it is
+/// reported.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the leader knows about its followers. Empty on other servers.
@@ -48,11 +50,10 @@ pub(super) async fn run(
 ) -> Option<Infallible> {
     let mut ticks = interval(Duration::from_millis(timing.heartbeat_millis.max(1)));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut followers, mut answers) = (
-        BTreeMap::<ServerId, Follower>::new(),
-        FuturesUnordered::new(),
-    );
+    let mut followers = BTreeMap::<ServerId, Follower>::new();
+    let mut answers = FuturesUnordered::new();
     let network = &network;
+
     loop {
         tokio::select! {
             biased;
@@ -64,7 +65,9 @@ pub(super) async fn run(
             }
             _ = ticks.tick() => {}
         }
-        // A leader whose Raft task or disk hangs must fall silent, so that another server takes over.
+
+        // A leader whose Raft task or disk hangs must fall silent, so that another server takes
+        // over.
         let state =
             raft.with_raft_state(|state| (state.server_state, *state.vote_ref(), state.committed));
         let (role, vote, committed) = state.await.ok()?;
@@ -73,12 +76,16 @@ pub(super) async fn run(
             health.send_replace(FollowerHealth::default());
             continue;
         }
+
         if let Some(committed) = committed {
             network.durability.wait_for(committed.index).await.ok()?;
         }
-        let (metrics, now) = (raft.metrics().borrow().clone(), Instant::now());
+
+        let metrics = raft.metrics().borrow().clone();
+        let now = Instant::now();
         let membership = metrics.membership_config.membership();
         followers.retain(|id, _| membership.get_node(&id.0).is_some());
+
         for (id, record) in membership
             .nodes()
             .filter(|(id, _)| ServerId(**id) != network.me)
@@ -87,17 +94,23 @@ pub(super) async fn run(
                 .replication
                 .as_ref()
                 .and_then(|all| all.get(id)?.map(|at| at.index));
-            let (id, record) = (ServerId(*id), record.clone());
+            let id = ServerId(*id);
+            let record = record.clone();
+
             let follower = followers.entry(id).or_insert(Follower {
                 answered_at: now,
                 matched,
                 advanced_at: now,
             });
+
             if matched != follower.matched || matched >= metrics.last_log_index {
-                (follower.matched, follower.advanced_at) = (matched, now);
+                follower.matched = matched;
+                follower.advanced_at = now;
             }
+
             answers.push(async move { (id, network.heartbeat(id, Some(&record), vote).await) });
         }
+
         health.send_replace(evaluate(&followers, membership, network));
     }
 }
@@ -107,10 +120,9 @@ fn evaluate(
     membership: &Membership,
     network: &Network,
 ) -> FollowerHealth {
-    let (mut stalled, mut answered) = (
-        BTreeSet::new(),
-        BTreeMap::from([(network.me, Instant::now())]),
-    );
+    let mut stalled = BTreeSet::new();
+
+    let mut answered = BTreeMap::from([(network.me, Instant::now())]);
     for (id, follower) in followers {
         let limit = STALL_TIMEOUT + stall_time(network.round_trips.estimate(*id));
         if follower.answered_at.min(follower.advanced_at).elapsed() > limit {
@@ -119,11 +131,13 @@ fn evaluate(
             answered.insert(*id, follower.answered_at);
         }
     }
+
     let has_quorum = |since: &Instant| {
         is_quorum(membership, |id| {
             answered.get(&id).is_some_and(|at| at >= since)
         })
     };
+
     FollowerHealth {
         quorum_at: answered.values().copied().filter(has_quorum).max(),
         stalled,

@@ -1,5 +1,5 @@
-//! Decides whether this server takes part in Raft. A server with an empty data directory asks the others
-//! first: it may be new, or a voter that has lost its data and must not vote again. See
+//! Decides whether this server takes part in Raft. A server with an empty data directory asks the
+//! others first: it may be new, or a voter that has lost its data and must not vote again. See
 //! `docs/internals/raft.md`.
 
 mod decide;
@@ -38,8 +38,8 @@ pub enum JoinState {
     Member,
     /// It waits to become a member.
     Waiting(WaitReason),
-    /// The group knows this server with another data directory, so its data is lost. The server must be
-    /// removed and added again.
+    /// The group knows this server with another data directory, so its data is lost. The server
+    /// must be removed and added again.
     DataLost,
 }
 
@@ -120,6 +120,7 @@ impl JoinGate {
         } else {
             JoinState::Waiting(WaitReason::Discovery)
         };
+
         let join_state = watch::Sender::new(join_state);
         Ok(Self {
             store,
@@ -134,13 +135,14 @@ impl JoinGate {
         self.join_state.subscribe()
     }
 
-    /// Accepts a Raft call, or returns why this server is no member. The call also starts a new round of
-    /// questions.
+    /// Accepts a Raft call, or returns why this server is no member. The call also starts a new
+    /// round of questions.
     pub(crate) async fn admit(&self) -> Result<(), JoinState> {
         let mut join_state = self.join_state.subscribe();
         if *join_state.borrow() == JoinState::Member {
             return Ok(());
         }
+
         self.called.notify_one();
         let member = join_state.wait_for(|seen| *seen == JoinState::Member);
         match tokio::time::timeout(ADMISSION_TIMEOUT, member).await {
@@ -160,6 +162,7 @@ impl JoinGate {
                 revision_of(metrics.last_applied.as_ref()),
             )
         };
+
         Some(ServerInfo {
             store: self.store,
             pristine,
@@ -182,6 +185,7 @@ impl JoinGate {
             let Some(own) = self.server_info(&raft).await else {
                 return Ok(());
             };
+
             let join_state = match decide(network.me, &own, &ask_others(&network).await) {
                 JoinDecision::Bootstrap(stores) => {
                     bootstrap(&raft, network.configured(), &stores).await?;
@@ -189,11 +193,14 @@ impl JoinGate {
                 }
                 JoinDecision::Enter(join_state) => join_state,
             };
+
             self.enter(join_state);
             tokio::time::sleep(MIN_INTERVAL).await;
+
             // A call of another server ends the pause.
             let _ = tokio::time::timeout(INTERVAL, self.called.notified()).await;
         }
+
         Ok(())
     }
 
@@ -202,6 +209,7 @@ impl JoinGate {
             if *present == next {
                 return false;
             }
+
             match &next {
                 JoinState::DataLost => {
                     tracing::error!(state = %next, "this server has lost its data")
@@ -211,6 +219,7 @@ impl JoinGate {
                     tracing::info!(state = %next, "this server is not a member yet")
                 }
             }
+
             *present = next;
             true
         });
@@ -223,6 +232,7 @@ async fn ask_others(network: &Network) -> BTreeMap<ServerId, ServerInfo> {
         .keys()
         .copied()
         .filter(|id| *id != network.me);
+
     let asked = others.map(|id| async move {
         Some((
             id,
@@ -243,6 +253,7 @@ async fn bootstrap(
     };
     let records: BTreeMap<u64, MemberRecord> = stores.iter().map(record).collect();
     tracing::info!(servers = ?stores.keys().collect::<Vec<_>>(), "bootstrapping the group");
+
     match raft.initialize(records).await {
         // Not allowed means that the group exists already.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),

@@ -25,8 +25,8 @@ const SLOW_COMMIT: Duration = Duration::from_secs(4);
 /// Pause between two measurements of a commit.
 const COMMIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Expires due leases while this server leads. After its election and after a slow commit, it first waits for the length of a
-/// lease, because agents could not renew their leases meanwhile.
+/// Expires due leases while this server leads. After its election and after a slow commit, it first
+/// waits for the length of a lease, because agents could not renew their leases meanwhile.
 pub(crate) async fn run(
     raft: Raft,
     round_trips: Arc<RoundTrips>,
@@ -39,6 +39,7 @@ pub(crate) async fn run(
         if leadership.wait_for(Leadership::is_leader).await.is_err() {
             return;
         }
+
         let expire = async {
             loop {
                 tokio::select! {
@@ -47,7 +48,9 @@ pub(crate) async fn run(
                 }
             }
         };
+
         tracing::info!("this server is now the leader");
+
         tokio::select! {
             lost = leadership.wait_for(|seen| !seen.is_leader()) => {
                 if lost.is_err() {
@@ -90,6 +93,7 @@ async fn expire_leases(
 ) {
     tokio::time::sleep(Duration::from_millis(LEASE_MILLIS) + stall_time(round_trips.longest()))
         .await;
+
     loop {
         // A renewal may still be on its way from a distant follower.
         let grace_millis =
@@ -98,6 +102,7 @@ async fn expire_leases(
             Some(due) => Duration::from_millis(due.plus(grace_millis).since(time.now())),
             None => IDLE_INTERVAL,
         };
+
         if wait.is_zero() {
             let commands = vec![Command::ExpireLeases];
             if let Err(error) = proposer
@@ -108,8 +113,8 @@ async fn expire_leases(
                 tokio::time::sleep(TIMEOUT).await;
             }
         } else {
-            // No lease can become due earlier meanwhile: renewals extend leases, and new ones last longer
-            // than this.
+            // No lease can become due earlier meanwhile: renewals extend leases, and new ones last
+            // longer than this.
             tokio::time::sleep(wait.max(Duration::from_millis(1))).await;
         }
     }

@@ -1,5 +1,5 @@
-//! Changes the members and the leader. Any server accepts the request, and the leader executes one change at
-//! a time.
+//! Changes the members and the leader. Any server accepts the request, and the leader executes one
+//! change at a time.
 
 mod change;
 mod error;
@@ -25,7 +25,8 @@ use crate::types::{Member, MemberRecord, Raft, StoreId, node_id};
 
 /// Timeout of a change. The leader has less time, so that its answer arrives before.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long servers that missed a call may take to answer another one. On a busy machine, a single call can time out.
+/// How long servers that missed a call may take to answer another one. On a busy machine, a single
+/// call can time out.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before the next attempt when the leader has changed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -40,8 +41,8 @@ pub struct MembershipChange {
 }
 
 impl Node {
-    /// Adds an empty server as a learner, which receives the log and does not vote. The server must run with
-    /// `join` set.
+    /// Adds an empty server as a learner, which receives the log and does not vote. The server must
+    /// run with `join` set.
     ///
     /// # Errors
     /// See [`MembershipError`], here and below.
@@ -105,16 +106,19 @@ impl Node {
     /// Transfers leadership before this server stops. Does nothing if it is not the leader.
     ///
     /// # Errors
-    /// When no other server has become leader within `timeout` plus [`Self::stall_time`]. This server may still lead.
+    /// When no other server has become leader within `timeout` plus [`Self::stall_time`]. This
+    /// server may still lead.
     pub async fn transfer_if_leader(&self, timeout: Duration) -> Result<(), MembershipError> {
         if !self.inner.leadership.borrow().is_leader() {
             return Ok(());
         }
+
         let timeout = timeout + self.stall_time();
         let transfer = self
             .inner
             .manager
             .handle(MembershipRequest::Transfer { to: None });
+
         match tokio::time::timeout(timeout, transfer).await {
             Ok(Err(MembershipRefusal::Refused(error))) => Err(error),
             // Another server leads, because of this transfer or by itself.
@@ -158,12 +162,14 @@ impl MembershipManager {
         request: MembershipRequest,
     ) -> Result<MembershipChange, MembershipError> {
         let deadline = Instant::now() + TIMEOUT;
+
         let mut leadership = self.leadership.clone();
         loop {
             let known = tokio::time::timeout_at(
                 deadline,
                 leadership.wait_for(|seen| seen.leader.is_some()),
             );
+
             let leadership_now = match known.await {
                 Ok(Ok(seen)) => seen.clone(),
                 Ok(Err(_)) => return Err(MembershipError::Stopped),
@@ -172,11 +178,13 @@ impl MembershipManager {
             let Some(leader) = leadership_now.leader else {
                 continue;
             };
+
             let result = if leadership_now.is_leader() {
                 self.handle(request.clone()).await
             } else {
                 self.forward(leader, &request, deadline).await
             };
+
             match result {
                 Ok(change) => return Ok(change),
                 Err(MembershipRefusal::Refused(error)) => return Err(error),
@@ -184,6 +192,7 @@ impl MembershipManager {
                     if Instant::now() >= deadline {
                         return Err(MembershipError::NoLeader { waited: TIMEOUT });
                     }
+
                     // A new leader ends the pause.
                     if let Ok(Err(_)) =
                         tokio::time::timeout(RETRY_PAUSE, leadership.changed()).await
@@ -229,6 +238,7 @@ impl MembershipManager {
             .map_err(|_| MembershipError::InProgress)?;
         self.complete_change().await?;
         let deadline = Instant::now() + ANSWER_TIMEOUT;
+
         loop {
             let result = self.execute(request.clone()).await;
             let too_few = matches!(
@@ -238,6 +248,7 @@ impl MembershipManager {
             if !too_few || Instant::now() >= deadline {
                 return result;
             }
+
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
@@ -277,6 +288,7 @@ impl MembershipManager {
         if !leadership.is_leader() {
             return Err(MembershipRefusal::NotLeader);
         }
+
         Ok(Group::of(
             leadership.me,
             &self.raft.metrics().borrow(),

@@ -24,7 +24,10 @@ pub type MemberAnswers = BTreeMap<ServerId, Result<MemberInfo, String>>;
 pub(super) async fn run(raft: Raft, network: Network, answers: watch::Sender<MemberAnswers>) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut asked, mut probes) = (BTreeSet::new(), FuturesUnordered::new());
+
+    let mut asked = BTreeSet::new();
+
+    let mut probes = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased;
@@ -39,6 +42,7 @@ pub(super) async fn run(raft: Raft, network: Network, answers: watch::Sender<Mem
             }
             _ = ticks.tick() => {}
         }
+
         let members = Arc::clone(&raft.metrics().borrow().membership_config);
         let is_member = |id| members.membership().get_node(&node_id(id)).is_some();
         network.round_trips.retain(is_member);
@@ -46,6 +50,7 @@ pub(super) async fn run(raft: Raft, network: Network, answers: watch::Sender<Mem
             answers.retain(|id, _| is_member(*id));
             false
         });
+
         for (id, record) in members.nodes().map(|(id, record)| (ServerId(*id), record)) {
             if id != network.me && asked.insert(id) {
                 probes.push(probe(&network, id, record.clone(), CALL_TIMEOUT));
@@ -71,5 +76,6 @@ pub(super) async fn probe(
             round_trips: info.view.round_trips,
             stalled: info.view.stalled,
         });
+
     (id, info.map_err(|error| chain(&error).to_string()))
 }

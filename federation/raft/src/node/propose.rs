@@ -1,5 +1,5 @@
-//! The queue of writes. Proposals of this server's services and of followers wait here until they are
-//! committed.
+//! The queue of writes. Proposals of this server's services and of followers wait here until they
+//! are committed.
 
 use std::io;
 use std::sync::Arc;
@@ -85,7 +85,8 @@ impl Proposer {
         (Self { queue, round_trips }, proposals)
     }
 
-    /// Commits the `commands` of one `origin` in order, in a single entry. Long links extend `timeout`.
+    /// Commits the `commands` of one `origin` in order, in a single entry. Long links extend
+    /// `timeout`.
     pub(crate) async fn propose(
         &self,
         origin: Origin,
@@ -99,9 +100,11 @@ impl Proposer {
                 max: PROPOSAL_BYTES,
             });
         }
+
         let timeout = timeout + replication_time(self.round_trips.longest(), bytes);
         let created = Instant::now();
         let (reply, replied) = oneshot::channel();
+
         let proposal = Proposal {
             origin,
             commands,
@@ -111,6 +114,7 @@ impl Proposer {
             deadline: created + timeout,
             reply,
         };
+
         match tokio::time::timeout(timeout, self.queue.send(proposal)).await {
             Ok(Ok(())) => match tokio::time::timeout_at(created + timeout, replied).await {
                 Ok(reply) => reply.unwrap_or(Err(ProposeError::Stopped)),
@@ -122,8 +126,8 @@ impl Proposer {
     }
 }
 
-/// How long the links can delay the commit of `bytes`, beside the other entries in flight. An earlier retry would only append
-/// the same bytes again.
+/// How long the links can delay the commit of `bytes`, beside the other entries in flight. An
+/// earlier retry would only append the same bytes again.
 fn replication_time(round_trip: Duration, bytes: usize) -> Duration {
     stall_time(round_trip) + transfer_time(round_trip, bytes.saturating_mul(IN_FLIGHT))
 }
@@ -131,6 +135,7 @@ fn replication_time(round_trip: Duration, bytes: usize) -> Duration {
 /// Length of the encoded value, or `usize::MAX` if it cannot be encoded.
 pub(super) fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
     struct Count(usize);
+
     impl io::Write for Count {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0 = self.0.saturating_add(bytes.len());
@@ -140,6 +145,7 @@ pub(super) fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
             Ok(())
         }
     }
+
     let mut count = Count(0);
     match rmp_serde::encode::write_named(&mut count, value) {
         Ok(()) => count.0,

@@ -65,7 +65,6 @@ pub struct MemberStatus {
 /// The Raft role of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberRole {
-    /// The leader.
     Leader,
     /// A voter that follows the leader.
     Follower,

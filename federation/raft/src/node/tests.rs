@@ -53,6 +53,7 @@ async fn leader(directory: &std::path::Path, vote: Vote) -> Node {
         api: "s1:1".to_owned(),
         raft: "s1:2".to_owned(),
     };
+
     let (node, _handler) = Node::start_with(NodeDependencies {
         id: ServerId(1),
         clusterset: "lab".parse().unwrap(),
@@ -70,6 +71,7 @@ async fn leader(directory: &std::path::Path, vote: Vote) -> Node {
     })
     .await
     .unwrap();
+
     let mut leadership = node.leadership();
     tokio::time::timeout(10 * SECOND, leadership.wait_for(Leadership::is_leader))
         .await
@@ -83,12 +85,14 @@ async fn leader_steps_down_before_its_replication_sees_a_higher_vote() {
     let directory = tempfile::tempdir().unwrap();
     let higher = Vote::new(9, 2);
     let node = leader(directory.path(), higher).await;
+
     let mut peer = node
         .inner
         .network
         .clone()
         .new_client(2, &MemberRecord::default())
         .await;
+
     let vote = node.inner.raft.metrics().borrow().vote;
     let request = AppendRequest {
         vote,
@@ -96,11 +100,13 @@ async fn leader_steps_down_before_its_replication_sees_a_higher_vote() {
         entries: Vec::new(),
         leader_commit: None,
     };
+
     let response = peer
         .append_entries(request, RPCOption::new(SECOND))
         .await
         .unwrap();
     assert_eq!(response, AppendEntriesResponse::HigherVote(higher));
+
     let known = node
         .inner
         .raft
@@ -108,6 +114,7 @@ async fn leader_steps_down_before_its_replication_sees_a_higher_vote() {
         .await
         .unwrap();
     assert_eq!(known, higher);
+
     node.shutdown().await;
 }
 
@@ -121,20 +128,24 @@ async fn followers_learn_of_a_commit_after_the_leaders_flush() {
         transport,
         tracker.durability(),
     );
+
     let mut peer = network.new_client(2, &MemberRecord::default()).await;
     let committed = LogId::new(CommittedLeaderId::new(1, 1), 1);
+
     let request = AppendRequest {
         vote: Vote::new_committed(1, 1),
         prev_log_id: None,
         entries: Vec::new(),
         leader_commit: Some(committed),
     };
+
     tracker.begin_flush(1, 1);
     let mut append = Box::pin(peer.append_entries(request, RPCOption::new(SECOND)));
     assert!(
         append.as_mut().now_or_never().is_none(),
         "sent before the flush has finished"
     );
+
     tracker.finish_flush(1, Ok(()));
     assert!(append.await.is_ok());
 }

@@ -1,4 +1,5 @@
-//! The clusterset's time at this server: feeds [`ClustersetClock`] with the clocks and the applied batches.
+//! The clusterset's time at this server: feeds [`ClustersetClock`] with the clocks and the applied
+//! batches.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -48,6 +49,7 @@ impl ClustersetTime {
     /// The clock with the last applied batch, and the monotonic time since the start.
     fn updated_clock(&self) -> (MutexGuard<'_, ClustersetClock>, Duration) {
         let last = self.catalog.last_batch();
+
         let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(last) = last {
             let source = if last.revision > self.replayed {
@@ -55,12 +57,14 @@ impl ClustersetTime {
             } else {
                 BatchSource::Replayed
             };
+
             clock.observe(
                 last.at,
                 last.seen.saturating_duration_since(self.started),
                 source,
             );
         }
+
         (clock, self.started.elapsed())
     }
 }

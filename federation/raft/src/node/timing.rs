@@ -9,8 +9,9 @@ const KEEP: u64 = 1_000;
 /// Bytes of a snapshot per message.
 const CHUNK_BYTES: u64 = 1024 * 1024;
 
-/// Raft's timeouts on a LAN. A follower asks for an election if it receives nothing for `election_max` plus a random
-/// time between `election_min` and `election_max`. On a long link, it waits several round trips longer.
+/// Raft's timeouts on a LAN. A follower asks for an election if it receives nothing for
+/// `election_max` plus a random time between `election_min` and `election_max`. On a long link, it
+/// waits several round trips longer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// Milliseconds between heartbeats.
@@ -24,8 +25,8 @@ pub struct Timing {
 }
 
 impl Default for Timing {
-    /// On a LAN, a failed leader is replaced within 1.5 seconds: 500 ms of lease, and an election timeout of 300 to 500 ms.
-    /// `examples/failover.rs` measures this.
+    /// On a LAN, a failed leader is replaced within 1.5 seconds: 500 ms of lease, and an election
+    /// timeout of 300 to 500 ms. `examples/failover.rs` measures this.
     fn default() -> Self {
         Self {
             heartbeat_millis: 200,
@@ -37,6 +38,11 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// Maximum number of entries that stay in the log after a snapshot.
+    pub(super) fn kept_entries(self) -> u64 {
+        KEEP.min(self.snapshot_every)
+    }
+
     pub(crate) fn config(self, clusterset: &str) -> Result<Config, Box<openraft::ConfigError>> {
         Config {
             cluster_name: clusterset.to_owned(),
@@ -48,8 +54,8 @@ impl Timing {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             replication_lag_threshold: self.snapshot_every.saturating_mul(2),
             snapshot_max_chunk_size: CHUNK_BYTES,
-            max_in_snapshot_log_to_keep: KEEP.min(self.snapshot_every),
-            purge_batch_size: 256,
+            // `compaction.rs` starts the purges.
+            max_in_snapshot_log_to_keep: u64::MAX,
             ..Config::default()
         }
         .validate()

@@ -34,7 +34,8 @@ use crate::types::{Member, MemberRecord, Raft, TypeConfig, Vote};
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// How long a server may take to answer, including a write to its disk.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a server may take for a part of a snapshot. It installs the snapshot before it answers the last part.
+/// How long a server may take for a part of a snapshot. It installs the snapshot before it answers
+/// the last part.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a call to another server failed.
@@ -54,7 +55,8 @@ pub(crate) enum CallError {
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) me: ServerId,
-    /// The configured addresses. They replace those of the initial members, but not those of members added later.
+    /// The configured addresses. They replace those of the initial members, but not those of
+    /// members added later.
     configured: Arc<BTreeMap<ServerId, Member>>,
     transport: Arc<dyn Transport>,
     /// The durability of this server's log.
@@ -97,9 +99,9 @@ impl Network {
         let _ = self.raft.set(raft);
     }
 
-    /// Makes this leader step down before its replication learns of the `higher` vote. openraft 0.9 ends a replication
-    /// that receives a higher vote. A leader that starts a snapshot for it at the same moment takes that for a storage
-    /// error and stops for good (`Command::Replicate`).
+    /// Makes this leader step down before its replication learns of the `higher` vote. openraft 0.9
+    /// ends a replication that receives a higher vote. A leader that starts a snapshot for it at
+    /// the same moment takes that for a storage error and stops for good (`Command::Replicate`).
     async fn step_down_for(&self, higher: Vote) {
         let Some(raft) = self.raft.get() else { return };
         if let Err(error) = raft.append_entries(vote_only(higher)).await {
@@ -120,8 +122,8 @@ impl Network {
 
     /// The round trips to the servers that answer.
     pub(crate) fn measured_round_trips(&self) -> BTreeMap<ServerId, Duration> {
-        let (mut round_trips, unreachable) =
-            (self.round_trips.shortest(), self.unreachable.servers());
+        let mut round_trips = self.round_trips.shortest();
+        let unreachable = self.unreachable.servers();
         round_trips.retain(|server, _| !unreachable.contains(server));
         round_trips
     }
@@ -147,7 +149,8 @@ impl Network {
         }
     }
 
-    /// Forwards commands to `leader`. Here and below, the configured address is used if `record` is missing.
+    /// Forwards commands to `leader`. Here and below, the configured address is used if `record` is
+    /// missing.
     pub(crate) async fn forward(
         &self,
         leader: ServerId,
@@ -172,6 +175,7 @@ impl Network {
             .peer(target, record)
             .call(Rpc::ServerInfo, &InfoRequest {}, timeout)
             .await?;
+
         self.round_trips.record(
             target,
             started.elapsed().saturating_sub(info.view.handling_time),
@@ -265,6 +269,7 @@ impl RaftPeerClient {
             round_trips,
             ..
         } = &self.network;
+
         // A short link can have little bandwidth too.
         let timeout = timeout
             + stall_time(round_trips.for_call(self.target))
@@ -272,25 +277,29 @@ impl RaftPeerClient {
         let response = transport
             .call(self.target, self.address.as_ref(), rpc, payload, timeout)
             .await;
+
         if matches!(response, Err(TransportError::Timeout(_))) {
             round_trips.record_timeout(self.target);
         }
+
         // A server of an earlier release is reachable.
         let error = response
             .as_ref()
             .err()
             .filter(|error| !matches!(error, TransportError::Unimplemented));
+
         // A server with a full disk accepts heartbeats, but no entries.
         if rpc != Rpc::Heartbeat {
             self.network
                 .unreachable
                 .record(self.target, error.map(|error| error as _));
         }
+
         Ok(response?)
     }
 
-    /// Makes a call for openraft. All errors except timeouts become `Unreachable`, because openraft would repeat other
-    /// failed calls without a pause.
+    /// Makes a call for openraft. All errors except timeouts become `Unreachable`, because openraft
+    /// would repeat other failed calls without a pause.
     async fn raft_call<
         Q: Serialize,
         A: DeserializeOwned,
@@ -304,6 +313,7 @@ impl RaftPeerClient {
     ) -> RaftResult<A, E> {
         let response: Result<Result<A, RaftError<u64, E>>, CallError> =
             self.call(rpc, request, timeout).await;
+
         match response {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(remote)) => Err(RPCError::RemoteError(RemoteError::new(
@@ -311,7 +321,8 @@ impl RaftPeerClient {
                 remote,
             ))),
             Err(CallError::Transport(TransportError::Timeout(timeout))) => {
-                let (id, target) = (self.network.me.0, self.target.0);
+                let id = self.network.me.0;
+                let target = self.target.0;
                 Err(RPCError::Timeout(Timeout {
                     action,
                     id,
@@ -327,7 +338,8 @@ impl RaftPeerClient {
 type RaftResult<A, E = Infallible> = Result<A, RPCError<u64, MemberRecord, RaftError<u64, E>>>;
 
 impl RaftNetwork<TypeConfig> for RaftPeerClient {
-    /// Waits until the committed entries are on this server's disk, before followers learn that they are committed.
+    /// Waits until the committed entries are on this server's disk, before followers learn that
+    /// they are committed.
     async fn append_entries(
         &mut self,
         request: AppendRequest,
@@ -337,6 +349,7 @@ impl RaftNetwork<TypeConfig> for RaftPeerClient {
             let durable = self.network.durability.wait_for(committed.index).await;
             durable.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         }
+
         let response = tokio::select! {
             biased;
             response = self.raft_call(Rpc::Append, RPCTypes::AppendEntries, &request, CALL_TIMEOUT) => response?,
@@ -345,6 +358,7 @@ impl RaftNetwork<TypeConfig> for RaftPeerClient {
                 return Err(RPCError::Unreachable(Unreachable::new(&CallError::NotLeader)));
             }
         };
+
         match response {
             AppendEntriesResponse::HigherVote(higher) => {
                 self.network.step_down_for(higher).await;
@@ -372,11 +386,13 @@ impl RaftNetwork<TypeConfig> for RaftPeerClient {
                 INSTALL_TIMEOUT,
             )
             .await;
+
         if let Ok(InstallSnapshotResponse { vote }) = &response
             && *vote > request.vote
         {
             self.network.step_down_for(*vote).await;
         }
+
         response
     }
 

@@ -39,6 +39,7 @@ impl PeerListener {
         let authorize = Arc::new(FederationServers {
             clusterset: Some(clusterset.clone()),
         });
+
         let alpn = vec![b"h2".to_vec()];
         let tls = ServerTls {
             identity,
@@ -47,9 +48,10 @@ impl PeerListener {
             authorize,
             alpn,
         };
+
         let config = server_config(tls).map_err(ListenError::Tls)?;
         Ok(Self {
-            incoming: TlsIncoming::bind(address, config, metrics).await?,
+            incoming: TlsIncoming::bind(address, config, metrics).await?.public(),
         })
     }
 

@@ -1,5 +1,5 @@
-//! Connections to the other servers. Each kind of large message has its own, because it can occupy a long link for many
-//! seconds, and all later bytes of a TCP connection wait behind it.
+//! Connections to the other servers. Each kind of large message has its own, because it can occupy
+//! a long link for many seconds, and all later bytes of a TCP connection wait behind it.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -99,6 +99,7 @@ impl PeerConnections {
         {
             return Ok(connection.client.clone());
         }
+
         let config = client_config(ClientTls {
             identity: Some(self.identity.clone()),
             server: ServerAuth::Bundles {
@@ -108,6 +109,7 @@ impl PeerConnections {
             alpn: vec![b"h2".to_vec()],
         })
         .map_err(ConnectError::Tls)?;
+
         // No SNI: servers are verified by their SPIFFE id, not by name.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let channel = connect_tls_with(
@@ -116,14 +118,17 @@ impl PeerConnections {
             config,
             name,
         );
+
         let client = RaftClient::new(channel)
             .max_decoding_message_size(MAX_PEER_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_PEER_MESSAGE_BYTES);
+
         let connection = Connection {
             address: member.raft.clone(),
             client: client.clone(),
             active_at: Instant::now(),
         };
+
         open.insert((target, purpose), connection);
         Ok(client)
     }
@@ -140,16 +145,20 @@ impl PeerConnections {
         let client = self
             .client(target, address, purpose)
             .map_err(|error| TransportError::Failed(Box::new(error)))?;
-        let (request, started) = (Request::new(RaftMessage { payload }), Instant::now());
+        let request = Request::new(RaftMessage { payload });
+        let started = Instant::now();
         let response = tokio::time::timeout(timeout, call_method(client, rpc, request)).await;
+
         if let Entry::Occupied(mut connection) = self.open().entry((target, purpose)) {
             if response.is_ok() {
                 connection.get_mut().active_at = Instant::now();
             } else if connection.get().active_at <= started {
-                // A NAT or load balancer may have dropped the connection. Its running calls continue.
+                // A NAT or load balancer may have dropped the connection. Its running calls
+                // continue.
                 connection.remove();
             }
         }
+
         match response {
             Ok(Ok(response)) => Ok(response.into_inner().payload),
             Ok(Err(status)) if status.code() == Code::Unimplemented => {
@@ -191,7 +200,8 @@ async fn call_method(
     }
 }
 
-/// The server could not be reached, or returned an error. Operators read this text, so it is only the last cause.
+/// The server could not be reached, or returned an error. Operators read this text, so it is only
+/// the last cause.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct CallFailed(String);
@@ -202,11 +212,13 @@ impl From<&Status> for CallFailed {
         while let Some(cause) = last.source() {
             last = cause;
         }
+
         let text = if status.source().is_some() {
             last.to_string()
         } else {
             status.message().to_owned()
         };
+
         // "Connection refused (os error 111)": the number says nothing more.
         Self(
             text.split(" (os error")

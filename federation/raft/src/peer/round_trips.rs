@@ -27,7 +27,8 @@ impl Link {
         self.samples.iter().min().copied()
     }
 
-    /// Follows a jump of the delay at once. A single measurement has a bound, because it may include retransmissions.
+    /// Follows a jump of the delay at once. A single measurement has a bound, because it may
+    /// include retransmissions.
     fn estimate(&self) -> Option<Duration> {
         self.shortest().max(
             self.samples
@@ -63,12 +64,14 @@ impl RoundTrips {
             .collect()
     }
 
-    /// The round trip for the timeout of a call. After a timeout the link counts as long, because its delay may have jumped.
+    /// The round trip for the timeout of a call. After a timeout the link counts as long, because
+    /// its delay may have jumped.
     pub(super) fn for_call(&self, server: ServerId) -> Duration {
         let links = self.links();
         let Some(link) = links.get(&server) else {
             return MAX_ROUND_TRIP;
         };
+
         let estimate = link.estimate().unwrap_or(MAX_ROUND_TRIP);
         if link.timed_out {
             estimate.max(MAX_ROUND_TRIP)
@@ -113,6 +116,7 @@ mod tests {
             (round_trips.for_call(SERVER), round_trips.estimate(SERVER)),
             (MAX_ROUND_TRIP, NEAR)
         );
+
         round_trips.record(SERVER, NEAR);
         assert_eq!(round_trips.for_call(SERVER), NEAR);
     }

@@ -79,6 +79,7 @@ impl RaftService {
             let admitted = self.gate.admit().await;
             admitted.map_err(|state| HandlerError::NotAMember(self.me, state))?;
         }
+
         match rpc {
             Rpc::Append | Rpc::Heartbeat => {
                 let mut request = read::<AppendRequest>(payload)?;
@@ -87,10 +88,12 @@ impl RaftService {
                 } else {
                     self.check_disk()
                 };
+
                 if disk.is_err() {
                     // The leader and the committed index are still accepted.
                     request.entries.clear();
                 }
+
                 let response: AppendResult = self.raft.append_entries(request).await;
                 disk?;
                 write(&response)
@@ -112,11 +115,13 @@ impl RaftService {
             Rpc::ServerInfo => {
                 let InfoRequest {} = read(payload)?;
                 let started = Instant::now();
+
                 let mut info = self
                     .gate
                     .server_info(&self.raft)
                     .await
                     .ok_or(HandlerError::Stopped)?;
+
                 info.view = self.elections.view().await.ok_or(HandlerError::Stopped)?;
                 info.view.handling_time = started.elapsed();
                 write(&info)
@@ -148,6 +153,7 @@ impl RaftService {
             .await
             .into_iter()
             .collect::<Result<_, _>>()?;
+
         Ok(Committed {
             revision: parts
                 .iter()
@@ -158,8 +164,8 @@ impl RaftService {
         })
     }
 
-    /// Refuses new entries on a full disk. To the leader, this server then looks unreachable; it still
-    /// accepts heartbeats and commits.
+    /// Refuses new entries on a full disk. To the leader, this server then looks unreachable; it
+    /// still accepts heartbeats and commits.
     fn check_disk(&self) -> Result<(), HandlerError> {
         if self.disk_status.borrow().low {
             Err(HandlerError::DiskFull(self.me))
@@ -174,6 +180,7 @@ impl RaftService {
         if present > vote || vote.leader_id.node_id != node_id(self.me) {
             return Ok(TakeOverResponse::Outdated);
         }
+
         self.raft
             .trigger()
             .elect()
@@ -191,6 +198,7 @@ impl RaftService {
             Ok(payload) => return Ok(Response::new(RaftMessage { payload })),
             Err(error) => error,
         };
+
         let code = match &error {
             HandlerError::Decode(_) => Code::InvalidArgument,
             HandlerError::Encode(_) => Code::Internal,

@@ -32,10 +32,12 @@ pub enum Rpc {
     Share,
 }
 
-/// Carries calls between servers. Servers use gRPC over mTLS; a simulation brings its own transport.
+/// Carries calls between servers. Servers use gRPC over mTLS; a simulation brings its own
+/// transport.
 pub trait Transport: Debug + Send + Sync {
-    /// Calls `target` at `address` and waits for the response, for at most `timeout`. After an error, the call may have
-    /// arrived once, several times or not at all, and may still arrive later.
+    /// Calls `target` at `address` and waits for the response, for at most `timeout`. After an
+    /// error, the call may have arrived once, several times or not at all, and may still arrive
+    /// later.
     fn call<'a>(
         &'a self,
         target: ServerId,

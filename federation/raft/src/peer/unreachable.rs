@@ -12,8 +12,8 @@ use federation_model::ServerId;
 pub(crate) struct UnreachablePeers(Mutex<BTreeSet<ServerId>>);
 
 impl UnreachablePeers {
-    /// Records the result of a call to `target`. Logs only changes, because an unreachable server is called several
-    /// times a second.
+    /// Records the result of a call to `target`. Logs only changes, because an unreachable server
+    /// is called several times a second.
     pub(super) fn record(&self, target: ServerId, error: Option<&(dyn Error + 'static)>) {
         let mut unreachable = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match error {

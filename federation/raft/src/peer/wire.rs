@@ -1,4 +1,5 @@
-//! The content of each `RaftMessage` payload. Field and variant names are part of the protocol between versions.
+//! The content of each `RaftMessage` payload. Field and variant names are part of the protocol
+//! between versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +27,8 @@ pub(crate) type InstallResult =
 pub(crate) type ProposeResult = Result<Committed, ProposeRefusal>;
 pub(crate) type MembershipResult = Result<MembershipChange, MembershipRefusal>;
 
-/// An append request that only carries a vote. Its previous entry exists nowhere, so no log changes.
+/// An append request that only carries a vote. Its previous entry exists nowhere, so no log
+/// changes.
 pub(crate) fn vote_only(vote: Vote) -> AppendRequest {
     let nowhere = LogId::new(vote.leader_id, u64::MAX);
     AppendRequest {
@@ -55,18 +57,21 @@ pub(crate) struct Part {
 }
 
 impl ProposeRequest {
-    /// Splits the commands by origin. If the parts do not match the commands, all commands get the same origin.
+    /// Splits the commands by origin. If the parts do not match the commands, all commands get the
+    /// same origin.
     pub(crate) fn split(self) -> Vec<(Origin, Vec<Command>)> {
         let Self {
             mut commands,
             parts,
         } = self;
+
         let total = parts
             .iter()
             .try_fold(0usize, |sum, part| sum.checked_add(part.commands));
         if total != Some(commands.len()) {
             return vec![(Origin::of(&commands), commands)];
         }
+
         let mut rest = commands.drain(..);
         parts
             .into_iter()
@@ -142,14 +147,16 @@ pub(crate) struct GroupView {
     pub(crate) round_trips: BTreeMap<ServerId, Duration>,
     /// On the leader: the members that do not acknowledge entries.
     pub(crate) stalled: BTreeSet<ServerId>,
-    /// How long this answer waited for the server's disk and CPU, which is no part of the round trip.
+    /// How long this answer waited for the server's disk and CPU, which is no part of the round
+    /// trip.
     pub(crate) handling_time: Duration,
 }
 
 /// A change of the members or the leader.
 ///
-/// `store` is the member's data directory as known to the server that received the request. It keeps a late request from
-/// affecting a server that has replaced the member. `None` if unknown, and from earlier versions.
+/// `store` is the member's data directory as known to the server that received the request. It
+/// keeps a late request from affecting a server that has replaced the member. `None` if unknown,
+/// and from earlier versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MembershipRequest {
     Add {
@@ -185,7 +192,8 @@ pub(crate) enum MembershipRefusal {
 /// Asks a server to start an election, because the leader has stepped down for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TakeOverRequest {
-    /// The vote that the other voters have adopted. It is later than the former leader's, and not won yet.
+    /// The vote that the other voters have adopted. It is later than the former leader's, and not
+    /// won yet.
     pub(crate) vote: Vote,
 }
 
@@ -218,34 +226,41 @@ mod tests {
 
     #[test]
     fn forwarded_commands_are_split_by_origin() {
-        let (east, west) = (renew("east"), renew("west"));
+        let east = renew("east");
+        let west = renew("west");
         let commands = vec![
             east.clone(),
             east.clone(),
             west.clone(),
             Command::ExpireLeases,
         ];
+
         let part = |origin: &Origin, commands| Part {
             origin: origin.clone(),
             commands,
         };
-        let (of_east, of_west) = (Origin::of(&commands), Origin::of(&commands[2..]));
+        let of_east = Origin::of(&commands);
+        let of_west = Origin::of(&commands[2..]);
+
         let parts = vec![
             part(&of_east, 2),
             part(&of_west, 1),
             part(&Origin::Others, 1),
         ];
+
         let split = ProposeRequest {
             commands: commands.clone(),
             parts: parts.clone(),
         }
         .split();
+
         let expected = [
             (of_east.clone(), vec![east.clone(), east]),
             (of_west, vec![west]),
             (Origin::Others, vec![Command::ExpireLeases]),
         ];
         assert_eq!(split, expected);
+
         for parts in [
             Vec::new(),
             parts[..2].to_vec(),
@@ -266,10 +281,12 @@ mod tests {
         struct Before {
             commands: Vec<Command>,
         }
+
         let bytes = encode(&Before {
             commands: vec![renew("east")],
         })
         .unwrap();
+
         let read: ProposeRequest = decode(&bytes).unwrap();
         assert_eq!(
             read,
@@ -289,6 +306,7 @@ mod tests {
                 .windows(name.len())
                 .any(|bytes| bytes == name.as_bytes())
         }
+
         let info = ServerInfo {
             store: StoreId(1),
             pristine: true,
@@ -300,20 +318,24 @@ mod tests {
             command_set: 0,
             view: GroupView::default(),
         };
+
         assert!(has(&info, "founders") && has(&info, "seats"));
         assert!(
             has(&TakeOverResponse::Started, "Stands") && has(&TakeOverResponse::Outdated, "Late")
         );
+
         let unreachable = MembershipError::Unreachable {
             server: ServerId(1),
             address: String::new(),
             problem: String::new(),
         };
+
         let few = MembershipError::TooFew {
             answering: 1,
             needed: 2,
             unreachable: Vec::new(),
         };
+
         let failed = MembershipError::TransferFailed {
             target: ServerId(1),
             leader: None,

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use crate::metrics::Metrics;
 
-/// Hooks around the state machine, for a simulation. They are called in log order and must not block.
+/// Hooks around the state machine, for a simulation. They are called in log order and must not
+/// block.
 pub trait ApplyHooks: Debug + Send + Sync {
     /// Applies `batch` to `state`. Without hooks, servers call [`State::apply`] in the same way.
     fn apply(&self, state: &mut State, revision: Revision, batch: &Batch) -> Applied {
@@ -32,8 +33,8 @@ pub trait ApplyHooks: Debug + Send + Sync {
 
 /// The catalog as of the last applied entry, with its recent changes.
 ///
-/// Readers hold a lock while their closure runs, so the closure must not block. `applied` is updated after
-/// the lock is released: a reader that it wakes sees at least that revision.
+/// Readers hold a lock while their closure runs, so the closure must not block. `applied` is
+/// updated after the lock is released: a reader that it wakes sees at least that revision.
 #[derive(Debug)]
 pub(crate) struct CatalogStore {
     inner: RwLock<Inner>,
@@ -71,6 +72,7 @@ impl CatalogStore {
             changes: ChangeLog::new(ring, Revision(0)),
             last: None,
         };
+
         let zero = || watch::Sender::new(Revision(0));
         Self {
             inner: RwLock::new(inner),
@@ -123,8 +125,10 @@ impl CatalogStore {
             changes,
             last,
         } = &mut *inner;
+
         let mut results = Vec::new();
         let mut last_change = None;
+
         for (revision, batch) in entries {
             let Some(batch) = batch else {
                 state.skip_to(revision);
@@ -134,58 +138,70 @@ impl CatalogStore {
                 results.push(Applied::default());
                 continue;
             };
+
             let mut applied = match &self.hooks {
                 Some(hooks) => hooks.apply(state, revision, batch),
                 None => state.apply(revision, batch),
             };
+
             *last = Some(LastBatch {
                 revision,
                 at: state.now(),
                 seen: Instant::now(),
             });
+
             if let Some(hooks) = &self.hooks {
                 hooks.applied(revision, Some(batch), &applied.outcomes, state);
             }
+
             if !applied.changed.is_empty() {
                 last_change = Some(revision);
             }
+
             results.push(Applied {
                 outcomes: std::mem::take(&mut applied.outcomes),
                 ..Applied::default()
             });
             changes.record(revision, state.now(), applied);
         }
+
         let revision = inner.state.revision();
         drop(inner);
         self.metrics.apply.observe(started.elapsed().as_secs_f64());
         self.applied.send_replace(revision);
+
         if let Some(last_change) = last_change {
             self.last_change.send_replace(last_change);
         }
+
         results
     }
 
-    /// Replaces the state with that of a snapshot. `tail` holds the changes before it; watchers that need
-    /// older ones get a snapshot too.
+    /// Replaces the state with that of a snapshot. `tail` holds the changes before it; watchers
+    /// that need older ones get a snapshot too.
     pub(crate) fn replace(&self, state: State, at: UnixMillis, tail: Option<ChangeLogTail>) {
         let revision = state.revision();
         let changes = ChangeLog::resume(self.ring, revision, tail);
+
         // The age of the snapshot's last batch is unknown.
         let last = Some(LastBatch {
             revision: Revision(0),
             at: at.max(state.now()),
             seen: Instant::now(),
         });
+
         self.metrics.snapshot_of(at);
         if let Some(hooks) = &self.hooks {
             hooks.replaced(&state);
         }
+
         let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
         *inner = Inner {
             changes,
             state,
             last,
         };
+
         drop(inner);
         self.applied.send_replace(revision);
         self.last_change.send_replace(revision);
@@ -195,7 +211,8 @@ impl CatalogStore {
         &self.metrics
     }
 
-    /// Copies the state, its recent changes and the time of the last batch. The copy shares most of its data.
+    /// Copies the state, its recent changes and the time of the last batch. The copy shares most of
+    /// its data.
     pub(crate) fn copy(&self) -> (State, ChangeLog, UnixMillis) {
         let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
         (

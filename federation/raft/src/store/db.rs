@@ -1,7 +1,7 @@
 //! The open data directory: safe opening, and the storage operations of the log and the snapshots.
 //!
-//! The engine keeps all writes in order, and a crash keeps a prefix of them. So a flush makes everything
-//! before it durable, and a lost write takes all later ones with it.
+//! The engine keeps all writes in order, and a crash keeps a prefix of them. So a flush makes
+//! everything before it durable, and a lost write takes all later ones with it.
 
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,8 @@ pub(crate) struct Db {
 }
 
 impl Db {
-    /// Opens or creates the data on `disk` for `identity`. `flushes` records the duration of each flush.
+    /// Opens or creates the data on `disk` for `identity`. `flushes` records the duration of each
+    /// flush.
     pub(crate) fn open(
         disk: &dyn Disk,
         identity: &StoreIdentity,
@@ -97,15 +98,15 @@ impl Db {
         let found = this.engine.get(Tree::Meta, META_IDENTITY.as_bytes());
         match found.map_err(StoreError::engine("reading the identity"))? {
             Some(text) => check_marker(dir, &String::from_utf8_lossy(&text), identity)?,
-            // The marker is written last. An engine without an identity beside a marker is therefore not the
-            // original one.
+            // The marker is written last. An engine without an identity beside a marker is
+            // therefore not the original one.
             None if owner.is_some() => {
                 return Err(StoreError::Lost {
                     path: dir.to_owned(),
                 });
             }
             None => {
-                let failed = StoreError::engine("tracker the identity");
+                let failed = StoreError::engine("writing the identity");
                 let text = Marker::text(identity).into_bytes();
                 let written = this
                     .engine
@@ -115,14 +116,19 @@ impl Db {
                     .map_err(failed)?;
             }
         }
-        if owner.is_none() {
+        if owner
+            .as_deref()
+            .and_then(Marker::parse)
+            .is_none_or(|marker| marker.format < FORMAT)
+        {
             disk.write_marker(&Marker::text(identity))
                 .map_err(file_error("written"))?;
         }
         Ok(this)
     }
 
-    /// The id of this data directory. A new directory gets `new_id`, which is durable when this returns.
+    /// The id of this data directory. A new directory gets `new_id`, which is durable when this
+    /// returns.
     pub(super) fn store_id(&self, new_id: StoreId) -> Result<StoreId, StoreError> {
         if let Some(id) = self.get(META_STORE)? {
             return Ok(id);
@@ -137,6 +143,11 @@ impl Db {
         self.engine.size_on_disk()
     }
 
+    /// Whether a value of this many bytes fits on the disk.
+    pub(super) fn has_room(&self, bytes: usize) -> bool {
+        self.engine.has_room(bytes as u64)
+    }
+
     /// Where slow work runs.
     pub(super) fn executor(&self) -> Executor {
         self.executor
@@ -147,23 +158,26 @@ impl Db {
         self.flusher.flush(WatermarkUpdate::Unchanged).await
     }
 
-    /// Makes all earlier writes durable, then updates the watermark. From then on a log or vote below it
-    /// counts as damage.
+    /// Makes all earlier writes durable, then updates the watermark. From then on a log or vote
+    /// below it counts as damage.
     pub(super) async fn flush_with(&self, update: WatermarkUpdate) -> Result<(), StoreError> {
         self.flusher.flush(update).await
     }
 
-    /// Compares the vote and the last log entry with the watermark, as read when the directory was opened.
+    /// Compares the vote and the last log entry with the watermark, as read when the directory was
+    /// opened.
     pub(super) fn check(&self, vote: Option<Vote>, last: Option<u64>) -> Result<(), StoreError> {
         let Watermark {
             vote: expected_vote,
             last: expected_last,
         } = self.watermark;
         let vote = vote.unwrap_or_default();
+
         // Two votes of the same term for different candidates have no order.
         if vote.partial_cmp(&expected_vote).is_none_or(Ordering::is_lt) {
             return Err(self.damaged(format!("its vote {expected_vote} and has {vote}")));
         }
+
         let found = last.unwrap_or_default();
         if found < expected_last {
             return Err(self.damaged(format!(
@@ -171,6 +185,7 @@ impl Db {
                 found + 1
             )));
         }
+
         Ok(())
     }
 
@@ -216,7 +231,7 @@ impl Db {
         let write = (key.into(), Some(bytes));
         self.engine
             .apply(Tree::Meta, vec![write])
-            .map_err(StoreError::engine("tracker a value"))
+            .map_err(StoreError::engine("writing a value"))
     }
 
     /// Writes encoded entries atomically, without flushing.
@@ -244,6 +259,7 @@ impl Db {
             &start.to_be_bytes(),
             end.as_ref().map(<[u8; 8]>::as_slice),
         );
+
         range.map(|found| {
             let (key, bytes) = found.map_err(StoreError::engine("reading the log"))?;
             Ok((index_of(&key), bytes))
@@ -261,12 +277,19 @@ impl Db {
 
     /// Removes the entries in `[start, end)` atomically, without flushing.
     pub(super) fn remove(&self, start: u64, end: Option<u64>) -> Result<(), StoreError> {
-        let writes: Result<Vec<Write>, StoreError> = self
-            .entries(start, end)
-            .map(|entry| Ok((entry?.0.to_be_bytes().into(), None)))
-            .collect();
+        let end = end.map(u64::to_be_bytes);
+        let keys = self.engine.keys(
+            Tree::Log,
+            &start.to_be_bytes(),
+            end.as_ref().map(<[u8; 8]>::as_slice),
+        );
+
+        let writes = keys
+            .map_err(StoreError::engine("reading the log"))?
+            .into_iter()
+            .map(|key| (key, None));
         self.engine
-            .apply(Tree::Log, writes?)
+            .apply(Tree::Log, writes.collect())
             .map_err(StoreError::engine("removing from the log"))
     }
 
@@ -281,12 +304,12 @@ impl Db {
     pub(super) fn put_snapshot(&self, writes: Vec<Write>) -> Result<(), StoreError> {
         self.engine
             .apply(Tree::Snapshot, writes)
-            .map_err(StoreError::engine("tracker the snapshot"))
+            .map_err(StoreError::engine("writing the snapshot"))
     }
 }
 
-/// Converts a log key to its index. Keys have eight bytes; only a damaged one is shorter, and reading its
-/// entry fails.
+/// Converts a log key to its index. Keys have eight bytes; only a damaged one is shorter, and
+/// reading its entry fails.
 fn index_of(key: &[u8]) -> u64 {
     key.iter()
         .take(8)
@@ -295,6 +318,7 @@ fn index_of(key: &[u8]) -> u64 {
 
 fn check_marker(dir: &Path, text: &str, expected: &StoreIdentity) -> Result<(), StoreError> {
     let path: PathBuf = dir.to_owned();
+
     match Marker::parse(text) {
         Some(Marker {
             format,

@@ -1,9 +1,9 @@
 //! Tracks which entries of the leader's own log are on its disk.
 //!
-//! A leader replicates an entry while its own disk still writes it (Ongaro's dissertation, section 10.2.1),
-//! so openraft treats the entry as stored at once. Until the flush has finished, this server does not apply
-//! the entry and does not report it as committed to followers. Every acknowledged entry is therefore on the
-//! disks of a majority, including the leader's.
+//! A leader replicates an entry while its own disk still writes it (Ongaro's dissertation, section
+//! 10.2.1), so openraft treats the entry as stored at once. Until the flush has finished, this
+//! server does not apply the entry and does not report it as committed to followers. Every
+//! acknowledged entry is therefore on the disks of a majority, including the leader's.
 
 use tokio::sync::watch;
 
@@ -84,6 +84,7 @@ impl DurabilityWatch {
                 .as_ref()
                 .is_ok_and(|pending| pending.has_any_up_to(index))
         };
+
         match self.0.clone().wait_for(settled).await.as_deref() {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(failed)) => Err(failed.clone().into()),
@@ -108,11 +109,14 @@ mod tests {
         let tracker = DurabilityTracker::new();
         let watch = tracker.durability();
         assert!(!is_pending(&watch, 9), "no flush has begun");
+
         tracker.begin_flush(4, 5);
         tracker.begin_flush(6, 6);
         assert!(!is_pending(&watch, 3) && is_pending(&watch, 4) && is_pending(&watch, 7));
+
         tracker.finish_flush(5, Ok(()));
         assert!(!is_pending(&watch, 5) && is_pending(&watch, 6));
+
         tracker.finish_flush(6, Ok(()));
         assert!(!is_pending(&watch, 6));
     }
@@ -122,12 +126,14 @@ mod tests {
         let tracker = DurabilityTracker::new();
         let watch = tracker.durability();
         tracker.begin_flush(4, 4);
+
         tracker.finish_flush(
             4,
             Err(FlushError::Engine(EngineError::io(std::io::Error::other(
                 "full",
             )))),
         );
+
         tracker.finish_flush(4, Ok(()));
         assert!(matches!(
             watch.wait_for(4).now_or_never(),

@@ -1,8 +1,14 @@
-//! Interfaces of the disk and the storage engine. Servers use [`Directory`] with sled; a simulation brings
-//! its own.
+//! Interfaces of the disk and the storage engine. Servers use [`Directory`] with sled; a simulation
+//! brings its own. A write passes `buffered.rs` and `writer.rs`, and ends in `value_files.rs` and
+//! `sled.rs`.
 
+mod buffered;
 mod directory;
+mod record;
+mod reserve;
 mod sled;
+mod value_files;
+mod writer;
 
 use std::fmt::Debug;
 use std::io;
@@ -14,6 +20,7 @@ use futures::future::{BoxFuture, ready};
 pub use self::sled::EngineError;
 
 pub(crate) use self::directory::Directory;
+pub(crate) use self::reserve::free_bytes;
 
 /// The key spaces of an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,20 +40,33 @@ pub type Pair = (Vec<u8>, Vec<u8>);
 
 /// A storage engine with ordered keys.
 ///
-/// Each call of [`Engine::apply`] is atomic, and calls are written in order across all trees. After a crash a
-/// prefix of that order remains, which includes everything before the last completed flush.
+/// Each call of [`Engine::apply`] is atomic, and calls are written in order across all trees. After
+/// a crash a prefix of that order remains, which includes everything before the last completed
+/// flush.
 pub trait Engine: Debug + Send + Sync {
     /// Reads one value.
     fn get(&self, tree: Tree, key: &[u8]) -> Result<Option<Vec<u8>>, EngineError>;
 
-    /// Reads the entries in `[from, to)` in order, or to the end without `to`. Empty if `to` is before
-    /// `from`.
+    /// Reads the entries in `[from, to)` in order, or to the end without `to`. Empty if `to` is
+    /// before `from`.
     fn range(
         &self,
         tree: Tree,
         from: &[u8],
         to: Option<&[u8]>,
     ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>>>;
+
+    /// Reads the keys of [`Engine::range`].
+    fn keys(
+        &self,
+        tree: Tree,
+        from: &[u8],
+        to: Option<&[u8]>,
+    ) -> Result<Vec<Vec<u8>>, EngineError> {
+        self.range(tree, from, to)
+            .map(|found| Ok(found?.0))
+            .collect()
+    }
 
     /// Reads the last key and its value.
     fn last(&self, tree: Tree) -> Result<Option<Pair>, EngineError>;
@@ -64,6 +84,11 @@ pub trait Engine: Debug + Send + Sync {
 
     /// Size on disk, in bytes.
     fn size_on_disk(&self) -> u64;
+
+    /// Whether values of this many bytes fit on the disk.
+    fn has_room(&self, _bytes: u64) -> bool {
+        true
+    }
 }
 
 /// A small file that is written in place.
@@ -116,12 +141,19 @@ pub enum OpenError {
     Engine(EngineError),
 }
 
+impl From<io::Error> for OpenError {
+    fn from(error: io::Error) -> Self {
+        Self::Engine(error.into())
+    }
+}
+
 /// Where the store runs flushes and encodes snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Executor {
     /// On a flush thread for each store, and on the runtime's blocking threads.
     Threads,
-    /// On the runtime of the caller only. A simulation needs this: it has one thread and one order of events.
+    /// On the runtime of the caller only. A simulation needs this: it has one thread and one order
+    /// of events.
     Runtime,
 }
 

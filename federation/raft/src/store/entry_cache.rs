@@ -1,5 +1,5 @@
-//! Caches the end of the log in memory. Each entry is read once per follower and once to be applied, usually
-//! right after it was written; the cache saves decoding it each time.
+//! Caches the end of the log in memory. Each entry is read once per follower and once to be
+//! applied, usually right after it was written; the cache saves decoding it each time.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,11 +27,14 @@ impl EntryCache {
         let next = ring
             .last()
             .is_none_or(|last| last.checked_add(1) == Some(entry.log_id.index));
+
         if !next {
             ring.clear();
         }
+
         ring.entries.push_back((entry, bytes));
         ring.bytes = ring.bytes.saturating_add(bytes);
+
         while ring.bytes > KEPT_BYTES
             && let Some((_, bytes)) = ring.entries.pop_front()
         {
@@ -59,8 +62,8 @@ impl EntryCache {
         }
     }
 
-    /// Returns cached entries of `[start, end)`: as many as fit into `max_bytes`, but at least one. `None` if
-    /// `start` is not cached.
+    /// Returns cached entries of `[start, end)`: as many as fit into `max_bytes`, but at least one.
+    /// `None` if `start` is not cached.
     pub(super) fn get(&self, start: u64, end: Option<u64>, max_bytes: usize) -> Option<Vec<Entry>> {
         let ring = self.ring();
         let skip = usize::try_from(start.checked_sub(ring.first()?)?).ok()?;
@@ -71,7 +74,11 @@ impl EntryCache {
             end.is_none_or(|end| entry.log_id.index < end) && (first || size <= max_bytes)
         });
         let found: Vec<Entry> = some.map(|(entry, _)| entry.clone()).collect();
-        (!found.is_empty()).then_some(found)
+        if found.is_empty() {
+            return None;
+        }
+
+        Some(found)
     }
 
     fn ring(&self) -> MutexGuard<'_, Ring> {
@@ -116,19 +123,23 @@ mod tests {
     fn cache_returns_only_contiguous_entries() {
         let cache = EntryCache::default();
         assert_eq!(indices(cache.get(1, None, 100)), None);
+
         for index in 5..10 {
             cache.push(entry(index), 10);
         }
+
         assert_eq!(indices(cache.get(4, None, 100)), None);
         assert_eq!(indices(cache.get(5, Some(7), 100)), Some(vec![5, 6]));
         assert_eq!(indices(cache.get(6, None, 25)), Some(vec![6, 7]));
         assert_eq!(indices(cache.get(9, None, 1)), Some(vec![9]));
         assert_eq!(indices(cache.get(10, None, 100)), None);
         assert_eq!(indices(cache.get(7, Some(7), 100)), None);
+
         cache.purge(5);
         cache.truncate(9);
         assert_eq!(indices(cache.get(5, None, 100)), None);
         assert_eq!(indices(cache.get(6, None, 100)), Some(vec![6, 7, 8]));
+
         // A gap in the log clears the cache.
         cache.push(entry(20), 10);
         assert_eq!(indices(cache.get(8, None, 100)), None);
@@ -141,6 +152,7 @@ mod tests {
         for index in 1..=10 {
             cache.push(entry(index), KEPT_BYTES / 3);
         }
+
         assert_eq!(indices(cache.get(7, None, usize::MAX)), None);
         assert_eq!(
             indices(cache.get(8, None, usize::MAX)),
@@ -154,7 +166,8 @@ mod tests {
         fn cache_matches_the_log(
             steps in proptest::collection::vec((0..3_u8, 0..12_u64, 1..KEPT_BYTES), 1..60),
         ) {
-            let (cache, mut log) = (EntryCache::default(), VecDeque::new());
+            let cache = EntryCache::default();
+            let mut log = VecDeque::new();
             let mut next = 1;
             for (what, back, bytes) in steps {
                 match what {

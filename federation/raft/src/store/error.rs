@@ -40,8 +40,8 @@ pub enum StoreError {
         /// The newest format this binary reads.
         supported: u32,
     },
-    /// The log is missing although the directory has an owner. A server that starts without its vote could
-    /// vote twice in one term.
+    /// The log is missing although the directory has an owner. A server that starts without its
+    /// vote could vote twice in one term.
     #[error(
         "data directory {path} has lost its log; restore it, or delete the directory, run isthmus members remove for \
          this server and then isthmus members add"
@@ -50,8 +50,8 @@ pub enum StoreError {
         /// The directory.
         path: PathBuf,
     },
-    /// Durable data is missing. A server that starts without it could undo committed entries or vote twice in
-    /// one term.
+    /// Durable data is missing. A server that starts without it could undo committed entries or
+    /// vote twice in one term.
     #[error(
         "data directory {path} is damaged: it has lost {lost}; delete it, run isthmus members remove for this server \
          and then isthmus members add"
@@ -113,7 +113,6 @@ pub enum StoreError {
     Backup {
         /// The file.
         path: PathBuf,
-        /// The problem.
         problem: String,
     },
     /// The flush worker has panicked.

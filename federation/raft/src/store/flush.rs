@@ -1,5 +1,5 @@
-//! Flushes writes to disk. Each data directory has one worker, and one flush serves all requests that wait
-//! for it.
+//! Flushes writes to disk. Each data directory has one worker, and one flush serves all requests
+//! that wait for it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -40,6 +40,8 @@ pub(super) enum WatermarkUpdate {
     Unchanged,
     /// The log ends with this entry.
     LastEntry(u64),
+    /// The log ends with this entry or a later entry.
+    AtLeast(u64),
     /// This is the vote.
     Vote(Vote),
 }
@@ -65,8 +67,8 @@ impl From<FlushError> for StoreError {
 }
 
 impl Flusher {
-    /// Starts the worker for the open engine in `dir`. First flushes what an earlier process wrote, because
-    /// it may exist only in the kernel's cache.
+    /// Starts the worker for the open engine in `dir`. First flushes what an earlier process wrote,
+    /// because it may exist only in the kernel's cache.
     pub(super) fn start(
         engine: Arc<dyn Engine>,
         executor: Executor,
@@ -77,6 +79,7 @@ impl Flusher {
         engine
             .flush_now()
             .map_err(StoreError::engine("flushing to disk"))?;
+
         let tracker = Arc::new(DurabilityTracker::new());
         let worker = Worker {
             engine,
@@ -85,7 +88,9 @@ impl Flusher {
             durations,
             tracker: Arc::clone(&tracker),
         };
+
         let (requests, received) = mpsc::unbounded_channel();
+
         let thread = match executor {
             Executor::Runtime => {
                 tokio::spawn(worker.run(received));
@@ -97,11 +102,13 @@ impl Flusher {
                     doing: "flushed, because no thread could be started",
                     source,
                 };
+
                 // The runtime only waits on the channel.
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .build()
                     .map_err(failed)?;
                 let thread = std::thread::Builder::new().name("store-flush".to_owned());
+
                 Some(
                     thread
                         .spawn(move || runtime.block_on(worker.run(received)))
@@ -109,6 +116,7 @@ impl Flusher {
                 )
             }
         };
+
         Ok(Self {
             requests: Some(requests),
             thread,
@@ -126,7 +134,8 @@ impl Flusher {
             .map_err(StoreError::from)
     }
 
-    /// Starts to flush log entries that were just written. [`DurabilityWatch`] reports when they are durable.
+    /// Starts to flush log entries that were just written. [`DurabilityWatch`] reports when they
+    /// are durable.
     pub(super) fn flush_entries(&self, first: u64, last: u64) -> Result<(), StoreError> {
         self.tracker.begin_flush(first, last);
         self.send(FlushRequest::Entries(last))
@@ -142,6 +151,7 @@ impl Flusher {
             .requests
             .as_ref()
             .is_some_and(|requests| requests.send(request).is_ok());
+
         if sent {
             Ok(())
         } else {
@@ -173,17 +183,16 @@ struct Worker {
 impl Worker {
     async fn run(mut self, mut received: mpsc::UnboundedReceiver<FlushRequest>) {
         while let Some(first) = received.recv().await {
-            // A request that arrives during a flush may concern later writes, so it waits for the next flush.
+            // A request that arrives during a flush may concern later writes, so it waits for the
+            // next flush.
             let requests: Vec<FlushRequest> = std::iter::once(first)
                 .chain(std::iter::from_fn(|| received.try_recv().ok()))
                 .collect();
             let watermark = requests
                 .iter()
                 .fold(self.watermark_file.watermark(), updated);
-            let flushed = self
-                .flush()
-                .await
-                .and_then(|()| self.write_watermark(watermark));
+            let flushed = self.flush(watermark).await;
+
             for request in requests {
                 match request {
                     // The caller may have stopped waiting.
@@ -194,11 +203,12 @@ impl Worker {
         }
     }
 
-    async fn flush(&self) -> Result<(), FlushError> {
+    async fn flush(&mut self, watermark: Watermark) -> Result<(), FlushError> {
         let started = Instant::now();
-        let flushed = self.engine.flush().await;
+        let flushed = self.engine.flush().await.map_err(FlushError::Engine);
+        let flushed = flushed.and_then(|()| self.write_watermark(watermark));
         self.durations.observe(started.elapsed().as_secs_f64());
-        flushed.map_err(FlushError::Engine)
+        flushed
     }
 
     /// Must follow a successful flush: the watermark never exceeds what is on disk.
@@ -223,6 +233,10 @@ fn updated(watermark: Watermark, request: &FlushRequest) -> Watermark {
                 ..watermark
             }
         }
+        FlushRequest::Notify(WatermarkUpdate::AtLeast(index), _) => Watermark {
+            last: watermark.last.max(*index),
+            ..watermark
+        },
         FlushRequest::Notify(WatermarkUpdate::Vote(vote), _) => Watermark {
             vote: *vote,
             ..watermark

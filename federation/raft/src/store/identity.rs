@@ -1,20 +1,18 @@
-//! The owner of a data directory. It is stored twice: in a text file, which later versions with another
-//! storage engine can read, and in the engine, so that neither can be exchanged alone.
+//! The owner of a data directory. It is stored twice: in a text file, which later versions with
+//! another storage engine can read, and in the engine, so that neither can be exchanged alone.
 
 use std::fmt;
 
 use federation_model::{ServerId, TrustDomain};
 use serde::{Deserialize, Serialize};
 
-/// The current format of the data directory. There is no older one.
-pub(crate) const FORMAT: u32 = 1;
+/// The current format of the data directory. `upgrade.rs` reads format 1.
+pub(crate) const FORMAT: u32 = 2;
 
 /// The owner of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreIdentity {
-    /// The clusterset.
     pub clusterset: TrustDomain,
-    /// The server.
     pub server: ServerId,
 }
 
@@ -50,6 +48,7 @@ impl Marker {
             text.lines()
                 .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ').map(str::trim))
         };
+
         let format: u32 = field("format")?.parse().ok()?;
         if format > FORMAT {
             return Some(Self {
@@ -57,6 +56,7 @@ impl Marker {
                 identity: None,
             });
         }
+
         let clusterset = field("clusterset")?.parse().ok()?;
         let server = ServerId(field("server")?.parse().ok()?);
         Some(Self {
@@ -76,11 +76,12 @@ mod tests {
             clusterset: "lab".parse().unwrap(),
             server: ServerId(3),
         };
+
         let marker = Marker::parse(&Marker::text(&identity));
         assert_eq!(
             marker,
             Some(Marker {
-                format: 1,
+                format: FORMAT,
                 identity: Some(identity)
             })
         );

@@ -16,16 +16,21 @@ use super::db::Db;
 use super::entry_cache::EntryCache;
 use super::error::StoreError;
 use super::flush::WatermarkUpdate;
+use super::log_sizes::LogSizes;
 use crate::types::{Entry, LogId, StorageError, TypeConfig, Vote, node_id};
 
 pub(super) const VOTE: &str = "vote";
-const COMMITTED: &str = "committed";
+pub(super) const COMMITTED: &str = "committed";
 pub(super) const PURGED: &str = "purged";
 
-/// Maximum number of encoded bytes that one read for a lagging follower returns, unless a single entry is larger.
+/// Maximum number of encoded bytes that one read for a lagging follower returns, unless a single
+/// entry is larger.
 const READ_BYTES: usize = 1024 * 1024;
 /// How often the committed log id is saved.
 const COMMITTED_EVERY: Duration = Duration::from_secs(1);
+/// It is also saved after an append of this many bytes. After a restart with a full disk, only the
+/// entries up to it can be compacted.
+const COMMITTED_AFTER_BYTES: usize = 16 * 1024;
 
 /// The log of one server. openraft writes through one instance and reads through clones.
 #[derive(Debug, Clone)]
@@ -36,8 +41,10 @@ pub(crate) struct LogStore {
     /// The last entry found when the log was opened.
     last_at_open: Option<u64>,
     cache: EntryCache,
+    sizes: LogSizes,
     committed_saved: Option<Instant>,
-    /// The end of the snapshot on disk. `None` for openraft's test suite, which purges without snapshots.
+    /// The end of the snapshot on disk. `None` for openraft's test suite, which purges without
+    /// snapshots.
     snapshot_end: Option<watch::Receiver<Option<LogId>>>,
 }
 
@@ -52,21 +59,24 @@ impl LogStore {
             vote: vote.map(|vote| as_follower(vote, me)),
             last_at_open: None,
             cache: EntryCache::default(),
+            sizes: LogSizes::default(),
             committed_saved: None,
             snapshot_end: None,
         };
+
         let purged = this.purged()?;
         if let Some(purged) = purged {
             this.db.remove(0, purged.index.checked_add(1))?;
         }
+
         let last = this.read_all(purged)?;
         this.db.check(vote, last)?;
         this.last_at_open = last;
         Ok(this)
     }
 
-    /// Makes each purge wait for its snapshot. openraft 0.9 purges while the state machine still saves a snapshot from the leader, and a
-    /// crash in between would leave neither.
+    /// Makes each purge wait for its snapshot. openraft 0.9 purges while the state machine still
+    /// saves a snapshot from the leader, and a crash in between would leave neither.
     pub(super) fn purge_only_up_to(self, snapshot_end: watch::Receiver<Option<LogId>>) -> Self {
         Self {
             snapshot_end: Some(snapshot_end),
@@ -79,7 +89,13 @@ impl LogStore {
         Revision(self.last_at_open.unwrap_or(0))
     }
 
-    /// Reads every entry, so that damage is found before an entry is needed. Returns the last index.
+    /// Follows the sizes of the entries.
+    pub(crate) fn sizes(&self) -> LogSizes {
+        self.sizes.clone()
+    }
+
+    /// Reads every entry, so that damage is found before an entry is needed. Returns the last
+    /// index.
     fn read_all(&self, purged: Option<LogId>) -> Result<Option<u64>, StoreError> {
         let mut last = purged.map(|purged| purged.index);
         for found in self.db.entries(0, None) {
@@ -91,9 +107,12 @@ impl LogStore {
                     .db
                     .damaged(format!("entries {expected} to {last_missing} of its log")));
             }
+
             decode_entry(key, &bytes)?;
+            self.sizes.push(key, bytes.len());
             last = Some(key);
         }
+
         Ok(last)
     }
 
@@ -111,7 +130,9 @@ impl LogStore {
         if let Some(entries) = self.cache.get(start, end, max_bytes) {
             return Ok(entries);
         }
+
         let mut entries = Vec::new();
+
         let mut size = 0usize;
         for found in self.db.entries(start, end) {
             let (key, bytes) = found?;
@@ -121,11 +142,12 @@ impl LogStore {
             }
             entries.push(decode_entry(key, &bytes)?);
         }
+
         Ok(entries)
     }
 
-    /// Whether this server wrote the entry as leader of the current term. After a restart, its own earlier
-    /// entries are replicated by another leader.
+    /// Whether this server wrote the entry as leader of the current term. After a restart, its own
+    /// earlier entries are replicated by another leader.
     fn leads(&self, log_id: &LogId) -> bool {
         self.vote
             .is_some_and(|vote| vote.committed && vote.leader_id == log_id.leader_id)
@@ -138,6 +160,7 @@ impl LogStore {
         let last = last
             .map(|(key, bytes)| decode_entry(key, &bytes))
             .transpose()?;
+
         let last_log_id = last.map(|entry| entry.log_id).max(last_purged_log_id);
         Ok(LogState {
             last_purged_log_id,
@@ -148,9 +171,9 @@ impl LogStore {
 
 /// The vote after a restart: a former leader starts as a follower.
 ///
-/// openraft would continue to lead in the same term. But a crash may have removed entries from the end of
-/// this log that followers already have on disk (see `durable.rs`), and the leader would then write different
-/// entries with the same ids. The vote on disk stays unchanged.
+/// openraft would continue to lead in the same term. But a crash may have removed entries from the
+/// end of this log that followers already have on disk (see `durable.rs`), and the leader would
+/// then write different entries with the same ids. The vote on disk stays unchanged.
 fn as_follower(vote: Vote, me: u64) -> Vote {
     let led = vote.committed && vote.leader_id.node_id == me;
     if led {
@@ -168,6 +191,7 @@ fn decode_entry(key: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
         what: format!("log entry {key}"),
         source,
     })?;
+
     if entry.log_id.index == key {
         Ok(entry)
     } else {
@@ -192,11 +216,13 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(start) => start.saturating_add(1),
             Bound::Unbounded => 0,
         };
+
         let end = match range.end_bound() {
             Bound::Included(end) => end.checked_add(1),
             Bound::Excluded(end) => Some(*end),
             Bound::Unbounded => None,
         };
+
         self.read(start, end, usize::MAX)
             .map_err(logs(ErrorVerb::Read))
     }
@@ -236,8 +262,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(self.vote)
     }
 
-    /// Not flushed, and only once a second, to save disk accesses. Raft finds the committed index again after
-    /// a restart; the saved one only lets the server apply entries sooner.
+    /// Not flushed, and only once a second, to save disk accesses. Raft finds the committed index
+    /// again after a restart; the saved one only lets the server apply entries sooner.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         let now = Instant::now();
         if self
@@ -246,6 +272,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             return Ok(());
         }
+
         self.committed_saved = Some(now);
         self.db
             .put(COMMITTED, &committed)
@@ -272,7 +299,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             callback.log_io_completed(Ok(()));
             return Ok(());
         };
-        let (first, last) = (first.log_id.index, last.log_id);
+
+        let first = first.log_id.index;
+        let last = last.log_id;
+
         let encoded: Result<Vec<_>, StoreError> = entries
             .iter()
             .map(|entry| {
@@ -284,14 +314,22 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 Ok((entry.log_id.index, bytes))
             })
             .collect();
+
         let encoded = encoded.map_err(logs(ErrorVerb::Write))?;
         let sizes: Vec<usize> = encoded.iter().map(|(_, bytes)| bytes.len()).collect();
         self.db.append(encoded).map_err(logs(ErrorVerb::Write))?;
+        if sizes.iter().sum::<usize>() >= COMMITTED_AFTER_BYTES {
+            self.committed_saved = None;
+        }
+
         for (entry, bytes) in entries.into_iter().zip(sizes) {
+            self.sizes.push(entry.log_id.index, bytes);
             self.cache.push(entry, bytes);
         }
+
         if self.leads(&last) {
-            // Followers receive the entry meanwhile. It takes effect only after this flush, see `durable.rs`.
+            // Followers receive the entry meanwhile. It takes effect only after this flush, see
+            // `durable.rs`.
             self.db
                 .flush_entries(first, last.index)
                 .map_err(logs(ErrorVerb::Write))?;
@@ -304,12 +342,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .await;
             callback.log_io_completed(flushed.map_err(StoreError::into_io));
         }
+
         Ok(())
     }
 
     /// Lowers the watermark first, so that the removed entries do not count as damage.
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.cache.truncate(log_id.index);
+        self.sizes.retain(0..log_id.index);
+
         let kept = WatermarkUpdate::LastEntry(log_id.index.saturating_sub(1));
         self.db
             .flush_with(kept)
@@ -321,8 +362,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.db.flush().await.map_err(logs(ErrorVerb::Delete))
     }
 
-    /// Saves the purged log id before it removes entries, so that `open` can complete the purge after a
-    /// crash.
+    /// Saves the purged log id before it removes entries, so that `open` can complete the purge
+    /// after a crash.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         if let Some(snapshot_end) = &mut self.snapshot_end
             && snapshot_end
@@ -332,13 +373,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             return Err(logs(ErrorVerb::Delete)(StoreError::SnapshotNotSaved));
         }
+
         self.cache.purge(log_id.index);
+        self.sizes.retain(log_id.index.saturating_add(1)..u64::MAX);
         self.db
             .put(PURGED, &log_id)
             .map_err(logs(ErrorVerb::Write))?;
         self.db
             .remove(0, log_id.index.checked_add(1))
             .map_err(logs(ErrorVerb::Delete))?;
-        self.db.flush().await.map_err(logs(ErrorVerb::Delete))
+
+        // A snapshot from the leader can end after the last entry.
+        self.db
+            .flush_with(WatermarkUpdate::AtLeast(log_id.index))
+            .await
+            .map_err(logs(ErrorVerb::Delete))
     }
 }

@@ -1,5 +1,5 @@
-//! The Raft state machine, which applies committed entries to the catalog. The catalog is in memory; a
-//! restart rebuilds it from the last snapshot and the log.
+//! The Raft state machine, which applies committed entries to the catalog. The catalog is in
+//! memory; a restart rebuilds it from the last snapshot and the log.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    /// Restores the catalog from the last snapshot. `purged` is the last entry removed from the log.
+    /// Restores the catalog from the last snapshot. `purged` is the last entry removed from the
+    /// log.
     pub(crate) fn load(
         catalog: Arc<CatalogStore>,
         snapshots: SnapshotStore,
@@ -50,19 +51,20 @@ impl StateMachine {
             last_applied: None,
             membership: StoredMembership::default(),
         };
+
         if let Some((meta, data)) = this.snapshots.load()? {
             this.restore(&meta, SnapshotBody::decode(&data)?);
         }
+
         if purged > this.last_applied {
-            let (after, purged) = (
-                revision_of(this.last_applied.as_ref()),
-                revision_of(purged.as_ref()),
-            );
+            let after = revision_of(this.last_applied.as_ref());
+            let purged = revision_of(purged.as_ref());
             return Err(StoreError::Gap {
                 after: after.0,
                 purged: purged.0,
             });
         }
+
         Ok(this)
     }
 
@@ -70,7 +72,8 @@ impl StateMachine {
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         let mut state = body.state;
-        // Raft's own entries do not change the state, so its revision may be lower than the snapshot's index.
+        // Raft's own entries do not change the state, so its revision may be lower than the
+        // snapshot's index.
         state.skip_to(revision_of(meta.last_log_id.as_ref()));
         self.catalog.replace(state, body.at, body.tail);
     }
@@ -101,12 +104,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 error.into_storage(ErrorSubject::Log(last.log_id), ErrorVerb::Write)
             })?;
         }
+
         for entry in &entries {
             self.last_applied = Some(entry.log_id);
             if let EntryPayload::Membership(membership) = &entry.payload {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
             }
         }
+
         let steps = entries.iter().map(|entry| {
             let batch = match &entry.payload {
                 EntryPayload::Normal(batch) => Some(&**batch),
@@ -114,6 +119,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             };
             (Revision(entry.log_id.index), batch)
         });
+
         let applied = self.catalog.apply(steps);
         Ok(applied
             .into_iter()
@@ -127,6 +133,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             || "empty".to_owned(),
             |id| format!("{}-{}", id.leader_id, id.index),
         );
+
         SnapshotBuilder {
             snapshots: Arc::clone(&self.snapshots),
             meta: SnapshotMeta {
@@ -149,6 +156,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         received: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         let data = received.into_inner();
+
         // Decode everything before replacing anything.
         let body = SnapshotBody::decode(&data).map_err(snapshot(ErrorVerb::Read))?;
         self.snapshots
@@ -191,6 +199,20 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         };
         let encoded = self.snapshots.executor().run_blocking(encode).await;
         let data = encoded.map_err(snapshot(ErrorVerb::Write))?;
+        if !self.snapshots.has_room(&data) {
+            tracing::error!(
+                bytes = data.len(),
+                "a snapshot does not fit on the disk; enlarge the disk"
+            );
+
+            // An error would stop the server. openraft ignores a snapshot that is not newer than
+            // the last one.
+            return Ok(Snapshot {
+                meta: SnapshotMeta::default(),
+                snapshot: Box::default(),
+            });
+        }
+
         self.snapshots
             .save(&self.meta, &data)
             .await

@@ -30,8 +30,8 @@ pub(crate) struct Store {
     pub(crate) replayed: Revision,
 }
 
-/// Opens or creates the data directory `dir` for `identity`, and keeps up to `ring` changes for watchers. If
-/// `dir` holds only a backup, the store starts with that backup and `members`.
+/// Opens or creates the data directory `dir` for `identity`, and keeps up to `ring` changes for
+/// watchers. If `dir` holds only a backup, the store starts with that backup and `members`.
 pub(crate) async fn open(
     dir: PathBuf,
     identity: StoreIdentity,
@@ -40,6 +40,7 @@ pub(crate) async fn open(
     metrics: &Metrics,
 ) -> Result<Store, StoreError> {
     let metrics = metrics.clone();
+
     let path = dir.clone();
     let opened = tokio::task::spawn_blocking(move || {
         let disk = Directory::open(dir.clone()).map_err(|source| StoreError::File {
@@ -47,14 +48,17 @@ pub(crate) async fn open(
             doing: "created",
             source,
         })?;
+
         let backup = restore::find(&dir, &identity.clusterset)?;
         let db = Db::open(&disk, &identity, metrics.flush.clone())?;
         if let Some(backup) = backup {
             restore::restore(&dir, &db, backup, &members)?;
         }
+
         read(db, &identity, StoreId(rand::random()), ring, &metrics, None)
     })
     .await;
+
     // sled panics on some kinds of damage.
     opened.unwrap_or_else(|_| {
         Err(StoreError::damaged(
@@ -90,12 +94,14 @@ fn read(
     let catalog = Arc::new(CatalogStore::new(ring, metrics.clone()).with_hooks(hooks));
     let snapshots = SnapshotStore::new(db.clone());
     let log = log.purge_only_up_to(snapshots.subscribe()?);
+
     let machine = StateMachine::load(
         Arc::clone(&catalog),
         snapshots,
         db.durability(),
         log.purged()?,
     )?;
+
     let replayed = log.last_at_open();
     Ok(Store {
         db,

@@ -1,13 +1,14 @@
 //! Restores a backup that an operator has put into the empty data directory of each new server.
 //!
-//! Every server creates the same snapshot from it, at the same index, as if earlier log entries had been
-//! purged. Then the servers elect a leader as usual. Their addresses come from the configuration. The index
-//! is higher than any that the previous servers can have reached, see `federation_model::backup`.
+//! Every server creates the same snapshot from it, at the same index, as if earlier log entries had
+//! been purged. Then the servers elect a leader as usual. Their addresses come from the
+//! configuration. The index is higher than any that the previous servers can have reached, see
+//! `federation_model::backup`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use federation_kit::files::read_bounded;
+use federation_kit::files::{read_bounded, sync_parent};
 use federation_model::backup::{Backup, MAX_BYTES, RESTORE_FILE};
 use federation_model::{ServerId, TrustDomain};
 use openraft::{CommittedLeaderId, Membership};
@@ -28,11 +29,13 @@ pub(super) fn find(dir: &Path, clusterset: &TrustDomain) -> Result<Option<Backup
         path: path.clone(),
         problem,
     };
+
     let bytes = match read_bounded(&path, MAX_BYTES) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(refused(federation_kit::exit::chain(&error).to_string())),
     };
+
     let backup = Backup::from_bytes(&bytes)
         .map_err(|error| refused(format!("it {}", federation_kit::exit::chain(&error))))?;
     if &backup.header.clusterset != clusterset {
@@ -41,18 +44,20 @@ pub(super) fn find(dir: &Path, clusterset: &TrustDomain) -> Result<Option<Backup
             backup.header.clusterset
         )));
     }
+
     Ok(Some(backup))
 }
 
-/// Initializes an empty store from `backup` and renames the file. If the server crashes before that, the next
-/// start repeats it.
+/// Initializes an empty store from `backup` and renames the file. If the server crashes before
+/// that, the next start repeats it.
 pub(super) fn restore(
     dir: &Path,
     db: &Db,
     backup: Backup,
     members: &BTreeMap<ServerId, Member>,
 ) -> Result<(), StoreError> {
-    let (file, at) = (dir.join(RESTORE_FILE), backup.header.at);
+    let file = dir.join(RESTORE_FILE);
+    let at = backup.header.at;
     let state = backup.into_restored();
     let last = LogId::new(CommittedLeaderId::new(0, 0), state.revision().0);
     let snapshots = SnapshotStore::new(db.clone());
@@ -89,11 +94,15 @@ pub(super) fn restore(
     )?;
     db.put(PURGED, &last)?;
     db.flush_now("restoring a backup")?;
-    std::fs::rename(&file, dir.join(DONE)).map_err(|source| StoreError::File {
-        path: file,
-        doing: "renamed",
-        source,
-    })?;
+    // If a power failure undid the renaming, the server would find a backup beside a log and not
+    // start.
+    std::fs::rename(&file, dir.join(DONE))
+        .and_then(|()| sync_parent(&file))
+        .map_err(|source| StoreError::File {
+            path: file,
+            doing: "renamed",
+            source,
+        })?;
     tracing::info!(revision = last.index, "restored the catalog from a backup");
     Ok(())
 }

@@ -2,9 +2,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_kit::testing::eventually;
 use federation_model::testing;
 use federation_model::{Batch, Command, Revision, ServerId, State, TokenHash, UnixMillis};
+use federation_testkit::eventually;
 use futures::FutureExt;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::testing::{StoreBuilder, Suite};
@@ -43,6 +43,7 @@ fn open(dir: &Path) -> Result<(LogStore, StateMachine, Arc<CatalogStore>), Store
     let log = LogStore::open(db.clone(), ServerId(1))?;
     let catalog = Arc::new(CatalogStore::new(100, Metrics::default()));
     let durable = db.durability();
+
     let machine = StateMachine::load(
         Arc::clone(&catalog),
         SnapshotStore::new(db),
@@ -64,14 +65,30 @@ fn entry(index: u64) -> Entry {
         expires: UnixMillis(u64::MAX),
         by: None,
     };
+
     let batch = Batch {
         at: UnixMillis(index),
         commands: vec![command],
     };
+
     Entry {
         log_id: log_id(index),
         payload: EntryPayload::Normal(Arc::new(batch)),
     }
+}
+
+/// As [`entry`], with a further command of about `bytes` that changes nothing.
+fn padded_entry(index: u64, bytes: usize) -> Entry {
+    let by = super::codec::decode(&encode(&"x".repeat(bytes)).unwrap()).unwrap();
+    let mut entry = entry(index);
+    if let EntryPayload::Normal(batch) = &mut entry.payload {
+        Arc::make_mut(batch).commands.push(Command::RevokeToken {
+            hash: TokenHash([255; 32]),
+            by,
+        });
+    }
+
+    entry
 }
 
 fn membership() -> Entry {
@@ -101,6 +118,7 @@ fn store_conforms_to_openraft() {
 #[tokio::test]
 async fn restart_keeps_vote_log_and_snapshot() {
     let dir = tempfile::tempdir().unwrap();
+
     {
         let (mut log, mut machine, _) = open(dir.path()).unwrap();
         log.save_vote(&Vote::new_committed(1, 2)).await.unwrap();
@@ -111,6 +129,7 @@ async fn restart_keeps_vote_log_and_snapshot() {
             .apply([membership(), entry(1), entry(2)])
             .await
             .unwrap();
+
         machine
             .get_snapshot_builder()
             .await
@@ -119,21 +138,25 @@ async fn restart_keeps_vote_log_and_snapshot() {
             .unwrap();
         log.purge(log_id(1)).await.unwrap();
     }
+
     let (mut log, mut machine, catalog) = open(dir.path()).unwrap();
     assert_eq!(
         log.read_vote().await.unwrap(),
         Some(Vote::new_committed(1, 2))
     );
+
     let state = log.get_log_state().await.unwrap();
     assert_eq!(
         (state.last_purged_log_id, state.last_log_id),
         (Some(log_id(1)), Some(log_id(3)))
     );
+
     let (applied, members) = machine.applied_state().await.unwrap();
     assert_eq!(
         (applied, *members.log_id()),
         (Some(log_id(2)), Some(log_id(0)))
     );
+
     assert_eq!(
         catalog.read(|state, _| (state.revision(), state.tokens().count())),
         (Revision(2), 2)
@@ -156,6 +179,7 @@ async fn restarted_leader_starts_as_follower() {
             Some(Vote::new_committed(4, 1))
         );
     }
+
     // The vote on disk stays, however often the store is opened.
     for _ in 0..2 {
         let (mut log, ..) = open(dir.path()).unwrap();
@@ -166,18 +190,18 @@ async fn restarted_leader_starts_as_follower() {
 #[tokio::test]
 async fn entry_is_applied_only_after_its_flush() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, tracker) = (
-        open_db(dir.path(), &identity()).unwrap(),
-        DurabilityTracker::new(),
-    );
+    let db = open_db(dir.path(), &identity()).unwrap();
+    let tracker = DurabilityTracker::new();
     let catalog = Arc::new(CatalogStore::new(100, Metrics::default()));
     let snapshots = SnapshotStore::new(db);
     let mut machine =
         StateMachine::load(Arc::clone(&catalog), snapshots, tracker.durability(), None).unwrap();
     tracker.begin_flush(1, 1);
+
     let mut applying = Box::pin(machine.apply([membership(), entry(1)]));
     assert!(applying.as_mut().now_or_never().is_none());
     assert_eq!(*catalog.applied().borrow(), Revision(0));
+
     tracker.finish_flush(1, Ok(()));
     applying.await.unwrap();
     assert_eq!(*catalog.applied().borrow(), Revision(1));
@@ -187,6 +211,7 @@ async fn entry_is_applied_only_after_its_flush() {
 async fn data_directory_of_another_owner_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()).unwrap());
+
     let other_server = StoreIdentity {
         server: ServerId(2),
         ..identity()
@@ -195,6 +220,7 @@ async fn data_directory_of_another_owner_is_refused() {
         clusterset: "prod".parse().unwrap(),
         ..identity()
     };
+
     for other in [other_server, other_set] {
         let refused = open_db(dir.path(), &other).unwrap_err();
         assert!(
@@ -202,12 +228,14 @@ async fn data_directory_of_another_owner_is_refused() {
             "{refused}"
         );
     }
+
     // The engine stores the owner too, so another marker is not enough.
     std::fs::write(
         dir.path().join("isthmus-server"),
         "format 1\nclusterset lab\nserver 2\n",
     )
     .unwrap();
+
     let other = StoreIdentity {
         server: ServerId(2),
         ..identity()
@@ -227,12 +255,12 @@ async fn newer_format_lost_log_and_locked_directory_are_refused() {
 
     let marker = dir.path().join("isthmus-server");
     let original = std::fs::read_to_string(&marker).unwrap();
-    std::fs::write(&marker, "format 2\nsomething new\n").unwrap();
+    std::fs::write(&marker, "format 3\nsomething new\n").unwrap();
     assert!(matches!(
         open(dir.path()),
         Err(StoreError::NewerFormat {
-            found: 2,
-            supported: 1,
+            found: 3,
+            supported: 2,
             ..
         })
     ));
@@ -286,20 +314,24 @@ async fn corrupt_entry_is_named_in_the_error() {
     log.blocking_append([membership(), entry(1), entry(2), entry(3)])
         .await
         .unwrap();
+
     // A new instance has an empty cache and reads from disk.
     let mut log = LogStore::open(db.clone(), ServerId(1)).unwrap();
     db.append([(2, vec![1, 0xc1, 0xff])]).unwrap();
+
     let error = log.try_get_log_entries(1..4).await.unwrap_err();
     assert!(
         error.to_string().contains("log entry 2 is corrupt"),
         "{error}"
     );
+
     db.append([(2, encode(&entry(3)).unwrap())]).unwrap();
     let error = log.try_get_log_entries(1..4).await.unwrap_err();
     assert!(
         error.to_string().contains("log entry 2 contains entry 3"),
         "{error}"
     );
+
     db.append([(2, vec![200, 1])]).unwrap();
     assert!(log.try_get_log_entries(1..4).await.is_err());
 }
@@ -314,11 +346,13 @@ async fn entries_missing_from_snapshot_and_log_are_detected() {
             .unwrap();
         log.purge(log_id(1)).await.unwrap();
     }
+
     // The storage engine closes its files in the background.
     let opened = eventually(Duration::from_secs(10), async || match open(dir.path()) {
         Err(StoreError::InUse { .. }) => None,
         opened => Some(opened.map(drop)),
     });
+
     assert!(matches!(
         opened.await.unwrap(),
         Err(StoreError::Gap {
@@ -330,7 +364,8 @@ async fn entries_missing_from_snapshot_and_log_are_detected() {
 
 #[tokio::test]
 async fn slow_snapshot_does_not_replace_a_later_one() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
     let (_, mut leader, _) = open(from.path()).unwrap();
     leader
         .apply([membership(), entry(1), entry(2)])
@@ -366,6 +401,7 @@ fn registration(index: u64) -> Entry {
         at: UnixMillis(index),
         commands: vec![command],
     };
+
     Entry {
         log_id: log_id(index),
         payload: EntryPayload::Normal(Arc::new(batch)),
@@ -374,16 +410,19 @@ fn registration(index: u64) -> Entry {
 
 #[tokio::test]
 async fn snapshot_keeps_recent_changes_for_watchers() {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
     let changed = |catalog: &CatalogStore, after| {
         catalog.read(|_, changes| changes.since(Revision(after)).map(|keys| keys.len()))
     };
+
     let snapshot = {
         let (_, mut machine, _) = open(from.path()).unwrap();
         machine
             .apply([membership(), registration(1), registration(2), entry(3)])
             .await
             .unwrap();
+
         machine
             .get_snapshot_builder()
             .await
@@ -391,12 +430,14 @@ async fn snapshot_keeps_recent_changes_for_watchers() {
             .await
             .unwrap()
     };
+
     let (_, _machine, restarted) = open(from.path()).unwrap();
     let (_, mut follower, installed) = open(to.path()).unwrap();
     follower
         .install_snapshot(&snapshot.meta, snapshot.snapshot)
         .await
         .unwrap();
+
     for catalog in [restarted, installed] {
         assert_eq!(
             [0, 1, 2].map(|after| changed(&catalog, after)),
@@ -412,11 +453,13 @@ fn snapshot_without_changes_is_still_read() {
         state: State,
         at: UnixMillis,
     }
+
     let old = encode(&Old {
         state: State::default(),
         at: UnixMillis(7),
     })
     .unwrap();
+
     let body = SnapshotBody {
         state: State::default(),
         at: UnixMillis(7),
@@ -432,6 +475,7 @@ async fn only_item_changes_advance_last_change() {
     let last_change = catalog.last_change();
     machine.apply([membership(), entry(1)]).await.unwrap();
     assert!(!last_change.has_changed().unwrap());
+
     machine.apply([registration(2), entry(3)]).await.unwrap();
     assert_eq!(
         (*last_change.borrow(), *catalog.applied().borrow()),
@@ -444,6 +488,7 @@ async fn unreadable_snapshot_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let (_, mut machine, catalog) = open(dir.path()).unwrap();
     machine.apply([membership(), entry(1)]).await.unwrap();
+
     let meta = machine
         .get_snapshot_builder()
         .await
@@ -451,6 +496,7 @@ async fn unreadable_snapshot_is_not_installed() {
         .await
         .unwrap()
         .meta;
+
     let mut received: Box<<TypeConfig as RaftTypeConfig>::SnapshotData> =
         machine.begin_receiving_snapshot().await.unwrap();
     received.get_mut().extend([1, 2, 3]);
@@ -465,16 +511,20 @@ async fn purged_log_does_not_grow_on_disk() {
     let mut log = LogStore::open(db.clone(), ServerId(1)).unwrap();
     let value = vec![7; 64 * 1024];
     let mut largest = 0;
-    for round in 0..80_u64 {
-        // Appends and purges 2.5 MiB per round, 200 MiB in total. sled frees space later on a busy machine.
+
+    for round in 0..20_u64 {
+        // Appends and purges 2.5 MiB per round, 50 MiB in total.
         db.append((0..40).map(|at| (round * 40 + at, value.clone())))
             .unwrap();
         db.flush().await.unwrap();
         log.purge(log_id(round * 40 + 39)).await.unwrap();
         largest = largest.max(db.size_on_disk());
     }
-    assert!(largest < 100 * 1024 * 1024, "{largest} bytes on disk");
+
+    assert!(largest < 2 * 1024 * 1024, "{largest} bytes on disk");
 }
 
 mod damage;
+mod power_failure;
 mod restore;
+mod upgrade;

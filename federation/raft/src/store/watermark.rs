@@ -1,24 +1,22 @@
 //! The log's watermark: the vote and the last log entry that are known to be on disk.
 //!
-//! The storage engine takes unreadable data at the end of its file for an unfinished write and ignores it.
-//! After a power failure that is correct. After damage, acknowledged entries or a vote would be lost
-//! unnoticed, so the store compares them with the watermark. The watermark is written after a flush, so it
-//! never exceeds what is on disk. It is synced once a second, so a power failure can set it back by a second.
+//! The storage engine takes unreadable data at the end of its file for an unfinished write and
+//! ignores it. After a power failure that is correct. After damage, acknowledged entries or a vote
+//! would be lost unnoticed, so the store compares them with the watermark. The watermark is written
+//! after a flush, so it never exceeds what is on disk. It is synced before the acknowledgment, so
+//! it covers all acknowledged writes.
 
 use std::io;
-use std::time::Duration;
-
-use tokio::time::Instant;
 
 use super::engine::RandomAccessFile;
 use crate::types::Vote;
 
-/// Distance between the two slots in bytes. They are written in turn, each in its own sector, so that one of
-/// them is always intact.
+/// Distance between the two slots in bytes. They are written in turn, each in its own sector, so
+/// that one of them is always intact.
 const SLOT: u64 = 512;
-/// Encoded length in bytes: sequence, term, node id, last index and the committed flag. A checksum follows.
+/// Encoded length in bytes: sequence, term, node id, last index and the committed flag. A checksum
+/// follows.
 const LENGTH: usize = 8 * 4 + 1;
-const SYNC_EVERY: Duration = Duration::from_secs(1);
 
 /// What a flush has made durable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -35,7 +33,6 @@ pub(super) struct WatermarkFile {
     file: Box<dyn RandomAccessFile>,
     sequence: u64,
     watermark: Watermark,
-    synced: Option<Instant>,
 }
 
 impl WatermarkFile {
@@ -48,16 +45,17 @@ impl WatermarkFile {
                 .ok()
                 .and_then(|()| decode(&bytes))
         };
+
         let found = [read(0), read(1)]
             .into_iter()
             .flatten()
             .max_by_key(|(sequence, _)| *sequence);
+
         let (sequence, watermark) = match found {
             Some(found) => found,
             None if create => {
                 let empty = Watermark::default();
                 file.write_at(&encode(0, &empty), 0)?;
-                file.sync()?;
                 (0, empty)
             }
             None => {
@@ -67,11 +65,14 @@ impl WatermarkFile {
                 ));
             }
         };
+
+        // Also for a watermark that a killed process has left in the kernel's cache.
+        file.sync()?;
+
         Ok(Self {
             file,
             sequence,
             watermark,
-            synced: None,
         })
     }
 
@@ -80,30 +81,19 @@ impl WatermarkFile {
         self.watermark
     }
 
-    /// Writes `watermark`. Syncs the file once a second, and at once when the log becomes shorter.
+    /// Writes `watermark` durably.
     pub(super) fn write(&mut self, watermark: Watermark) -> io::Result<()> {
-        let lowered = watermark.last < self.watermark.last;
-        if watermark != self.watermark {
-            self.sequence += 1;
-            self.watermark = watermark;
-            self.file.write_at(
-                &encode(self.sequence, &watermark),
-                (self.sequence % 2) * SLOT,
-            )?;
+        if watermark == self.watermark {
+            return Ok(());
         }
-        if lowered
-            || self
-                .synced
-                .is_none_or(|synced| synced.elapsed() >= SYNC_EVERY)
-        {
-            self.sync()?;
-        }
-        Ok(())
-    }
 
-    fn sync(&mut self) -> io::Result<()> {
-        self.synced = Some(Instant::now());
-        self.file.sync()
+        let sequence = self.sequence + 1;
+        self.file
+            .write_at(&encode(sequence, &watermark), (sequence % 2) * SLOT)?;
+        self.file.sync()?;
+        self.sequence = sequence;
+        self.watermark = watermark;
+        Ok(())
     }
 }
 
@@ -112,12 +102,14 @@ fn encode(sequence: u64, watermark: &Watermark) -> Vec<u8> {
         leader_id,
         committed,
     } = watermark.vote;
+
     let numbers = [sequence, leader_id.term, leader_id.node_id, watermark.last];
     let mut bytes: Vec<u8> = numbers
         .iter()
         .flat_map(|number| number.to_be_bytes())
         .collect();
     bytes.push(committed.into());
+
     let checksum = crc32fast::hash(&bytes);
     bytes.extend(checksum.to_be_bytes());
     bytes
@@ -129,18 +121,18 @@ fn decode(bytes: &[u8]) -> Option<(u64, Watermark)> {
     if crc32fast::hash(fields).to_be_bytes() != checksum {
         return None;
     }
+
     let (numbers, committed) = fields.split_at_checked(LENGTH - 1)?;
     let mut numbers = numbers.chunks_exact(8).map(|number| {
         number
             .iter()
             .fold(0, |all, byte| (all << 8) | u64::from(*byte))
     });
-    let (sequence, term, node, last) = (
-        numbers.next()?,
-        numbers.next()?,
-        numbers.next()?,
-        numbers.next()?,
-    );
+
+    let sequence = numbers.next()?;
+    let term = numbers.next()?;
+    let node = numbers.next()?;
+    let last = numbers.next()?;
     let vote = Vote {
         committed: committed == [1],
         ..Vote::new(term, node)
@@ -169,16 +161,21 @@ mod tests {
                 .and_then(|file| WatermarkFile::open(file, create))
         };
         assert!(open(false).is_err(), "the file is missing");
+
         let mut file = open(true).unwrap();
         assert_eq!(file.watermark(), Watermark::default());
         assert_eq!(open(false).unwrap().watermark(), Watermark::default());
+
         for last in [4, 5] {
             file.write(watermark(last)).unwrap();
         }
+
         assert_eq!(open(false).unwrap().watermark(), watermark(5));
+
         // The second watermark is in the first slot.
         file.file.write_at(&[9], 3).unwrap();
         assert_eq!(open(false).unwrap().watermark(), watermark(4));
+
         file.file.write_at(&[9], SLOT + 3).unwrap();
         let error = open(false).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);

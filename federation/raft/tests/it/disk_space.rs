@@ -1,11 +1,11 @@
-//! A server with a nearly full disk gives up leadership, refuses entries, serves reads, and recovers by
-//! itself.
+//! A server with a nearly full disk gives up leadership, refuses entries, serves reads, and
+//! recovers by itself.
 
 use std::collections::BTreeSet;
 
-use federation_kit::testing::eventually;
 use federation_model::ServerId;
 use federation_raft::{Node, ProposeError};
+use federation_testkit::eventually;
 
 use crate::harness::{Group, MIN_FREE_BYTES, TIMEOUT, token, tokens};
 
@@ -65,14 +65,17 @@ async fn full_disk_of_the_only_server_refuses_writes_and_serves_reads() {
     node.propose(vec![token(1)]).await.unwrap();
     group.set_free_bytes(ServerId(1), 0);
     wait_for_status(&node, true).await;
+
     assert_eq!(
         node.propose(vec![token(2)]).await,
         Err(ProposeError::DiskFull)
     );
     assert_eq!(tokens(&node), BTreeSet::from([1]));
+
     group.set_free_bytes(ServerId(1), MIN_FREE_BYTES * 2);
     wait_for_status(&node, false).await;
     node.propose(vec![token(3)]).await.unwrap();
     assert_eq!(tokens(&node), BTreeSet::from([1, 3]));
+
     group.stop().await;
 }

@@ -1,6 +1,6 @@
-//! Drains with options, capacities and global hosts are stored in the log, in snapshots and in backups.
+//! Drains with options, capacities and global hosts are stored in the log, in snapshots and in
+//! backups.
 
-use federation_kit::testing::eventually;
 use federation_model::command::Registration;
 use federation_model::global_host::{HostGrant, IngressHost};
 use federation_model::testing::{self, parse};
@@ -8,30 +8,33 @@ use federation_model::{
     Backup, Command, DrainOptions, Export, Operator, Rate, Rejection, SessionNumber, State,
     Traffic, UnixMillis,
 };
+use federation_testkit::eventually;
 
 use crate::harness::{Group, TIMEOUT, token};
 
 /// The last two are rejected.
 fn commands() -> Vec<Command> {
-    let (east, host, by) = (
-        || parse("east"),
-        || parse("*.example.com"),
-        || Operator::from_certificate("ana"),
-    );
+    let east = || parse("east");
+    let host = || parse("*.example.com");
+    let by = || Operator::from_certificate("ana");
+
     let ingress = IngressHost {
         addresses: [parse("192.0.2.1")].into(),
         alias: None,
         is_ready: true,
     };
+
     let export = Export {
         capacity: Some(Rate::per_second(7)),
         ..testing::export("east", "demo/a")
     };
+
     let options = DrainOptions {
         expires_after_ms: Some(3_600_000),
         max_error_increase: Some(10),
         close_after_ms: Some(0),
     };
+
     let drain = |scope, sequence| Command::StartDrain {
         cluster: east(),
         scope: parse(scope),
@@ -41,7 +44,10 @@ fn commands() -> Vec<Command> {
         checked_at: Some(sequence),
         by: by(),
     };
-    let (scope, service) = (parse("*"), parse("demo/a"));
+
+    let scope = parse("*");
+    let service = parse("demo/a");
+
     vec![
         Command::RegisterCluster(Registration {
             ingress_hosts: [(host(), ingress)].into(),
@@ -88,10 +94,10 @@ fn stored(state: &State) -> String {
             &it.host_grants,
         )
     });
-    let (drains, exports) = (
-        Vec::from_iter(state.all_drains()),
-        Vec::from_iter(state.exports()),
-    );
+
+    let drains = Vec::from_iter(state.all_drains());
+    let exports = Vec::from_iter(state.exports());
+
     format!(
         "{:?}",
         (

@@ -10,15 +10,17 @@ use std::time::{Duration, SystemTime};
 use federation_api::raft::RaftMessage;
 use federation_api::raft::raft_client::RaftClient;
 use federation_kit::grpc::{HandshakeMetrics, connect_tls};
-use federation_kit::testing::eventually;
 use federation_model::backup::RESTORE_FILE;
 use federation_model::testing;
 use federation_model::{
     Bundle, ClusterId, Command, ServerId, SpiffeId, TokenHash, TrustDomain, UnixMillis,
 };
 use federation_raft::{
-    Clock, DiskSpace, Member, Metrics, Node, NodeConfig, PeerListener, StartError, Timing,
+    Clock, DiskSpace, Member, Metrics, Node, NodeConfig, PeerListener, StartError, StoreError,
+    Timing,
 };
+use federation_testkit::disks::Volume;
+use federation_testkit::eventually;
 use federation_trust::authorize::AllowAll;
 use federation_trust::csr::verify_csr;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -48,6 +50,8 @@ pub(crate) struct Group {
     pub(crate) clock_error_ms: Arc<AtomicU64>,
     /// Free bytes on each server's disk.
     free: BTreeMap<ServerId, Arc<AtomicU64>>,
+    /// The data directories on real volumes, whose free space is measured.
+    volumes: BTreeMap<ServerId, (PathBuf, DiskSpace)>,
 }
 
 /// Callers of the Raft port.
@@ -86,6 +90,15 @@ pub(crate) fn token(number: u64) -> Command {
     }
 }
 
+/// A command of about `bytes` that changes nothing.
+pub(crate) fn padding(bytes: usize) -> Command {
+    let by = rmp_serde::from_slice(&rmp_serde::to_vec(&"x".repeat(bytes)).unwrap()).unwrap();
+    Command::RevokeToken {
+        hash: TokenHash([255; 32]),
+        by,
+    }
+}
+
 /// The numbers of all tokens that `node` has applied.
 pub(crate) fn tokens(node: &Node) -> BTreeSet<u64> {
     let number = |hash: TokenHash| u64::from_be_bytes(hash.0[..8].try_into().unwrap());
@@ -120,6 +133,7 @@ impl Group {
         let bundle = Bundle::new(clusterset.clone(), vec![ca.ca_certificate()], 1, 0);
         let (set, problems) = BundleSet::from_bundles([&bundle]);
         assert!(problems.is_empty(), "{problems:?}");
+
         let mut group = Self {
             clusterset,
             ca,
@@ -129,15 +143,18 @@ impl Group {
             nodes: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
             timing,
+            volumes: BTreeMap::new(),
             clock_error_ms: Arc::default(),
             free: (1..=9)
                 .map(|id| (ServerId(id), Arc::new(AtomicU64::new(MIN_FREE_BYTES * 2))))
                 .collect(),
         };
+
         let mut listeners = Vec::new();
         for id in (1..=servers).map(ServerId) {
             listeners.push((id, group.listen(id).await));
         }
+
         for (id, listener) in listeners {
             if let Some(backup) = backup {
                 std::fs::create_dir_all(group.data_dir(id)).unwrap();
@@ -146,6 +163,7 @@ impl Group {
             let node = group.start_node(id, id, listener).await.unwrap();
             group.nodes.insert(id, node);
         }
+
         group
     }
 
@@ -158,6 +176,27 @@ impl Group {
             listeners.push((id, group.listen(id).await));
         }
         (group, listeners)
+    }
+
+    /// Starts a server on each volume, with the data that it holds.
+    pub(crate) async fn on_volumes(volumes: &[Volume], min_free: u64) -> Self {
+        let (mut group, listeners) = Self::bound(volumes.len() as u64).await;
+        for ((id, listener), volume) in listeners.into_iter().zip(volumes) {
+            group.volumes.insert(
+                id,
+                (
+                    volume.path().join("data"),
+                    DiskSpace::of(volume.path(), min_free),
+                ),
+            );
+
+            match group.start_node(id, id, listener).await {
+                Err(StartError::Store(StoreError::InUse { .. })) => group.start_server(id).await,
+                started => drop(group.nodes.insert(id, started.unwrap())),
+            }
+        }
+
+        group
     }
 
     pub(crate) async fn start_bound(&mut self, id: ServerId, listener: PeerListener) {
@@ -183,6 +222,7 @@ impl Group {
                 raft,
             },
         );
+
         listener
     }
 
@@ -215,9 +255,15 @@ impl Group {
                 .nodes
                 .values()
                 .find(|node| node.leadership().borrow().is_leader())?;
+
             let knows = |node: &Node| node.leadership().borrow().leader == Some(leader.id());
-            self.nodes.values().all(knows).then(|| leader.clone())
+            if self.nodes.values().all(knows) {
+                Some(leader.clone())
+            } else {
+                None
+            }
         };
+
         eventually(TIMEOUT, agreed).await.unwrap()
     }
 
@@ -268,9 +314,11 @@ impl Group {
         let mut members = self.members.clone();
         members.retain(|id, _| joins || self.initial_members.contains(id));
         members.entry(claims).or_default();
+
         let free = Arc::clone(&self.free[&id]);
         let disk_space =
             DiskSpace::measured_by(MIN_FREE_BYTES, move || Ok(free.load(Ordering::Relaxed)));
+
         Node::start(NodeConfig {
             id: claims,
             clusterset: self.clusterset.clone(),
@@ -280,7 +328,10 @@ impl Group {
             identity: identity(&self.ca, &infra::server_id(&self.clusterset, claims)),
             bundles: self.bundles.clone(),
             listener,
-            disk_space,
+            disk_space: self
+                .volumes
+                .get(&id)
+                .map_or(disk_space, |(_, measured)| measured.clone()),
             timing: self.timing,
             clock: self.clock(),
             metrics: Metrics::default(),
@@ -289,12 +340,16 @@ impl Group {
     }
 
     fn clock(&self) -> Clock {
-        let (system, ahead) = (Clock::system(), Arc::clone(&self.clock_error_ms));
+        let system = Clock::system();
+        let ahead = Arc::clone(&self.clock_error_ms);
         Clock::of(move || system.now().plus(ahead.load(Ordering::Relaxed)))
     }
 
     fn data_dir(&self, id: ServerId) -> PathBuf {
-        self.dir.path().join(id.to_string())
+        match self.volumes.get(&id) {
+            Some((dir, _)) => dir.clone(),
+            None => self.dir.path().join(id.to_string()),
+        }
     }
 
     pub(crate) async fn call_as(&self, caller: &Caller) -> Result<Response<RaftMessage>, Status> {
@@ -309,19 +364,23 @@ impl Group {
             Caller::Anonymous => None,
             Caller::Server => Some(identity(&self.ca, &server)),
         };
+
         let bundles = self.bundles.clone();
         let server = ServerAuth::Bundles {
             bundles,
             authorize: Arc::new(AllowAll),
         };
+
         let tls = client_config(ClientTls {
             identity,
             server,
             alpn: vec![b"h2".to_vec()],
         })
         .unwrap();
+
         let name = ServerName::try_from("server").unwrap();
         let address = self.members[&ServerId(1)].raft.clone();
+
         RaftClient::new(connect_tls(address, tls, name))
             .vote(RaftMessage {
                 payload: vec![9, 9],

@@ -9,5 +9,6 @@ mod disk_space;
 mod geo_failover;
 mod harness;
 mod members;
+mod real_disks;
 mod replication;
 mod slow_link;

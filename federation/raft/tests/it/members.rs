@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use federation_kit::testing::eventually;
 use federation_model::ServerId;
 use federation_raft::{JoinState, MemberRole, MembershipError, Node, ProposeError, WaitReason};
+use federation_testkit::eventually;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -30,6 +30,7 @@ impl Load {
         let (counted, done) = watch::channel(0);
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
+
         let running = tokio::spawn(async move {
             let mut next = 0;
             while !stopped.load(Ordering::Relaxed) {
@@ -41,8 +42,10 @@ impl Load {
                 next += 1;
                 counted.send_replace(next);
             }
+
             Ok(next)
         });
+
         Self {
             targets,
             stop,
@@ -71,8 +74,8 @@ impl Load {
     }
 }
 
-/// Retries requests that fail only for a moment on a busy machine: a member did not answer, or a learner
-/// lags.
+/// Retries requests that fail only for a moment on a busy machine: a member did not answer, or a
+/// learner lags.
 async fn retry_transient<T>(mut request: impl AsyncFnMut() -> Result<T, MembershipError>) -> T {
     let transient = |error: &MembershipError| {
         matches!(
@@ -80,6 +83,7 @@ async fn retry_transient<T>(mut request: impl AsyncFnMut() -> Result<T, Membersh
             MembershipError::Behind { .. } | MembershipError::TooFew { .. }
         )
     };
+
     let result = eventually(TIMEOUT, async || match request().await {
         Ok(value) => Some(Ok(value)),
         Err(error) if transient(&error) => None,
@@ -98,6 +102,7 @@ async fn add_voter(group: &mut Group, new: ServerId, at: ServerId) {
         !node.add_learner(new, member).await.unwrap().changed,
         "already a member"
     );
+
     assert!(
         retry_transient(async || node.promote(new).await)
             .await
@@ -140,6 +145,7 @@ async fn group_grows_to_five_and_shrinks_to_three_without_failed_proposals() {
             .into_iter()
             .filter(|node| node.id() != removed)
             .collect();
+
         load.move_to(staying.clone());
         load.wait_for_commits().await;
         retry_transient(async || staying[0].remove(removed).await).await;
@@ -161,28 +167,35 @@ async fn group_grows_to_five_and_shrinks_to_three_without_failed_proposals() {
 async fn leadership_transfer_fails_no_proposal() {
     let group = Group::start(3).await;
     group.leader().await;
+
     let mut load = Load::on(group.nodes());
     for target in [1, 2, 3, 1].map(ServerId) {
         load.wait_for_commits().await;
         let before = group.leader().await;
-        let (term, was) = (before.leadership().borrow().term, before.id());
+        let term = before.leadership().borrow().term;
+        let was = before.id();
+
         let done = group
             .node(id(2))
             .transfer_leadership(Some(target))
             .await
             .unwrap();
         assert_eq!((done.leader, done.changed), (target, was != target));
+
         let after = group.leader().await.leadership().borrow().clone();
         assert_eq!(after.leader, Some(target));
         assert!(was == target || after.term > term, "{after:?}");
     }
+
     load.wait_for_commits().await;
     let leader = group.leader().await;
     leader.transfer_if_leader(TIMEOUT).await.unwrap();
     load.wait_for_commits().await;
     assert_ne!(group.leader().await.id(), leader.id());
+
     let done = group.node(id(1)).transfer_leadership(None).await.unwrap();
     assert!(done.changed);
+
     load.end().await;
     group.stop().await;
 }
@@ -212,7 +225,8 @@ async fn server_with_lost_data_stays_out_until_it_is_added_again() {
         .unwrap();
     leader.propose(vec![token(2)]).await.unwrap();
 
-    // Without the other server there is no majority, because the empty one neither votes nor acknowledges.
+    // Without the other server there is no majority, because the empty one neither votes nor
+    // acknowledges.
     group.stop_server(other).await;
     let refused = leader.propose(vec![token(3)]).await;
     assert!(
@@ -272,21 +286,25 @@ async fn failed_server_is_replaced_at_another_address() {
         .into_iter()
         .find(|id| *id != leader.id())
         .unwrap();
+
     group.stop_server(failed).await;
     group.lose_data(failed);
     leader.propose(vec![token(1)]).await.unwrap();
     let before = member_of(&leader, failed);
     retry_transient(async || leader.remove(failed).await).await;
     assert_eq!(leader.status().members.len(), 2);
+
     add_voter(&mut group, failed, leader.id()).await;
     assert_ne!(member_of(&leader, failed).raft, before.raft);
-    // The other servers are configured with the old address. Without the new one they would have no majority
-    // now.
+
+    // The other servers are configured with the old address. Without the new one they would have no
+    // majority now.
     let third = group
         .ids()
         .into_iter()
         .find(|id| *id != leader.id() && *id != failed)
         .unwrap();
+
     group.stop_server(third).await;
     let committed = group.node(failed).propose(vec![token(2)]).await.unwrap();
     assert!(
@@ -296,6 +314,7 @@ async fn failed_server_is_replaced_at_another_address() {
             .await
     );
     assert_eq!(tokens(group.node(failed)), BTreeSet::from([1, 2]));
+
     group.stop().await;
 }
 
@@ -364,9 +383,11 @@ async fn group_is_bootstrapped_when_all_initial_members_run() {
     for (id, listener) in listeners {
         group.start_bound(id, listener).await;
     }
+
     let mut first = group.node(id(1)).join_state();
     let incomplete = JoinState::Waiting(WaitReason::InitialMembers(ids(&[3])));
     first.wait_for(|seen| *seen == incomplete).await.unwrap();
+
     let mut second = group.node(id(2)).join_state();
     let waiting = JoinState::Waiting(WaitReason::Bootstrap(id(1)));
     second.wait_for(|seen| *seen == waiting).await.unwrap();

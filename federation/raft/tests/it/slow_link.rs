@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use federation_kit::testing::eventually;
 use federation_model::ServerId;
 use federation_raft::{Member, Node};
+use federation_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -15,8 +15,9 @@ use crate::harness::{Group, TIMEOUT, token, tokens};
 /// Forwards at most 100 kB per second to `server`. Responses are not limited.
 async fn relay(client: &mut TcpStream, server: String) -> std::io::Result<((), u64)> {
     let mut server = TcpStream::connect(server).await?;
-    let ((mut requests, mut to_client), (mut responses, mut to_server)) =
-        (client.split(), server.split());
+    let (mut requests, mut to_client) = client.split();
+    let (mut responses, mut to_server) = server.split();
+
     let forward = async {
         let mut buffer = [0; 1_000];
         let mut rate = tokio::time::interval(Duration::from_millis(10));
@@ -27,10 +28,12 @@ async fn relay(client: &mut TcpStream, server: String) -> std::io::Result<((), u
         }
         Ok(())
     };
+
     tokio::try_join!(forward, tokio::io::copy(&mut responses, &mut to_client))
 }
 
-/// Adds server 2 as a learner behind a relay. Each value sent to the result stops the open connections without closing them.
+/// Adds server 2 as a learner behind a relay. Each value sent to the result stops the open
+/// connections without closing them.
 async fn add_behind_relay(group: &mut Group, leader: &Node) -> watch::Sender<()> {
     let member = group.start_joining(ServerId(2)).await;
     let link = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -40,9 +43,11 @@ async fn add_behind_relay(group: &mut Group, leader: &Node) -> watch::Sender<()>
     };
     let drop_connections = watch::Sender::new(());
     let drops = drop_connections.clone();
+
     tokio::spawn(async move {
         while let Ok((mut client, _)) = link.accept().await {
-            let (server, mut dropped) = (member.raft.clone(), drops.subscribe());
+            let server = member.raft.clone();
+            let mut dropped = drops.subscribe();
             tokio::spawn(async move {
                 tokio::select! {
                     biased;
@@ -52,6 +57,7 @@ async fn add_behind_relay(group: &mut Group, leader: &Node) -> watch::Sender<()>
             });
         }
     });
+
     leader.add_learner(ServerId(2), behind_link).await.unwrap();
     drop_connections
 }
@@ -60,12 +66,14 @@ async fn add_behind_relay(group: &mut Group, leader: &Node) -> watch::Sender<()>
 async fn server_catches_up_although_the_log_takes_longer_than_a_heartbeat() {
     let mut group = Group::start(1).await;
     let leader = group.leader().await;
+
     for entry in 0..100 {
         leader
             .propose((0..10).map(|command| token(entry * 10 + command)).collect())
             .await
             .unwrap();
     }
+
     add_behind_relay(&mut group, &leader).await;
     eventually(TIMEOUT, async || {
         tokens(group.node(ServerId(2))) == tokens(&leader)
@@ -83,12 +91,14 @@ async fn leader_stays_while_one_entry_takes_longer_than_the_election_timeout() {
     eventually(TIMEOUT, async || leader.promote(ServerId(2)).await.is_ok())
         .await
         .unwrap();
+
     let before = leader.status().leadership;
     leader
         .propose((0..2_000).map(token).collect())
         .await
         .unwrap();
     assert_eq!(leader.status().leadership, before);
+
     group.stop().await;
 }
 
@@ -102,6 +112,7 @@ async fn servers_replace_connections_that_die_silently() {
         .unwrap();
     drop_connections.send_replace(());
     leader.propose(vec![token(1)]).await.unwrap();
+
     let is_measured = async || leader.status().round_trips.contains_key(&ServerId(2));
     eventually(TIMEOUT, is_measured).await.unwrap();
     group.stop().await;

@@ -19,6 +19,7 @@ pub(super) fn status(context: &Context) -> Value {
                 MemberRole::Follower => "follower",
                 MemberRole::Learner => "learner",
             };
+
             json!({
                 "id": member.id,
                 "api": member.member.api,
@@ -30,12 +31,14 @@ pub(super) fn status(context: &Context) -> Value {
             })
         })
         .collect();
+
     let clusters: Vec<Value> = context.node.read(|state, _| {
         let summary = |cluster: &federation_model::Cluster| {
             let exports = state
                 .exports()
                 .filter(|export| export.cluster == cluster.id)
                 .count();
+
             json!({
                 "id": cluster.id,
                 "trust_domain": cluster.trust_domain,
@@ -44,10 +47,13 @@ pub(super) fn status(context: &Context) -> Value {
                 "reported": context.reports.of(&cluster.id),
             })
         };
+
         state.clusters().map(summary).collect()
     });
+
     let join_state = context.node.join_state().borrow().clone();
     let disk = *context.node.disk_status().borrow();
+
     json!({
         "server": context.node.id(),
         "disk_full": disk.low,

@@ -1,12 +1,12 @@
 //! Access control and security headers of the dashboard.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use federation_kit::request_headers::{cookie, has_loopback_host};
 
 use super::state::DashboardState;
 use crate::https::HttpsClient;
@@ -33,8 +33,8 @@ pub(super) enum Credential {
     Session(Arc<str>),
 }
 
-/// The Content-Security-Policy: scripts and styles of this server only, no HTML from strings, no embedding in other
-/// pages.
+/// The Content-Security-Policy: scripts and styles of this server only, no HTML from strings, no
+/// embedding in other pages.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
                       require-trusted-types-for 'script'; trusted-types 'none'";
@@ -43,6 +43,7 @@ const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-
 pub(super) async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
+
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, CSP),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -50,42 +51,29 @@ pub(super) async fn add_security_headers(request: Request, next: Next) -> Respon
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
+
     for (name, value) in [
         ("cross-origin-opener-policy", "same-origin"),
         ("cross-origin-resource-policy", "same-origin"),
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
+
     response
 }
 
-/// On a loopback address, accepts only host names of this machine. Otherwise a website could read the data through a
-/// DNS name that resolves to 127.0.0.1 (DNS rebinding).
+/// On a loopback address, accepts only host names of this machine. Otherwise a website could read
+/// the data through a DNS name that resolves to 127.0.0.1 (DNS rebinding).
 pub(super) async fn check_host(
     State(access): State<Access>,
     request: Request,
     next: Next,
 ) -> Response {
-    if access == Access::Loopback && !is_this_machine(request.headers()) {
+    if access == Access::Loopback && !has_loopback_host(request.headers()) {
         let message = "use localhost or 127.0.0.1 as the host name\n";
         return (StatusCode::MISDIRECTED_REQUEST, message).into_response();
     }
     next.run(request).await
-}
-
-fn is_this_machine(headers: &HeaderMap) -> bool {
-    let host = headers
-        .get(header::HOST)
-        .and_then(|host| host.to_str().ok());
-    let uri = host.and_then(|host| Uri::try_from(host).ok());
-    let Some(host) = uri.as_ref().and_then(Uri::host) else {
-        return false;
-    };
-    let address = host
-        .trim_start_matches('[')
-        .trim_end_matches(']')
-        .parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// Refuses requests from other websites and, on the HTTPS port, requests without a session.
@@ -101,12 +89,14 @@ pub(super) async fn check_session(
         )
             .into_response();
     }
+
     let credential = match access {
         Access::Loopback => Credential::Loopback,
         Access::SignedIn => {
             Credential::Session(session(request.headers()).unwrap_or_default().into())
         }
     };
+
     let operator = match &credential {
         Credential::Loopback => None,
         Credential::Session(session) => {
@@ -119,11 +109,13 @@ pub(super) async fn check_session(
             HeaderValue::from_str(&name).ok()
         }
     };
+
     request.extensions_mut().insert(credential);
     let mut response = next.run(request).await;
     if let Some(operator) = operator {
         response.headers_mut().insert(OPERATOR_HEADER, operator);
     }
+
     response
 }
 
@@ -132,8 +124,8 @@ pub(super) fn unauthorized() -> Response {
     (StatusCode::UNAUTHORIZED, "a valid session is required\n").into_response()
 }
 
-/// Whether the request comes from the dashboard's own pages, by `Sec-Fetch-Site`. Only browsers send this header, so
-/// requests without it are accepted.
+/// Whether the request comes from the dashboard's own pages, by `Sec-Fetch-Site`. Only browsers
+/// send this header, so requests without it are accepted.
 pub(super) fn is_own_page(headers: &HeaderMap) -> bool {
     let site = headers.get("sec-fetch-site").map(HeaderValue::as_bytes);
     matches!(site, None | Some(b"same-origin" | b"none"))
@@ -141,16 +133,7 @@ pub(super) fn is_own_page(headers: &HeaderMap) -> bool {
 
 /// The session secret in the cookie.
 pub(super) fn session(headers: &HeaderMap) -> Option<&str> {
-    let cookies = headers
-        .get_all(header::COOKIE)
-        .into_iter()
-        .filter_map(|cookies| cookies.to_str().ok());
-    let mut pairs = cookies
-        .flat_map(|cookies| cookies.split(';'))
-        .filter_map(|pair| pair.trim().split_once('='));
-    pairs
-        .find(|(name, _)| *name == SESSION_COOKIE)
-        .map(|(_, session)| session)
+    cookie(headers, SESSION_COOKIE)
 }
 
 #[cfg(test)]
@@ -176,12 +159,13 @@ mod tests {
             ("", false),
         ] {
             assert_eq!(
-                is_this_machine(&headers_with(header::HOST, host)),
+                has_loopback_host(&headers_with(header::HOST, host)),
                 expected,
                 "{host}"
             );
         }
-        assert!(!is_this_machine(&HeaderMap::new()));
+
+        assert!(!has_loopback_host(&HeaderMap::new()));
     }
 
     #[test]

@@ -33,6 +33,7 @@ pub(super) fn routes() -> Router<Arc<DashboardState>> {
     let fixed = |view: View| {
         get(async move |State(state): ApiState| respond(&state, Some(view.clone())).await)
     };
+
     Router::new()
         .route("/summary", fixed(View::Summary))
         .route("/overview", fixed(View::Overview))
@@ -120,7 +121,11 @@ struct Params {
 }
 
 fn text(text: &str) -> Option<String> {
-    (text.len() <= MAX_SEARCH_BYTES).then(|| text.to_lowercase())
+    if text.len() <= MAX_SEARCH_BYTES {
+        Some(text.to_lowercase())
+    } else {
+        None
+    }
 }
 
 /// An empty parameter is absent. `None` if it is invalid.
@@ -135,6 +140,7 @@ fn optional<T: std::str::FromStr>(text: &str) -> Option<Option<T>> {
 fn graph(Query(params): Query<Params>) -> Option<View> {
     /// The longest id is that of an external service.
     const MAX_NODE_BYTES: usize = 253;
+
     Some(View::Graph(GraphQuery {
         range: optional(&params.window)?.unwrap_or(TimeRange::MINUTE),
         grouping: optional(&params.by)?,
@@ -171,7 +177,9 @@ fn timeline(Query(params): Query<Params>) -> Option<View> {
         (from, to) => Some((from.parse().ok()?, to.parse().ok()?)),
     };
     let kind = optional::<EntryKind>(&params.show)?;
-    let (window, text) = (params.window.parse().ok()?, text(&params.q)?);
+    let window = params.window.parse().ok()?;
+    let text = text(&params.q)?;
+
     Some(View::Timeline(TimelineQuery {
         window,
         range,
@@ -182,11 +190,10 @@ fn timeline(Query(params): Query<Params>) -> Option<View> {
 
 fn services(Query(params): Query<Params>) -> Option<View> {
     let cluster = optional(&params.cluster)?;
-    let (text, show, sort) = (
-        text(&params.q)?,
-        params.show.parse().ok()?,
-        params.sort.parse().ok()?,
-    );
+    let text = text(&params.q)?;
+    let show = params.show.parse().ok()?;
+    let sort = params.sort.parse().ok()?;
+
     Some(View::Services(ServicesQuery {
         text,
         show,
@@ -221,6 +228,7 @@ async fn respond(state: &DashboardState, view: Option<View>) -> Response {
     let Some(view) = view else {
         return (StatusCode::BAD_REQUEST, "invalid query parameters\n").into_response();
     };
+
     match state.view(view).await {
         Err(Busy) => busy(),
         Ok(None) => (StatusCode::NOT_FOUND, "not found\n").into_response(),
@@ -259,6 +267,7 @@ async fn sign_in(
     if !access::is_own_page(&headers) {
         return StatusCode::FORBIDDEN.into_response();
     }
+
     let Some(session) = state
         .context()
         .sessions
@@ -270,8 +279,10 @@ async fn sign_in(
         )
             .into_response();
     };
+
     tracing::info!("an operator signed in to the dashboard");
-    let (session, max_age) = (session.text(), SESSION_LIFETIME.as_secs());
+    let session = session.text();
+    let max_age = SESSION_LIFETIME.as_secs();
     let cookie = format!(
         "{SESSION_COOKIE}={session}; Path=/; Max-Age={max_age}; Secure; HttpOnly; SameSite=Strict"
     );

@@ -1,6 +1,7 @@
 //! The static files of the dashboard, embedded in the binary.
 //!
-//! Their URLs contain a hash of all files, so that browsers can cache them forever and never mix two versions.
+//! Their URLs contain a hash of all files, so that browsers can cache them forever and never mix
+//! two versions.
 
 use std::sync::{Arc, LazyLock};
 
@@ -96,6 +97,7 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
         hash.update(name);
         hash.update(text);
     }
+
     hash.finalize()
         .iter()
         .take(8)
@@ -114,6 +116,7 @@ pub(super) fn routes() -> Router<Arc<DashboardState>> {
     let pages = PAGES
         .into_iter()
         .fold(Router::new(), |router, path| router.route(path, index()));
+
     pages
         // The script shows that the page does not exist.
         .route(
@@ -141,12 +144,14 @@ async fn asset(Path((version, name)): Path<(String, String)>) -> Response {
         Some(text) if version == *VERSION => text,
         _ => return (StatusCode::NOT_FOUND, "not found\n").into_response(),
     };
+
     let content_type = match name.rsplit_once('.') {
         Some((_, "js")) => "text/javascript; charset=utf-8",
         Some((_, "css")) => "text/css; charset=utf-8",
         Some((_, "svg")) => "image/svg+xml",
         _ => "text/plain; charset=utf-8",
     };
+
     let cache_forever = "public, max-age=31536000, immutable";
     (
         [
@@ -175,7 +180,9 @@ mod tests {
     /// Paths of all files in `static/`.
     fn on_disk() -> BTreeSet<String> {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/dashboard/static");
-        let (mut found, mut directories) = (BTreeSet::new(), vec![root.clone()]);
+        let mut found = BTreeSet::new();
+        let mut directories = vec![root.clone()];
+
         while let Some(directory) = directories.pop() {
             for entry in std::fs::read_dir(directory).unwrap() {
                 let path = entry.unwrap().path();
@@ -186,6 +193,7 @@ mod tests {
                 }
             }
         }
+
         found
     }
 
@@ -193,6 +201,7 @@ mod tests {
     fn all_files_are_embedded_and_all_imports_resolve() {
         let served: BTreeSet<String> = FILES.iter().map(|(name, _)| (*name).to_owned()).collect();
         assert_eq!(served, on_disk());
+
         for (name, text) in FILES.iter().filter(|(name, _)| name.ends_with(".js")) {
             for line in text.lines().filter(|line| line.contains(" from \"")) {
                 let target = line.split('"').nth(1).unwrap();
@@ -203,6 +212,7 @@ mod tests {
                 };
                 assert!(file(&target).is_some(), "{name} imports {target}");
             }
+
             assert!(
                 text.lines().count() <= 400,
                 "{name} has more than 400 lines"

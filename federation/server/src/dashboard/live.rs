@@ -66,6 +66,7 @@ pub(super) fn live(
         credential,
         announced: None,
     };
+
     let events = stream::unfold(viewer, |mut viewer| async {
         let snapshot = viewer.next().await?;
         let update = Update {
@@ -75,9 +76,11 @@ pub(super) fn live(
             now: snapshot.now.0,
             health: HealthSummary::of(&snapshot),
         };
+
         let event = Event::default().event("news").json_data(update).ok()?;
         Some((Ok(event), viewer))
     });
+
     Ok(Sse::new(events).keep_alive(KeepAlive::default()))
 }
 
@@ -87,6 +90,7 @@ impl Viewer {
             if !self.state.admits(&self.credential) {
                 return None;
             }
+
             self.applied.mark_unchanged();
             let snapshot = self.state.snapshot().await;
             if self
@@ -96,9 +100,11 @@ impl Viewer {
                 self.announced = Some((snapshot.number, Instant::now()));
                 return Some(snapshot);
             }
+
             let earliest = self
                 .announced
                 .map_or_else(Instant::now, |(_, at)| at + MIN_INTERVAL);
+
             tokio::select! {
                 changed = self.applied.changed() => changed.ok()?,
                 changed = self.leadership.changed() => changed.ok()?,
@@ -106,6 +112,7 @@ impl Viewer {
                 () = sleep_until(earliest + SESSION_CHECK_INTERVAL) => {}
                 () = self.drain.wait() => return None,
             }
+
             tokio::select! {
                 () = sleep_until(earliest) => {}
                 () = self.drain.wait() => return None,

@@ -1,4 +1,5 @@
-//! The runbooks of this release. They are embedded, because an incident may also cut off the documentation.
+//! The runbooks of this release. They are embedded, because an incident may also cut off the
+//! documentation.
 
 use axum::Json;
 use axum::extract::Path;
@@ -56,6 +57,7 @@ mod tests {
                     .into_owned()
             })
             .collect();
+
         files.sort();
         assert_eq!(
             files,

@@ -1,7 +1,7 @@
 //! Sign-in links and sessions of the dashboard.
 //!
-//! An operator's certificate creates a link; the link opens one session. Both are random, expire soon and are limited
-//! in number. Only their hashes are stored.
+//! An operator's certificate creates a link; the link opens one session. Both are random, expire
+//! soon and are limited in number. Only their hashes are stored.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,6 @@ use crate::authz::Caller;
 
 /// Lifetime of an unused link.
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(5 * 60);
-/// Lifetime of a session.
 pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(8 * 3_600);
 /// Maximum number of links and of sessions. A new one replaces the oldest.
 const MAX_SECRETS: usize = 64;
@@ -108,8 +107,11 @@ impl<C> SecretStore<C> {
         if self.0.len() >= MAX_SECRETS {
             self.0.remove(0);
         }
-        let (high, low): (u128, u128) = (rand::random(), rand::random());
+
+        let high: u128 = rand::random();
+        let low: u128 = rand::random();
         let text = format!("{high:032x}{low:032x}");
+
         self.0.push(StoredSecret {
             hash: hash(&text),
             until: now + lifetime,
@@ -133,16 +135,19 @@ mod tests {
 
     #[test]
     fn link_works_once_before_it_expires() {
-        let (sessions, now) = (Sessions::<&str>::default(), Instant::now());
+        let sessions = Sessions::<&str>::default();
+        let now = Instant::now();
         let link = sessions.create_link("ana", now);
         let session = sessions.sign_in(link.text(), now).unwrap();
         assert_eq!(sessions.sign_in(link.text(), now), None, "used twice");
         assert_eq!(sessions.owner(session.text(), now), Some("ana"));
+
         assert_eq!(
             sessions.owner(link.text(), now),
             None,
             "a link is no session"
         );
+
         let expired = sessions.create_link("ben", now);
         assert_eq!(sessions.sign_in(expired.text(), now + LINK_LIFETIME), None);
         assert_eq!(sessions.sign_in("", now), None);
@@ -151,17 +156,22 @@ mod tests {
 
     #[test]
     fn session_ends_by_timeout_sign_out_or_replacement() {
-        let (sessions, now) = (Sessions::<usize>::default(), Instant::now());
+        let sessions = Sessions::<usize>::default();
+        let now = Instant::now();
         let sign_in = |operator| {
             sessions
                 .sign_in(sessions.create_link(operator, now).text(), now)
                 .unwrap()
         };
-        let (first, second) = (sign_in(0), sign_in(1));
+
+        let first = sign_in(0);
+        let second = sign_in(1);
         assert_eq!(sessions.owner(second.text(), now + SESSION_LIFETIME), None);
+
         for operator in 2..=MAX_SECRETS {
             sign_in(operator);
         }
+
         assert_eq!(
             (
                 sessions.owner(first.text(), now),
@@ -169,6 +179,7 @@ mod tests {
             ),
             (None, Some(1))
         );
+
         sessions.sign_out(second.text(), now);
         assert_eq!(sessions.owner(second.text(), now), None);
     }

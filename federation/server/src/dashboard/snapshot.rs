@@ -1,5 +1,5 @@
-//! The input of all views: the applied state and this server's own data, so that everything on a page has the same
-//! revision.
+//! The input of all views: the applied state and this server's own data, so that everything on a
+//! page has the same revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -54,7 +54,8 @@ pub(super) struct DashboardSnapshot {
     pub(super) fetches: BTreeMap<TrustDomain, BundleFetch>,
 }
 
-/// The planned routing, the simulated losses, and their inputs. Both rank the exporters of many services for every cluster.
+/// The planned routing, the simulated losses, and their inputs. Both rank the exporters of many
+/// services for every cluster.
 #[derive(Debug)]
 struct CachedRouting {
     last_change: Revision,
@@ -84,9 +85,11 @@ impl CachedRouting {
                 .get(id)
                 .is_some_and(|other| Arc::ptr_eq(failover_inputs, other))
         };
+
         let unchanged = self.last_change == last_change
             && self.inputs.len() == inputs.len()
             && self.inputs.iter().all(unchanged);
+
         // With a capacity, the demand is an input too, and it changes with each report.
         now.since(self.at) < MAX_ROUTING_AGE_MILLIS
             || (unchanged && !declares_capacity(state.exports()))
@@ -128,6 +131,7 @@ impl DashboardSnapshot {
     /// Takes a snapshot of the present state.
     pub(super) fn take(context: &Context, previous: Option<&Self>) -> Self {
         let node = &context.node;
+
         // Read before the state: a change in between then counts as new for the next snapshot.
         let last_change = *node.last_change().borrow();
         let state = node.read(|state, _| state.clone());
@@ -136,6 +140,7 @@ impl DashboardSnapshot {
             .clusters()
             .map(|cluster| (cluster.id.clone(), cluster.clone()))
             .collect();
+
         let reports = state
             .clusters()
             .filter_map(|c| Some((c.id.clone(), context.reports.of(&c.id)?)));
@@ -143,6 +148,7 @@ impl DashboardSnapshot {
         let routing = previous
             .map(|previous| &previous.routing)
             .filter(|routing| routing.is_current(last_change, &state, now));
+
         let fetch = |domain: &TrustDomain| {
             let status = context.federated.status(domain)?;
             let ago = |at: tokio::time::Instant| {
@@ -151,6 +157,7 @@ impl DashboardSnapshot {
             let at = status
                 .fetched
                 .map(|at| UnixMillis(now.0.saturating_sub(ago(at))));
+
             Some((
                 domain.clone(),
                 BundleFetch {
@@ -159,6 +166,7 @@ impl DashboardSnapshot {
                 },
             ))
         };
+
         Self {
             number,
             last_change,
@@ -222,6 +230,7 @@ impl DashboardSnapshot {
             .live
             .of(cluster)
             .map(|measurements| measurements.version.clone());
+
         // Agents of earlier releases send no measurements.
         measured.or_else(|| {
             self.reports
@@ -289,6 +298,7 @@ impl DashboardSnapshot {
 impl ThisServer {
     fn now(context: &Context) -> Self {
         let join_state = context.node.join_state().borrow().clone();
+
         let disk = *context.node.disk_status().borrow();
         Self {
             clusterset: context.trust.clusterset().to_string(),

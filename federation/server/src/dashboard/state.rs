@@ -1,7 +1,7 @@
 //! State that all viewers share.
 //!
-//! A snapshot is taken at most twice a second, and each view of it is rendered once, only while pages are open. The
-//! load of the server does not grow with the number of viewers.
+//! A snapshot is taken at most twice a second, and each view of it is rendered once, only while
+//! pages are open. The load of the server does not grow with the number of viewers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -109,6 +109,7 @@ impl DashboardState {
         let snapshot = self.snapshot().await;
         let input_version = snapshot.number;
         let cache_entry = self.cache_entry(&view);
+
         // Concurrent requests for the same view wait here, and then find it rendered.
         let mut cached = timeout(RENDER_TIMEOUT, cache_entry.lock())
             .await
@@ -118,17 +119,20 @@ impl DashboardState {
         {
             return Ok(Some(bytes.clone()));
         }
+
         let permit = timeout(
             RENDER_TIMEOUT,
             Arc::clone(&self.render_permits).acquire_owned(),
         )
         .await;
+
         let permit = permit.map_err(|_| Busy)?.map_err(|_| Busy)?;
         let json = tokio::task::spawn_blocking(move || {
             // Held until the rendering ends, even if the viewer disconnects.
             let _permit = permit;
             view.json(&snapshot).map(Bytes::from)
         });
+
         let json = json.await.map_err(|_| Busy)?;
         *cached = json.clone().map(|bytes| (input_version, bytes));
         Ok(json)

@@ -39,6 +39,7 @@ impl TestState {
             connected: Vec::new(),
             measured: BTreeMap::new(),
         };
+
         for name in clusters {
             let registration = Registration {
                 instance: instance(),
@@ -48,6 +49,7 @@ impl TestState {
             test_state.apply(Command::RegisterCluster(registration.clone()));
             test_state.connected.push(registration);
         }
+
         test_state
     }
 
@@ -57,6 +59,7 @@ impl TestState {
             at: UnixMillis(self.now),
             commands: vec![command.clone()],
         };
+
         assert_eq!(
             self.state.apply(revision, &batch).outcomes,
             [Ok(())],
@@ -77,7 +80,7 @@ impl TestState {
             is_ready: true,
         };
         self.register(cluster, |registration| {
-            drop(registration.ingress_hosts.insert(parse(host), ingress))
+            registration.ingress_hosts.insert(parse(host), ingress);
         })
     }
 
@@ -86,6 +89,7 @@ impl TestState {
             .iter()
             .map(|cluster| (parse(cluster), HostGrant::default()))
             .collect();
+
         self.apply(Command::GrantHost {
             host: parse(host),
             grants,
@@ -100,6 +104,7 @@ impl TestState {
             .iter_mut()
             .find(|registration| registration.cluster.as_str() == cluster)
             .unwrap();
+
         change(registration);
         let registration = registration.clone();
         self.apply(Command::RegisterCluster(registration));
@@ -165,6 +170,7 @@ impl TestState {
             ports: vec![testing::named_port("http", 80)],
             ..export
         };
+
         let session = SessionNumber(0);
         self.apply(Command::PutExport {
             instance: instance(),
@@ -179,17 +185,20 @@ impl TestState {
         self.connected
             .retain(|registration| registration.cluster.as_str() != cluster);
         self.now += LEASE_EXPIRY_MILLIS;
+
         let renewals = self
             .connected
             .iter()
             .map(|r| r.cluster.clone())
             .collect::<Vec<ClusterId>>();
+
         for cluster in renewals {
             self.apply(Command::RenewLease {
                 cluster,
                 instance: instance(),
             });
         }
+
         self.apply(Command::ExpireLeases);
         self
     }
@@ -206,7 +215,9 @@ impl TestState {
     /// Drains a cluster at once.
     pub(crate) fn drain(&mut self, cluster: &str, percent: u8) -> &mut Self {
         let by = Operator::from_certificate("ana");
-        let (cluster, to) = (cluster.parse().unwrap(), Traffic::percent(percent));
+        let cluster = cluster.parse().unwrap();
+        let to = Traffic::percent(percent);
+
         self.apply(Command::Drain {
             cluster,
             to,
@@ -224,12 +235,11 @@ impl TestState {
         scope: &str,
         options: DrainOptions,
     ) -> &mut Self {
-        let (cluster, scope, by) = (
-            parse(cluster),
-            parse(scope),
-            Operator::from_certificate("ana"),
-        );
+        let cluster = parse(cluster);
+        let scope = parse(scope);
+        let by = Operator::from_certificate("ana");
         let to = Traffic::NONE;
+
         self.apply(Command::StartDrain {
             cluster,
             scope,
@@ -239,6 +249,7 @@ impl TestState {
             checked_at: None,
             by,
         });
+
         self
     }
 

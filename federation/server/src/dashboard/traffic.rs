@@ -1,8 +1,9 @@
-//! Drains of clusters from the dashboard: the same operation as `isthmus drain`, with the same refusals and audit
-//! records.
+//! Drains of clusters from the dashboard: the same operation as `isthmus drain`, with the same
+//! refusals and audit records.
 //!
-//! Other websites cannot trigger it: the session cookie is `SameSite=Strict`, `Sec-Fetch-Site` is checked, and a JSON
-//! request from another origin would need a CORS permission that is never given.
+//! Other websites cannot trigger it: the session cookie is `SameSite=Strict`, `Sec-Fetch-Site` is
+//! checked, and a JSON request from another origin would need a CORS permission that is never
+//! given.
 
 use std::sync::Arc;
 
@@ -49,16 +50,19 @@ async fn move_traffic(
         )
             .into_response();
     }
+
     let Some(operator) = access::session(&headers).and_then(|session| state.operator(session))
     else {
         return access::unauthorized();
     };
+
     let TrafficRequest {
         cluster,
         percent,
         over_seconds,
         force,
     } = request;
+
     let request = DrainRequest {
         cluster,
         percent,
@@ -66,6 +70,7 @@ async fn move_traffic(
         force,
         gateway: String::new(),
     };
+
     match drain::drain(state.context(), &operator, &request).await {
         Ok(_) => StatusCode::NO_CONTENT.into_response(),
         Err(refusal) => error_response(&refusal),
@@ -79,11 +84,13 @@ fn error_response(refusal: &Status) -> Response {
         Code::FailedPrecondition | Code::AlreadyExists => StatusCode::CONFLICT,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
+
     let reason = refusal
         .metadata()
         .get(REASON)
         .and_then(|reason| reason.to_str().ok())
         .unwrap_or_default();
+
     (
         status,
         [(REASON, reason.to_owned())],

@@ -90,7 +90,8 @@ impl FetchError {
 }
 
 impl Fetcher {
-    /// Uses the CAs in this PEM file for endpoints with the profile `https_web`, or else the system's CAs.
+    /// Uses the CAs in this PEM file for endpoints with the profile `https_web`, or else the
+    /// system's CAs.
     ///
     /// # Errors
     /// If the file cannot be read or has no certificate.
@@ -111,13 +112,14 @@ impl Fetcher {
                 roots.add_parsable_certificates(found.certs);
             }
         }
+
         Ok(Self {
             web_roots: Arc::new(roots),
         })
     }
 
-    /// Fetches the present bundle of `domain`. `endpoint_bundle` is the latest bundle of the trust domain of the
-    /// endpoint's SPIFFE ID, if the relationship names one.
+    /// Fetches the present bundle of `domain`. `endpoint_bundle` is the latest bundle of the trust
+    /// domain of the endpoint's SPIFFE ID, if the relationship names one.
     ///
     /// # Errors
     /// See [`FetchError`].
@@ -134,10 +136,15 @@ impl Fetcher {
             .timeout(TIMEOUT)
             .build()
             .map_err(FetchError::Client)?;
-        let failed = |error: reqwest::Error| match error.is_redirect() {
-            true => FetchError::Redirected(error.without_url()),
-            false => FetchError::Unreachable(error.without_url()),
+
+        let failed = |error: reqwest::Error| {
+            if error.is_redirect() {
+                FetchError::Redirected(error.without_url())
+            } else {
+                FetchError::Unreachable(error.without_url())
+            }
         };
+
         let mut response = client
             .get(relationship.endpoint.as_str())
             .send()
@@ -146,6 +153,7 @@ impl Fetcher {
         if response.status() != StatusCode::OK {
             return Err(FetchError::Status(response.status()));
         }
+
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             if body.len() + chunk.len() > MAX_JWKS {
@@ -153,11 +161,13 @@ impl Fetcher {
             }
             body.extend_from_slice(&chunk);
         }
+
         // Invalid UTF-8 is invalid JSON too, and is rejected by the parser.
         from_jwks(domain, &String::from_utf8_lossy(&body)).map_err(FetchError::NotABundle)
     }
 
-    /// The TLS configuration of all connections of a fetch: a redirect target is verified like the endpoint.
+    /// The TLS configuration of all connections of a fetch: a redirect target is verified like the
+    /// endpoint.
     fn tls(
         &self,
         profile: &EndpointProfile,
@@ -181,6 +191,7 @@ impl Fetcher {
                     bundles: SharedBundles::new(bundles),
                     authorize: Arc::new(AllowOnly(endpoint_id.clone())),
                 };
+
                 let tls = client_config(ClientTls {
                     identity: None,
                     server,

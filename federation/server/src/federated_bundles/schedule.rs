@@ -8,7 +8,8 @@ use tokio::time::Instant;
 
 /// Refresh interval of a bundle without a hint, as recommended in section 4.1.
 const DEFAULT_REFRESH: Duration = Duration::from_secs(300);
-/// Minimum and maximum refresh interval. The maximum ensures that a withdrawn CA is noticed within an hour.
+/// Minimum and maximum refresh interval. The maximum ensures that a withdrawn CA is noticed within
+/// an hour.
 const REFRESH_BOUNDS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(3_600)];
 /// Delay after a failed fetch, unless the refresh interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -43,6 +44,7 @@ impl Schedule {
     ) {
         self.0
             .retain(|domain, entry| relationships.get(domain) == Some(&entry.relationship));
+
         for (domain, relationship) in relationships {
             self.0.entry(domain.clone()).or_insert_with(|| Entry {
                 relationship: relationship.clone(),
@@ -67,8 +69,8 @@ impl Schedule {
         self.0.values().map(|entry| entry.due).min()
     }
 
-    /// Records the result of a fetch: the refresh hint or the error. Returns whether the status changed, which is
-    /// worth a log line.
+    /// Records the result of a fetch: the refresh hint or the error. Returns whether the status
+    /// changed, which is worth a log line.
     pub fn record(
         &mut self,
         domain: &TrustDomain,
@@ -84,7 +86,9 @@ impl Schedule {
         else {
             return false;
         };
+
         let previous = entry.status.problem.take();
+
         match result {
             Ok(hint) => {
                 let [min, max] = REFRESH_BOUNDS;
@@ -94,6 +98,7 @@ impl Schedule {
                 } else {
                     hint.clamp(min, max)
                 };
+
                 entry.due = now + entry.refresh;
                 entry.status.fetched = Some(now);
             }
@@ -102,6 +107,7 @@ impl Schedule {
                 entry.status.problem = Some(problem.clone());
             }
         }
+
         previous != entry.status.problem
     }
 
@@ -131,14 +137,17 @@ mod tests {
     fn refresh_hint_is_bounded_and_failures_retry_sooner() {
         let relationships = at("https://partner.example/");
         let (domain, relationship) = relationships.first_key_value().unwrap();
-        let (mut schedule, start) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let start = Instant::now();
         schedule.set_relationships(&relationships, start);
         assert_eq!(
             schedule.due(start),
             [(domain.clone(), relationship.clone())]
         );
+
         // (result, seconds until the next fetch)
         let failed = || Err("gone".to_owned());
+
         for (result, seconds) in [
             (failed(), 60),
             (Ok(0), 300),
@@ -160,19 +169,20 @@ mod tests {
 
     #[test]
     fn repeated_error_is_reported_once_and_new_endpoint_starts_over() {
-        let (relationships, moved) = (
-            at("https://partner.example/"),
-            at("https://elsewhere.example/"),
-        );
+        let relationships = at("https://partner.example/");
+        let moved = at("https://elsewhere.example/");
         let (domain, relationship) = relationships.first_key_value().unwrap();
-        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let now = Instant::now();
         schedule.set_relationships(&relationships, now);
         assert!(!schedule.record(domain, relationship, &Ok(60), now));
+
         let record_failure = |schedule: &mut Schedule| {
             schedule.record(domain, relationship, &Err("gone".to_owned()), now)
         };
         assert!(record_failure(&mut schedule) && !record_failure(&mut schedule));
         assert!(schedule.record(domain, relationship, &Ok(60), now));
+
         schedule.set_relationships(&moved, now);
         assert_eq!(schedule.status(domain), Some(FetchStatus::default()));
         assert!(
@@ -180,6 +190,7 @@ mod tests {
             "the old endpoint's result is ignored"
         );
         assert_eq!(schedule.due(now).len(), 1);
+
         schedule.set_relationships(&BTreeMap::new(), now);
         assert_eq!((schedule.next_due(), schedule.status(domain)), (None, None));
     }

@@ -47,6 +47,7 @@ impl CatalogSummary {
             shared_cas: clusters_with_shared_ca(state),
             ..Self::default()
         };
+
         let exports: Vec<&Export> = state.exports().collect();
         for exports_of_service in exports.chunk_by(|a, b| a.service == b.service) {
             for export in exports_of_service {
@@ -58,8 +59,10 @@ impl CatalogSummary {
                 tally.ready = tally.ready.saturating_add(export.ready());
                 tally.total = tally.total.saturating_add(export.total());
             }
+
             catalog.services.extend(summary(exports_of_service));
         }
+
         catalog
     }
 
@@ -79,9 +82,11 @@ fn summary(exports: &[&Export]) -> Option<ServiceSummary> {
             .iter()
             .fold(0_u32, |sum, e| sum.saturating_add(count(e)))
     };
+
     let conflicting = exports.len() > 1
         && Import::merge(exports.iter().copied())
             .is_some_and(|import| !import.conflicts.is_empty());
+
     Some(ServiceSummary {
         text: service.to_string(),
         ready: sum(Export::ready),

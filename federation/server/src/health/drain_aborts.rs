@@ -1,4 +1,5 @@
-//! Aborts drains that cause errors. Every server watches them, so that a new leader knows the errors from before each drain.
+//! Aborts drains that cause errors. Every server watches them, so that a new leader knows the
+//! errors from before each drain.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,26 +17,33 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// Runs forever.
 pub(super) async fn run(context: &Arc<Context>) {
-    let (node, history) = (&context.node, &context.health.history);
+    let node = &context.node;
+    let history = &context.health.history;
+
     loop {
         let start = Instant::now();
+
         let mut aborts = Vec::new();
         if node.read(|state, _| {
             state
                 .all_drains()
                 .any(|(.., drain)| drain.options.max_error_increase.is_some())
         }) {
-            let (state, history) = (node.read(|state, _| state.clone()), history.clone());
-            let (now, uptime) = (node.now(), context.uptime());
+            let state = node.read(|state, _| state.clone());
+            let history = history.clone();
+            let now = node.now();
+            let uptime = context.uptime();
             let check = tokio::task::spawn_blocking(move || check(&state, &history, now, uptime));
             aborts = check.await.unwrap_or_default();
         } else {
             history.error_watches().clear();
         }
+
         let pause = MIN_PAUSE.max(start.elapsed() * PAUSE_FACTOR);
         if !aborts.is_empty() && node.leadership().borrow().is_leader() {
             propose(context, aborts).await;
         }
+
         sleep(pause).await;
     }
 }
@@ -48,6 +56,7 @@ async fn propose(context: &Context, aborts: Vec<Command>) {
             return tracing::warn!(%error, "cannot abort a drain that causes errors; retrying");
         }
     };
+
     for abort in aborts.into_iter().zip(outcomes) {
         if let (
             Command::AbortDrain {
@@ -66,7 +75,8 @@ async fn propose(context: &Context, aborts: Vec<Command>) {
     }
 }
 
-/// Keeps one watch for each drain with a limit. Returns the commands that abort the drains above their limit.
+/// Keeps one watch for each drain with a limit. Returns the commands that abort the drains above
+/// their limit.
 fn check(state: &State, history: &History, now: UnixMillis, uptime: Duration) -> Vec<Command> {
     let limited = state
         .all_drains()
@@ -74,11 +84,13 @@ fn check(state: &State, history: &History, now: UnixMillis, uptime: Duration) ->
     let drains: Vec<_> = limited
         .map(|(cluster, scope, drain)| ((cluster.clone(), scope.clone()), drain))
         .collect();
+
     history.error_watches().retain(|key, watch| {
         drains
             .iter()
             .any(|(drained, drain)| drained == key && drain.at == watch.started_at())
     });
+
     for (key, drain) in drains {
         // The lock is released meanwhile, because each report needs it.
         let is_new = !history.error_watches().contains_key(&key);
@@ -89,12 +101,16 @@ fn check(state: &State, history: &History, now: UnixMillis, uptime: Duration) ->
             history.error_watches().insert(key, watch);
         }
     }
+
     let abort = |((cluster, scope), watch): (&(ClusterId, DrainScope), &ErrorWatch)| {
         let FailingService {
             service,
             failed_share,
         } = watch.failing_service(now)?;
-        let (cluster, scope, started_at) = (cluster.clone(), scope.clone(), watch.started_at());
+        let cluster = cluster.clone();
+        let scope = scope.clone();
+        let started_at = watch.started_at();
+
         Some(Command::AbortDrain {
             cluster,
             scope,
@@ -103,6 +119,7 @@ fn check(state: &State, history: &History, now: UnixMillis, uptime: Duration) ->
             failed_share,
         })
     };
+
     history.error_watches().iter().filter_map(abort).collect()
 }
 
@@ -119,11 +136,13 @@ fn start_watch(
         .filter(|export| export.cluster == *cluster && scope.affects(export));
     let view = state.view_of(affected.map(|export| &export.service));
     let mut watch = ErrorWatch::new(&view, cluster, scope, drain)?;
+
     for client in view.clusters.keys() {
         let calls = history.rates().imports(client, now, |(service, _)| {
             view.exports.contains_key(service)
         });
         watch.add_baseline(client, &calls.unwrap_or_default());
     }
+
     Some(watch)
 }

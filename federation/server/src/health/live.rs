@@ -1,7 +1,8 @@
 //! The current measurements of each cluster, and which agents are connected to any server.
 //!
-//! Agents report to one server, which passes their reports on to the others. This needs no quorum, and costs no disk
-//! writes. A server that was started just now knows everything after the agents' next reports, within seconds.
+//! Agents report to one server, which passes their reports on to the others. This needs no quorum,
+//! and costs no disk writes. A server that was started just now knows everything after the agents'
+//! next reports, within seconds.
 
 mod state;
 
@@ -84,6 +85,7 @@ impl LiveMeasurements {
     pub(crate) fn record(&self, cluster: &ClusterId, measurements: Measurements, now: UnixMillis) {
         let measurements = Arc::new(measurements);
         self.history.add(cluster, &measurements, now);
+
         self.live.send_modify(|live| {
             live.record(cluster, &measurements);
             live.unshared
@@ -150,7 +152,8 @@ impl LiveMeasurements {
             .collect()
     }
 
-    /// What health is derived from. `connections_known`: all servers that agents may be connected to share their state.
+    /// What health is derived from. `connections_known`: all servers that agents may be connected
+    /// to share their state.
     pub(crate) fn signals(
         &self,
         state: &State,
@@ -166,9 +169,11 @@ impl LiveMeasurements {
                     live.signals(state, cluster, now, connections_known),
                 )
             };
+
             signals = state.clusters().map(of).collect();
             false
         });
+
         signals
     }
 
@@ -185,27 +190,35 @@ impl LiveMeasurements {
                 }
             }
         };
+
         let send = async {
             let mut changes = self.changes();
+
             let mut updates = JoinSet::new();
             loop {
-                let (update, node) = (self.next_update(node.id()).encode_to_vec(), node.clone());
+                let update = self.next_update(node.id()).encode_to_vec();
+                let node = node.clone();
+
                 // An update to a distant server continues beside the next ones.
                 updates.spawn(async move { node.share(&update, SHARE_TIMEOUT).await });
+
                 let _ = timeout(SHARE_TIMEOUT, async {
                     while updates.join_next().await.is_some() {}
                 })
                 .await;
+
                 let changed = async {
                     tokio::select! {
                         () = changes.next() => {}
                         () = self.counts.wait_unshared() => {}
                     }
                 };
+
                 let _ = timeout(SHARE_INTERVAL, changed).await;
                 sleep(SHARE_DELAY).await;
             }
         };
+
         tokio::join!(receive, send);
     }
 
@@ -216,6 +229,7 @@ impl LiveMeasurements {
             counts,
             ..wire::LiveUpdate::default()
         };
+
         self.live.send_if_modified(|live| {
             update.connected = live.connected.keys().map(ToString::to_string).collect();
             for (cluster, reports) in std::mem::take(&mut live.unshared) {
@@ -225,28 +239,35 @@ impl LiveMeasurements {
                 };
                 update.measurements.extend(reports.iter().map(to_wire));
             }
+
             false
         });
+
         update
     }
 
-    /// Records an update of another server. The TLS handshake has verified that it is a server of the clusterset.
+    /// Records an update of another server. The TLS handshake has verified that it is a server of
+    /// the clusterset.
     fn receive(&self, message: &[u8], now: UnixMillis) {
         let Ok(update) = wire::LiveUpdate::decode(message) else {
             tracing::debug!("ignoring an invalid update of another server");
             return;
         };
+
         self.counts.learn(update.counts, now);
+
         self.live.send_if_modified(|live| {
             let connected: BTreeSet<ClusterId> = update
                 .connected
                 .iter()
                 .filter_map(|cluster| cluster.parse().ok())
                 .collect();
+
             let before = live
                 .servers
                 .insert(ServerId(update.server), (Instant::now(), connected.clone()));
             let mut changed = before.is_none_or(|(_, before)| before != connected);
+
             for report in update.measurements {
                 let cluster = report.cluster.parse();
                 if let (Ok(cluster), Ok(measurements)) = (cluster, Measurements::try_from(report)) {
@@ -255,6 +276,7 @@ impl LiveMeasurements {
                     changed = true;
                 }
             }
+
             changed
         });
     }

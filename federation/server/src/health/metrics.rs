@@ -17,7 +17,9 @@ pub(crate) struct HealthCollector(pub(crate) HealthMonitor);
 impl Collector for HealthCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
         let report = self.0.report();
-        // Always present, so that dashboards and alerts can tell a healthy clusterset from missing metrics.
+
+        // Always present, so that dashboards and alerts can tell a healthy clusterset from missing
+        // metrics.
         let none = |severity: Severity| {
             (
                 [
@@ -28,8 +30,10 @@ impl Collector for HealthCollector {
                 0,
             )
         };
+
         let mut problems: BTreeMap<[String; 3], i64> =
             [Severity::Critical, Severity::Warning].map(none).into();
+
         for problem in &report.problems {
             let severity = problem.severity().as_str();
             for cluster in problem.clusters() {
@@ -37,6 +41,7 @@ impl Collector for HealthCollector {
                 *problems.entry(labels).or_default() += 1;
             }
         }
+
         let help = "Problems that isthmus status reports, by problem and cluster";
         let mut family =
             encoder.encode_descriptor("isthmus_problems", help, None, MetricType::Gauge)?;
@@ -48,19 +53,23 @@ impl Collector for HealthCollector {
             ];
             ConstGauge::new(*count).encode(family.encode_family(&labels)?)?;
         }
+
         let states = report
             .calls
             .unhealthy
             .values()
             .flat_map(BTreeMap::values)
             .map(|health| health.state);
+
         let mut calls: BTreeMap<HealthState, usize> = BTreeMap::new();
         states.for_each(|state| *calls.entry(state).or_default() += 1);
+
         let unhealthy: usize = calls.values().sum();
         calls.insert(
             HealthState::Healthy,
             report.calls.total.saturating_sub(unhealthy),
         );
+
         let help = "Pairs of a client cluster and a service, by the health of their traffic";
         let mut family =
             encoder.encode_descriptor("isthmus_call_health", help, None, MetricType::Gauge)?;
@@ -69,6 +78,7 @@ impl Collector for HealthCollector {
             let gauge = ConstGauge::new(i64::try_from(count).unwrap_or(i64::MAX));
             gauge.encode(family.encode_family(&[("state", state.as_str())])?)?;
         }
+
         Ok(())
     }
 }

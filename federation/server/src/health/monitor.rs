@@ -20,7 +20,8 @@ use crate::services::Context;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum time between two evaluations.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-/// How much longer than an evaluation the pause after it is at least. Limits the CPU usage with many services.
+/// How much longer than an evaluation the pause after it is at least. Limits the CPU usage with
+/// many services.
 pub(super) const PAUSE_FACTOR: u32 = 9;
 
 /// The latest health report. Clones share it.
@@ -59,7 +60,8 @@ impl HealthMonitor {
         self.report.subscribe()
     }
 
-    /// Keeps the report current and the history in `directory`, and aborts drains that cause errors, forever.
+    /// Keeps the report current and the history in `directory`, and aborts drains that cause
+    /// errors, forever.
     pub(crate) async fn run(&self, context: &Arc<Context>, directory: PathBuf) {
         tokio::join!(
             self.history.keep(directory, || context.node.now()),
@@ -70,21 +72,28 @@ impl HealthMonitor {
     }
 
     async fn evaluate_changes(&self, context: &Arc<Context>) {
-        let (mut exports, mut leadership) = (context.node.last_change(), context.node.leadership());
-        let (mut members, mut measured) = (context.node.member_changes(), self.live.changes());
+        let mut exports = context.node.last_change();
+        let mut leadership = context.node.leadership();
+        let mut members = context.node.member_changes();
+        let mut measured = self.live.changes();
         let mut catalog: Option<(u64, Arc<CatalogSummary>)> = None;
+
         loop {
             let revision = exports.borrow_and_update().0;
             let known = catalog
                 .take()
                 .filter(|(of, _)| *of == revision)
                 .map(|(_, catalog)| catalog);
-            let (monitor, shared, start) = (self.clone(), Arc::clone(context), Instant::now());
+            let monitor = self.clone();
+            let shared = Arc::clone(context);
+            let start = Instant::now();
+
             // A large clusterset takes some milliseconds.
             let evaluated =
                 tokio::task::spawn_blocking(move || monitor.evaluate(&shared, known)).await;
             catalog = evaluated.ok().map(|catalog| (revision, catalog));
             sleep(MIN_PAUSE.max(start.elapsed() * PAUSE_FACTOR)).await;
+
             tokio::select! {
                 () = sleep(INTERVAL) => {}
                 _ = exports.changed() => {}
@@ -102,12 +111,15 @@ impl HealthMonitor {
     ) -> Arc<CatalogSummary> {
         let node = &context.node;
         let state = node.read(|state, _| state.clone());
-        let (now, members, raft) = (node.now(), node.member_answers(), node.status());
+        let now = node.now();
+        let members = node.member_answers();
+        let raft = node.status();
         let catalog = known.unwrap_or_else(|| Arc::new(CatalogSummary::of(&state)));
         let sharing = self.live.sharing_servers();
         let connections_known = members
             .iter()
             .all(|(server, answer)| answer.is_err() || sharing.contains(server));
+
         let inputs = HealthInputs {
             now,
             state: &state,
@@ -122,8 +134,10 @@ impl HealthMonitor {
             server: &server_facts(context),
             previous: &self.report(),
         };
+
         let report = Arc::new(HealthReport::evaluate(&inputs));
         self.history.incidents().update(&report.problems, now);
+
         self.report.send_if_modified(|last| {
             let codes = |report: &HealthReport| -> Vec<_> {
                 report
@@ -132,11 +146,13 @@ impl HealthMonitor {
                     .map(|problem| (problem.severity(), problem.code()))
                     .collect()
             };
+
             let changed =
                 codes(last) != codes(&report) || last.call_problems != report.call_problems;
             *last = report;
             changed
         });
+
         catalog
     }
 }

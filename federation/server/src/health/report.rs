@@ -72,6 +72,7 @@ impl HealthReport {
             signals,
             ..
         } = *inputs;
+
         let calls = ClustersetCalls::evaluate(state.exports(), clusters, signals, now);
         let problems = calls.problems(&inputs.previous.started, now);
         let started = problems
@@ -80,15 +81,23 @@ impl HealthReport {
             .collect();
         let call_problems: Vec<CallProblem> =
             problems.into_iter().map(|(_, problem)| problem).collect();
+
         let disconnected = |cluster: &Cluster| {
             let since = signals.get(&cluster.id)?.disconnected_since?;
-            cluster.lease.is_held().then(|| (cluster.id.clone(), since))
+            if cluster.lease.is_held() {
+                Some((cluster.id.clone(), since))
+            } else {
+                None
+            }
         };
+
         let disconnected_agents = state.clusters().filter_map(disconnected).collect();
         let federation = federation_health(inputs, &call_problems, &disconnected_agents);
         let problems = federation.problems();
         let catalog = Arc::clone(inputs.catalog);
-        let (calls, proxies) = (Arc::new(calls), federation.proxies);
+        let calls = Arc::new(calls);
+        let proxies = federation.proxies;
+
         Self {
             now,
             problems,
@@ -140,6 +149,7 @@ fn federation_health(
         server,
         ..
     } = *inputs;
+
     let me = raft.leadership.me;
     let server_health = |member: &MemberStatus| ServerHealth {
         id: member.id.0,
@@ -159,22 +169,27 @@ fn federation_health(
             },
         },
     };
+
     let expired = |cluster: &Cluster| {
         let Lease::Expired { at } = cluster.lease else {
             return None;
         };
+
         let exports = catalog
             .clusters_by_id
             .get(&cluster.id)
             .map_or(0, |summary| summary.exports);
+
         Some(ExpiredCluster {
             cluster: cluster.id.to_string(),
             millis: now.since(at),
             exports,
         })
     };
+
     let millis =
         |(cluster, since): (&ClusterId, &UnixMillis)| (cluster.to_string(), now.since(*since));
+
     FederationHealth {
         has_leader: raft.leadership.leader.is_some(),
         quorum_millis: raft.quorum_millis,
@@ -218,7 +233,11 @@ fn proxy_problems(
         || !pods_without_sidecar.is_empty()
         || !policy_problems.is_empty()
         || !failures.is_empty();
-    any.then(|| ProxyProblems {
+    if !any {
+        return None;
+    }
+
+    Some(ProxyProblems {
         cluster: cluster.to_string(),
         policies: policy_problems.clone(),
         failures,

@@ -1,4 +1,5 @@
-//! The room of each client cluster in the exporters that declare a capacity. One computation serves all clusters.
+//! The room of each client cluster in the exporters that declare a capacity. One computation serves
+//! all clusters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ pub(crate) struct RoomCache {
 }
 
 impl RoomCache {
-    /// The rooms of `cluster`. Unless the cache is fresh, they follow from the report that the cluster has just sent.
+    /// The rooms of `cluster`. Unless the cache is fresh, they follow from the report that the
+    /// cluster has just sent.
     pub(crate) async fn of(
         &self,
         cluster: &ClusterId,
@@ -41,11 +43,15 @@ impl RoomCache {
             self.rooms.send_replace(Arc::default());
             return Vec::new();
         }
+
         if let Ok(mut paused_until) = Arc::clone(&self.paused_until).try_lock_owned()
             && paused_until.is_none_or(|until| until <= Instant::now())
         {
-            let (rooms, live) = (self.rooms.clone(), live.clone());
-            let (state, now) = (node.read(|state, _| state.clone()), node.now());
+            let rooms = self.rooms.clone();
+            let live = live.clone();
+            let state = node.read(|state, _| state.clone());
+            let now = node.now();
+
             let computation = tokio::task::spawn_blocking(move || {
                 let start = Instant::now();
                 rooms.send_replace(Arc::new(compute(&state, &live, now)));
@@ -54,6 +60,7 @@ impl RoomCache {
             });
             let _ = timeout(MAX_WAIT, computation).await;
         }
+
         let rooms = Arc::clone(&self.rooms.borrow());
         rooms.get(cluster).cloned().unwrap_or_default()
     }
@@ -66,9 +73,11 @@ fn compute(state: &State, live: &LiveMeasurements, now: UnixMillis) -> RoomsByCl
             .exports_of(service)
             .any(|export| export.capacity.is_some())
     });
+
     let services = Vec::from_iter(demand.keys().cloned());
     let routing = live.routing(state, &services, demand, now);
     let mut rooms: BTreeMap<ClusterId, Rooms> = BTreeMap::new();
+
     for service in &services {
         for (client, mut load) in routing.client_loads(service) {
             load.room.retain(|exporter, _| {
@@ -76,12 +85,14 @@ fn compute(state: &State, live: &LiveMeasurements, now: UnixMillis) -> RoomsByCl
                     .export(service, exporter)
                     .is_some_and(|it| it.visible_to(&client))
             });
+
             rooms
                 .entry(client)
                 .or_default()
                 .insert(service.clone(), load.room);
         }
     }
+
     rooms
         .into_iter()
         .map(|(client, rooms)| (client, rooms_to_wire(&rooms)))

@@ -9,7 +9,8 @@ use federation_model::{ClusterId, Rate, ServiceId, State, UnixMillis};
 use super::LiveMeasurements;
 
 impl LiveMeasurements {
-    /// The calls of each cluster to one service, or to all: as its agent uses them for spill-over, or else as its proxies counted them.
+    /// The calls of each cluster to one service, or to all: as its agent uses them for spill-over,
+    /// or else as its proxies counted them.
     pub(crate) fn demand(
         &self,
         state: &State,
@@ -41,6 +42,7 @@ impl LiveMeasurements {
         let inputs = state
             .clusters()
             .map(|cluster| (cluster.id.clone(), self.inputs(state, &cluster.id)));
+
         Routing {
             view: state.view_of(services),
             inputs: inputs.collect(),
@@ -50,7 +52,8 @@ impl LiveMeasurements {
     }
 }
 
-/// Leaves out the services that a cluster may not import, so that its reports cannot take their room.
+/// Leaves out the services that a cluster may not import, so that its reports cannot take their
+/// room.
 fn collect_demand(
     state: &State,
     rates_of: impl Fn(&ClusterId) -> BTreeMap<ServiceId, Rate>,
@@ -69,5 +72,6 @@ fn collect_demand(
             }
         }
     }
+
     demand
 }

@@ -1,7 +1,9 @@
-//! The present rate of calls from each cluster to each service, for predictions. Kept in memory only.
+//! The present rate of calls from each cluster to each service, for predictions. Kept in memory
+//! only.
 //!
-//! The average of a minute is too low for a load that has just begun. The average of a few reports is imprecise, because an Envoy
-//! contributes only every 5 seconds. So the rate covers as much of the last minute as the load has been steady.
+//! The average of a minute is too low for a load that has just begun. The average of a few reports
+//! is imprecise, because an Envoy contributes only every 5 seconds. So the rate covers as much of
+//! the last minute as the load has been steady.
 
 use std::collections::BTreeMap;
 
@@ -46,6 +48,7 @@ impl DemandWindows {
             *newest = newest.saturating_add(amount)
         };
         add(&mut window.interval_ms, report.interval_ms);
+
         for ((service, _), stats) in report.imports.iter().filter(|(_, stats)| stats.calls() > 0) {
             if window.calls.len() < MAX_IMPORTS || window.calls.contains_key(service) {
                 add(
@@ -61,7 +64,8 @@ impl DemandWindows {
         self.0.retain(|_, window| window.age(now) < PERIODS);
     }
 
-    /// The rate of a cluster's calls to one service, or to each service. Leaves out services without calls.
+    /// The rate of a cluster's calls to one service, or to each service. Leaves out services
+    /// without calls.
     pub(crate) fn rates(
         &self,
         cluster: &ClusterId,
@@ -71,12 +75,14 @@ impl DemandWindows {
         let Some(window) = self.0.get(cluster) else {
             return BTreeMap::new();
         };
+
         let rate = |(service, calls): (&ServiceId, &[u32; PERIODS])| {
             let periods = window
                 .interval_ms
                 .iter()
                 .zip(calls)
                 .take(PERIODS - window.age(now));
+
             let samples = periods.map(|(ms, calls)| Sample {
                 interval_ms: (*ms).into(),
                 calls: (*calls).into(),
@@ -84,8 +90,14 @@ impl DemandWindows {
             let rate = present_rate(&Vec::from_iter(
                 samples.filter(|sample| sample.interval_ms > 0),
             ));
-            (rate > Rate::ZERO).then(|| (service.clone(), rate))
+
+            if rate > Rate::ZERO {
+                Some((service.clone(), rate))
+            } else {
+                None
+            }
         };
+
         match service {
             Some(service) => window
                 .calls
@@ -110,11 +122,13 @@ impl Window {
         if age == 0 {
             return;
         }
+
         self.newest = now.0 / PERIOD_MILLIS;
         for periods in self.calls.values_mut().chain([&mut self.interval_ms]) {
             periods.rotate_right(age);
             periods.iter_mut().take(age).for_each(|amount| *amount = 0);
         }
+
         self.calls.retain(|_, periods| *periods != [0; PERIODS]);
     }
 }
@@ -126,8 +140,10 @@ fn present_rate(samples: &[Sample]) -> Rate {
         all.calls >= MIN_CALLS && all.interval_ms >= FLUSH_MILLIS
     });
     let steady = steady.unwrap_or(samples);
-    let (all, recent) = (sum(steady, u64::MAX), sum(steady, RECENT_MILLIS));
+    let all = sum(steady, u64::MAX);
+    let recent = sum(steady, RECENT_MILLIS);
     let expected = all.calls.saturating_mul(recent.interval_ms) / all.interval_ms.max(1);
+
     // One contribution of an Envoy more or less explains a difference of a third.
     let has_changed =
         recent.calls.max(expected) >= MIN_CALLS && recent.calls.abs_diff(expected) > expected / 3;
@@ -137,17 +153,22 @@ fn present_rate(samples: &[Sample]) -> Rate {
 
 /// The samples after the one in which the load began. `None` if there was no idle time.
 fn since_idle(samples: &[Sample]) -> Option<&[Sample]> {
-    let (mut oldest_with_calls, mut idle_ms) = (0, 0);
+    let mut oldest_with_calls = 0;
+
+    let mut idle_ms = 0;
     for (index, sample) in samples.iter().enumerate() {
         if sample.calls > 0 {
-            (oldest_with_calls, idle_ms) = (index, 0);
+            oldest_with_calls = index;
+            idle_ms = 0;
         } else {
             idle_ms += sample.interval_ms;
         }
+
         if idle_ms >= FLUSH_MILLIS {
             return samples.get(..oldest_with_calls);
         }
     }
+
     None
 }
 
@@ -162,6 +183,7 @@ fn sum(samples: &[Sample], millis: u64) -> Sample {
             };
         }
     }
+
     sum
 }
 
@@ -172,10 +194,13 @@ mod tests {
 
     use super::*;
 
-    /// The rate at `now` seconds. An Envoy counts `load(second)` calls and contributes every 5 s; the agent reports every 5.1 s.
+    /// The rate at `now` seconds. An Envoy counts `load(second)` calls and contributes every 5 s;
+    /// the agent reports every 5.1 s.
     fn measure(load: impl Fn(u64) -> u32, now: u64) -> f64 {
-        let (mut windows, east) = (DemandWindows::default(), parse("east"));
+        let mut windows = DemandWindows::default();
+        let east = parse("east");
         let mut counted = 0;
+
         for at in (5_100..=now * 1_000).step_by(5_100) {
             let flushed = at / 5_000 * 5;
             let stats = TrafficStats {
@@ -183,6 +208,7 @@ mod tests {
                 ..TrafficStats::default()
             };
             let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
+
             windows.add(
                 &east,
                 &TrafficReport {
@@ -193,6 +219,7 @@ mod tests {
             );
             counted = flushed;
         }
+
         windows
             .rates(&east, None, UnixMillis(now * 1_000))
             .into_values()
@@ -232,22 +259,26 @@ mod tests {
                 "{rate} after {before}, then {after}"
             );
         }
+
         let rate = measure(|second| u32::from(second % 20 == 0), 125);
         assert!((0.03..=0.07).contains(&rate), "{rate}");
     }
 
     #[test]
     fn cluster_that_stops_reporting_is_forgotten() {
-        let (mut windows, east) = (DemandWindows::default(), parse("east"));
+        let mut windows = DemandWindows::default();
+        let east = parse("east");
         let stats = TrafficStats {
             requests: 50,
             ..TrafficStats::default()
         };
+
         windows.add(
             &east,
             &measured_imports([((parse("demo/a"), None), stats)]).traffic,
             UnixMillis(0),
         );
+
         let rates = |millis| {
             Vec::from_iter(
                 windows
@@ -255,10 +286,12 @@ mod tests {
                     .into_values(),
             )
         };
+
         assert_eq!(
             (rates(60_000), rates(64_000)),
             (vec![Rate::per_second(10)], vec![])
         );
+
         windows.expire(UnixMillis(64_000));
         assert!(windows.0.is_empty());
     }

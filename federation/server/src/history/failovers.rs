@@ -1,4 +1,5 @@
-//! Finds failovers in the measured traffic: all calls of a cluster to a service go to other clusters than before. Kept in memory only.
+//! Finds failovers in the measured traffic: all calls of a cluster to a service go to other
+//! clusters than before. Kept in memory only.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -35,7 +36,8 @@ pub(crate) struct Failovers {
 
 #[derive(Debug, Default)]
 struct Targets {
-    /// The clusters that serve the calls. It does not grow, so that a gradual move ends as a failover too.
+    /// The clusters that serve the calls. It does not grow, so that a gradual move ends as a
+    /// failover too.
     serving: BTreeSet<ClusterId>,
     /// Since when none of them has served a call.
     left_at: Option<UnixMillis>,
@@ -57,15 +59,19 @@ impl Failovers {
                 *calls = calls.saturating_add(stats.calls());
             }
         }
+
         for (service, (clusters, calls)) in served {
             let pair = (client.clone(), service.clone());
             if self.pairs.len() >= MAX_PAIRS && !self.pairs.contains_key(&pair) {
                 continue;
             }
+
             let targets = self.pairs.entry(pair).or_default();
             if let Some((at, from)) = targets.add(clusters, calls, now) {
-                let (client, service, to) =
-                    (client.clone(), service.to_string(), targets.serving.clone());
+                let client = client.clone();
+                let service = service.to_string();
+                let to = targets.serving.clone();
+
                 self.all.push_back(Failover {
                     at,
                     client,
@@ -75,6 +81,7 @@ impl Failovers {
                 });
             }
         }
+
         self.all
             .drain(..self.all.len().saturating_sub(MAX_FAILOVERS));
     }
@@ -117,11 +124,13 @@ impl Targets {
         } else {
             None
         };
+
         self.sample.0.extend(clusters);
         self.sample.1 = self.sample.1.saturating_add(calls);
         if self.sample.1 < SAMPLE_CALLS {
             return None;
         }
+
         let (sampled, _) = std::mem::take(&mut self.sample);
         if sampled.is_disjoint(&self.serving) {
             let earlier = std::mem::replace(&mut self.serving, sampled);
@@ -130,9 +139,11 @@ impl Targets {
                 .take()
                 .zip(Some(earlier).filter(|earlier| !earlier.is_empty()));
         }
+
         if sampled.is_subset(&self.serving) {
             self.serving = sampled;
         }
+
         None
     }
 }
@@ -144,9 +155,13 @@ mod tests {
 
     use super::*;
 
-    /// Takes the requests to west and south in each report. Returns the number of the report and the new cluster.
+    /// Takes the requests to west and south in each report. Returns the number of the report and
+    /// the new cluster.
     fn failovers(reports: &[[u32; 2]]) -> Vec<String> {
-        let (mut failovers, east, west) = (Failovers::default(), parse("east"), parse("west"));
+        let mut failovers = Failovers::default();
+        let east = parse("east");
+        let west = parse("west");
+
         for (at, requests) in (0..).zip(reports) {
             let calls = ["west", "south"]
                 .into_iter()
@@ -160,8 +175,10 @@ mod tests {
                         },
                     )
                 });
+
             failovers.add(&east, &measured_imports(calls), UnixMillis(at));
         }
+
         failovers
             .between(&east, &west)
             .map(|it| format!("{} {}", it.at.0, it.to.first().unwrap()))
@@ -181,6 +198,7 @@ mod tests {
             [30, 0],
             [30, 0],
         ];
+
         assert_eq!(failovers(&reports), ["7 west", "2 south"]);
     }
 

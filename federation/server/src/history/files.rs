@@ -1,7 +1,8 @@
 //! The files of the history, in the server's data directory.
 //!
-//! `incidents.json` is replaced when an incident starts or ends. The traffic is appended to one file per hour, a line of JSON
-//! for each period. Damaged lines and files are ignored: the history is only informational.
+//! `incidents.json` is replaced when an incident starts or ends. The traffic is appended to one
+//! file per hour, a line of JSON for each period. Damaged lines and files are ignored: the history
+//! is only informational.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -51,6 +52,7 @@ impl HistoryFiles {
         let Ok(bytes) = read_bounded(&self.incidents(), MAX_BYTES) else {
             return Incidents::default();
         };
+
         match serde_json::from_slice::<StoredIncidents>(&bytes) {
             Ok(StoredIncidents { version, incidents }) if version <= VERSION => {
                 Incidents::restore(incidents)
@@ -67,6 +69,7 @@ impl HistoryFiles {
             version: VERSION,
             incidents: incidents.to_vec(),
         };
+
         let written =
             serde_json::to_vec(&stored).map(|bytes| write_atomic(&self.incidents(), &bytes, 0o600));
         if let Ok(Err(error)) = written {
@@ -85,6 +88,7 @@ impl HistoryFiles {
             (hour.saturating_sub(hours)..=hour).map(move |hour| self.traffic(kind, hour))
         });
         let mut periods = Vec::new();
+
         for path in files {
             let Ok(bytes) = read_bounded(&path, MAX_BYTES) else {
                 continue;
@@ -93,18 +97,21 @@ impl HistoryFiles {
             let lines = bytes.split(|byte| *byte == b'\n');
             periods.extend(lines.filter_map(|line| serde_json::from_slice::<Period>(line).ok()));
         }
+
         periods.retain(|period| period.is_current(now));
         periods
     }
 
     pub(super) fn append_traffic(&self, periods: &[Period], now: UnixMillis) {
         let hour = now.0 / HOUR_MILLIS;
+
         for period in periods {
             let kind = if period.is_minute() {
                 "minutes"
             } else {
                 "quarters"
             };
+
             let append = || {
                 let mut line = serde_json::to_vec(period)?;
                 line.push(b'\n');
@@ -114,10 +121,12 @@ impl HistoryFiles {
                     .open(self.traffic(kind, hour))?
                     .write_all(&line)
             };
+
             if let Err(error) = append() {
                 tracing::debug!(%error, "traffic history not saved");
             }
         }
+
         for (kind, hours) in HOURS {
             // Missing if the server was stopped in that hour.
             let _ = fs::remove_file(self.traffic(kind, hour.saturating_sub(hours + 1)));
@@ -137,10 +146,8 @@ mod tests {
     #[test]
     fn history_survives_a_restart_and_damaged_files() {
         let root = tempfile::tempdir().unwrap();
-        let (files, now) = (
-            HistoryFiles::new(root.path().join("history")),
-            UnixMillis(100 * HOUR_MILLIS),
-        );
+        let files = HistoryFiles::new(root.path().join("history"));
+        let now = UnixMillis(100 * HOUR_MILLIS);
         assert_eq!(files.load_incidents(), Incidents::default());
         let mut incidents = Incidents::default();
         incidents.update(&[Problem::DiskFull { server: 1 }], now);

@@ -8,7 +8,8 @@ use federation_model::{ClusterId, UnixMillis};
 use super::History;
 use crate::health::LiveMeasurements;
 
-/// Combines the counters of the gateways with the calls of the clients. Reports about other clusters than `clusters` are ignored.
+/// Combines the counters of the gateways with the calls of the clients. Reports about other
+/// clusters than `clusters` are ignored.
 pub(crate) fn between(
     clusters: &BTreeSet<&ClusterId>,
     live: &LiveMeasurements,
@@ -24,15 +25,18 @@ pub(crate) fn between(
         {
             flows.add_link(cluster, peer, link.last_minute);
         }
+
         let Some(sum) = history.rates().imports(cluster, now, |_| true) else {
             continue;
         };
+
         for ((_, target), calls) in &sum.imports {
             if let Some(target) = target {
                 flows.add_calls(cluster, target, calls, sum.interval_ms);
             }
         }
     }
+
     flows
         .0
         .retain(|(from, to), _| clusters.contains(from) && clusters.contains(to));

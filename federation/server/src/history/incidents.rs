@@ -38,7 +38,8 @@ pub(crate) struct Incidents {
 }
 
 impl Incidents {
-    /// Restores incidents. Those that still last are ended by the next update if their problem is over.
+    /// Restores incidents. Those that still last are ended by the next update if their problem is
+    /// over.
     pub(super) fn restore(all: Vec<Incident>) -> Self {
         Self {
             all: all.into(),
@@ -57,6 +58,7 @@ impl Incidents {
             .iter()
             .map(|problem| (problem.code(), problem.subject()))
             .collect();
+
         for incident in self.all.iter_mut().filter(|incident| incident.to.is_none()) {
             if !keys
                 .iter()
@@ -66,11 +68,13 @@ impl Incidents {
                 self.changed = true;
             }
         }
+
         self.all.retain(|incident| {
             incident
                 .to
                 .is_none_or(|to| to.saturating_sub(incident.from) >= MIN_MILLIS)
         });
+
         for (problem, (code, subject)) in problems.iter().zip(keys) {
             let is_same = |incident: &&mut Incident| {
                 incident.is(code, &subject)
@@ -78,23 +82,30 @@ impl Incidents {
                         .to
                         .is_none_or(|to| now.0.saturating_sub(to) < REOPEN_MILLIS)
             };
+
             let critical = problem.severity() == Severity::Critical;
+
             if let Some(known) = self.all.iter_mut().rev().find(is_same) {
                 self.changed |= known.to.take().is_some();
                 // The text of the worst severity is kept, with the last numbers.
                 if critical >= known.critical && known.problem == code {
                     self.changed |= critical != known.critical;
-                    (known.critical, known.text) = (critical, problem.to_string());
+                    known.critical = critical;
+                    known.text = problem.to_string();
                 }
                 continue;
             }
+
             let clusters = problem
                 .clusters()
                 .into_iter()
                 .filter(|name| !name.is_empty())
                 .collect();
-            let (problem, text) = (code.to_owned(), problem.to_string());
+
+            let text = problem.to_string();
+            let problem = code.to_owned();
             let from = now.0;
+
             self.all.push_back(Incident {
                 problem,
                 subject,
@@ -104,6 +115,7 @@ impl Incidents {
                 from,
                 to: None,
             });
+
             self.changed = true;
             if self.all.len() > MAX_INCIDENTS {
                 self.all.pop_front();
@@ -113,7 +125,11 @@ impl Incidents {
 
     /// All incidents, if any of them changed since the last call.
     pub(super) fn take_changed(&mut self) -> Option<Vec<Incident>> {
-        std::mem::take(&mut self.changed).then(|| self.all.iter().cloned().collect())
+        if std::mem::take(&mut self.changed) {
+            Some(self.all.iter().cloned().collect())
+        } else {
+            None
+        }
     }
 }
 
@@ -136,7 +152,8 @@ mod tests {
 
         let mut incidents = Incidents::default();
         for (since, cause) in [(0, Cause::NoGateway), (10_000, Cause::GatewaysUnreachable)] {
-            let (since, clusters) = (UnixMillis(since), vec!["west".parse().unwrap()]);
+            let since = UnixMillis(since);
+            let clusters = vec!["west".parse().unwrap()];
             let problem = CallProblem {
                 state: HealthState::Down,
                 cause,
@@ -147,6 +164,7 @@ mod tests {
                 degraded: 0,
                 since,
             };
+
             incidents.update(&[Problem::Calls(problem)], since);
         }
         incidents.update(&[], UnixMillis(20_000));

@@ -28,10 +28,12 @@ struct Samples {
     latencies: Latencies,
 }
 
-/// A sample with its time, and the 50th, 95th and 99th percentile of the calls since the one before.
+/// A sample with its time, and the 50th, 95th and 99th percentile of the calls since the one
+/// before.
 pub(crate) type HistorySample = (UnixMillis, LinkSample, Option<[u32; 3]>);
 
-/// A compact [`LinkSample`]. The round trips are buckets of [`Latencies`], which are exact to 6 %; zero: not measured.
+/// A compact [`LinkSample`]. The round trips are buckets of [`Latencies`], which are exact to 6 %;
+/// zero: not measured.
 #[derive(Debug)]
 struct StoredSample {
     /// In seconds since 1970.
@@ -47,6 +49,7 @@ impl StoredSample {
     fn new(sample: &LinkSample, calls: &Latencies, now: UnixMillis) -> Self {
         let [probes, lost] =
             [sample.probes, sample.lost].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
+
         Self {
             at: u32::try_from(now.0 / 1_000).unwrap_or(u32::MAX),
             probes,
@@ -81,8 +84,8 @@ impl StoredSample {
 }
 
 impl LinkHistory {
-    /// Records the links of one report. With many links, fewer samples of each are kept; the start and the end of an outage
-    /// always are.
+    /// Records the links of one report. With many links, fewer samples of each are kept; the start
+    /// and the end of an outage always are.
     pub(crate) fn add(&mut self, from: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         let interval = self.interval();
         for ((_, to), calls) in &measurements.traffic.imports {
@@ -93,10 +96,12 @@ impl LinkHistory {
                 samples.latencies.add(&calls.latencies);
             }
         }
+
         // The agent still has the last probes of a stopped gateway.
         if measurements.gateways_stopped() {
             return;
         }
+
         for (to, sample) in &measurements.links {
             let Samples {
                 stored: samples,
@@ -105,12 +110,14 @@ impl LinkHistory {
             let is_due = samples.back().is_none_or(|last| {
                 last.reachable != sample.reachable || now.since(last.at()) >= interval
             });
+
             if is_due {
                 push_exact(
                     samples,
                     StoredSample::new(sample, &std::mem::take(latencies), now),
                 );
             }
+
             while samples
                 .front()
                 .is_some_and(|oldest| now.since(oldest.at()) > DAY_MILLIS)
@@ -145,25 +152,30 @@ mod tests {
 
     #[test]
     fn outages_are_recorded_at_once_and_the_rest_at_intervals() {
-        let (mut history, east) = (LinkHistory::default(), testing::parse("east"));
+        let mut history = LinkHistory::default();
+        let east = testing::parse("east");
         let pair = (testing::parse("east"), testing::parse("west"));
+
         let mut add = |seconds: u64, reachable| {
             let sample = LinkSample {
                 reachable,
                 ..LinkSample::default()
             };
+
             let links = [(testing::parse("west"), sample)].into();
             let measurements = Measurements {
                 links,
                 ..Measurements::default()
             };
             history.add(&east, &measurements, UnixMillis(seconds * 1_000));
+
             history
                 .of(&pair)
                 .iter()
                 .map(|(at, ..)| at.0 / 1_000)
                 .collect::<Vec<_>>()
         };
+
         assert_eq!(add(0, true), [0]);
         assert_eq!(add(5, true), [0]);
         assert_eq!(add(15, true), [0, 15]);

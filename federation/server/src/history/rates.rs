@@ -1,6 +1,7 @@
 //! The source of all rates on the dashboard and in the CLI. Kept in memory only.
 //!
-//! A single report is no measure: it can cover 100 ms, and an Envoy contributes only every 5 seconds.
+//! A single report is no measure: it can cover 100 ms, and an Envoy contributes only every 5
+//! seconds.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +19,12 @@ const MAX_TOTAL_EDGES: usize = 10_000;
 pub(crate) struct RateWindows(BTreeMap<ClusterId, BTreeMap<TimeRange, Window>>);
 
 impl RateWindows {
-    /// Adds one report. Only the shortest window keeps its imports, because [`super::traffic`] has their history.
+    /// Adds one report. Only the shortest window keeps its imports, because [`super::traffic`] has
+    /// their history.
     pub(super) fn add(&mut self, cluster: &ClusterId, report: &TrafficReport, now: UnixMillis) {
         let max_edges = MAX_EDGES.min(MAX_TOTAL_EDGES / self.0.len().max(1));
         let windows = self.0.entry(cluster.clone()).or_default();
+
         for range in TimeRange::ALL {
             let period = windows
                 .entry(range)
@@ -29,6 +32,7 @@ impl RateWindows {
                 .current(now);
             period.interval_ms = period.interval_ms.saturating_add(report.interval_ms);
             period.add_edges(report, max_edges);
+
             if range == TimeRange::MINUTE {
                 period.add_imports(report, |_| true);
             }
@@ -50,7 +54,7 @@ impl RateWindows {
     ) -> Option<TrafficReport> {
         let window = self.0.get(cluster)?.get(&TimeRange::MINUTE)?;
         let sum = window.sum(now, |sum, period| sum.add_imports(period, &select));
-        (sum.interval_ms > 0).then_some(sum)
+        if sum.interval_ms > 0 { Some(sum) } else { None }
     }
 
     /// The edges of each cluster.
@@ -71,11 +75,13 @@ mod tests {
 
     #[test]
     fn window_keeps_traffic_after_an_empty_report_until_its_range_ends() {
-        let (mut windows, east) = (RateWindows::default(), parse("east"));
+        let mut windows = RateWindows::default();
+        let east = parse("east");
         let stats = TrafficStats {
             requests: 7,
             ..TrafficStats::default()
         };
+
         let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
         let empty = TrafficReport {
             interval_ms: 100,
@@ -83,6 +89,7 @@ mod tests {
         };
         windows.add(&east, &report, UnixMillis(19_000));
         windows.add(&east, &empty, UnixMillis(21_000));
+
         let sum = |millis| windows.imports(&east, UnixMillis(millis), |_| true);
         assert_eq!(
             sum(79_000),
@@ -92,6 +99,7 @@ mod tests {
             })
         );
         assert_eq!((sum(80_000), sum(100_000)), (Some(empty), None));
+
         windows.expire(UnixMillis(u64::MAX));
         assert!(windows.0.is_empty());
     }

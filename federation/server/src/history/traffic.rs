@@ -1,4 +1,5 @@
-//! The calls of the last 24 hours: the last hour by minute, before that by quarter of an hour. Limited in memory.
+//! The calls of the last 24 hours: the last hour by minute, before that by quarter of an hour.
+//! Limited in memory.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::push_exact;
 
-/// Maximum number of pairs of a calling cluster and a service with a history of their own. The calls of further clusters to
-/// a service are added up.
+/// Maximum number of pairs of a calling cluster and a service with a history of their own. The
+/// calls of further clusters to a service are added up.
 const MAX_PAIRS: usize = 8_000;
 /// Minutes kept by minute, and quarters of an hour kept after that.
 const MINUTES: usize = 60;
@@ -36,8 +37,8 @@ pub(crate) struct Point {
     pub(crate) latencies: Option<[u32; 3]>,
 }
 
-/// A stored [`Point`]. A server keeps up to 1.2 million, so most numbers are buckets of [`Latencies`], which are exact to
-/// 6 %.
+/// A stored [`Point`]. A server keeps up to 1.2 million, so most numbers are buckets of
+/// [`Latencies`], which are exact to 6 %.
 #[derive(Debug, Clone, Copy)]
 struct StoredPoint {
     minute: u32,
@@ -65,7 +66,8 @@ struct Series {
     quarters: VecDeque<StoredPoint>,
 }
 
-/// Calls since the last full minute. Apart from the history, so that reports never wait while a minute ends.
+/// Calls since the last full minute. Apart from the history, so that reports never wait while a
+/// minute ends.
 #[derive(Debug, Default)]
 pub(super) struct RecentCalls(BTreeMap<Pair, TrafficStats>);
 
@@ -113,14 +115,17 @@ impl TrafficHistory {
             let pair = if has_room { pair } else { (pair.0, None) };
             calls.entry(pair).or_default().add(&stats);
         }
+
         for (pair, stats) in &calls {
             self.quarter.entry(pair.clone()).or_default().add(stats);
         }
+
         let mut periods = vec![Period::new(minute, 1, &calls)];
         if (minute + 1).is_multiple_of(QUARTER) {
             let calls = std::mem::take(&mut self.quarter);
             periods.push(Period::new(minute + 1 - QUARTER, QUARTER, &calls));
         }
+
         periods.iter().for_each(|period| self.insert(period));
         self.expire(minute);
         periods
@@ -137,17 +142,20 @@ impl TrafficHistory {
             .series
             .range((service.clone(), None)..)
             .take_while(|((of, _), _)| of == service);
+
         let points = |((_, caller), series): (&Pair, &Series)| {
             // Minutes are more exact, where they exist.
             let first_minute = series
                 .minutes
                 .front()
                 .map_or(u32::MAX, |point| point.minute);
+
             let older = series
                 .quarters
                 .iter()
                 .filter(|point| point.minute + QUARTER <= first_minute);
             let older = older.map(|point| point.point(QUARTER));
+
             (
                 caller.clone(),
                 older
@@ -155,6 +163,7 @@ impl TrafficHistory {
                     .collect(),
             )
         };
+
         pairs.map(points).collect()
     }
 
@@ -163,18 +172,23 @@ impl TrafficHistory {
             let Ok(service) = service.parse::<ServiceId>() else {
                 continue;
             };
+
             for (caller, (calls, failed, sizes)) in callers {
                 let series = self
                     .series
                     .entry((service.clone(), caller.parse().ok()))
                     .or_default();
-                let (minute, calls, failed, sizes) =
-                    (period.minute, Latencies::bucket(*calls), *failed, *sizes);
+                let minute = period.minute;
+                let calls = Latencies::bucket(*calls);
+                let failed = *failed;
+                let sizes = *sizes;
+
                 let queue = if period.is_minute() {
                     &mut series.minutes
                 } else {
                     &mut series.quarters
                 };
+
                 push_exact(
                     queue,
                     StoredPoint {
@@ -192,7 +206,9 @@ impl TrafficHistory {
         let age = |points: usize, length: u32| {
             minute.saturating_sub(u32::try_from(points).unwrap_or(u32::MAX) * length)
         };
-        let (first_minute, first_quarter) = (age(MINUTES, 1), age(QUARTERS, QUARTER));
+        let first_minute = age(MINUTES, 1);
+        let first_quarter = age(QUARTERS, QUARTER);
+
         self.series.retain(|_, series| {
             series.minutes.retain(|point| point.minute > first_minute);
             series.quarters.retain(|point| point.minute > first_quarter);
@@ -211,6 +227,7 @@ impl Period {
                 .or_default()
                 .insert(caller, summary(stats));
         }
+
         Self {
             minute,
             length,
@@ -240,13 +257,16 @@ fn summary(stats: &TrafficStats) -> (u32, u16, Sizes) {
         .saturating_add(stats.bytes_received)
         .div_ceil(1_000);
     let kilobytes = u32::try_from(kilobytes).unwrap_or(u32::MAX);
+
     let percentile = |percent| {
         stats
             .latencies
             .percentile(percent)
             .map_or(0, |micros| Latencies::bucket(micros.max(1)))
     };
+
     let failed = u16::try_from(stats.failed_share().unwrap_or_default()).unwrap_or(1_000);
+
     (
         stats.calls(),
         failed,
@@ -298,7 +318,8 @@ mod tests {
 
     #[test]
     fn last_hour_is_kept_by_minute_and_the_day_by_quarter() {
-        let (mut history, east) = (TrafficHistory::default(), testing::parse("east"));
+        let mut history = TrafficHistory::default();
+        let east = testing::parse("east");
         let mut stored = Vec::new();
         for minute in 1..=120 {
             let mut recent = RecentCalls::default();
@@ -337,6 +358,7 @@ mod tests {
             }
             history.close_minute(recent, at(minute));
         }
+
         let all = history.of(&testing::parse("demo/a"));
         assert_eq!(
             (all.len(), all[0].0.clone(), all[0].1[0].calls_per_minute),

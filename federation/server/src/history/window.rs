@@ -6,7 +6,8 @@ use federation_model::UnixMillis;
 use federation_model::graph::TimeRange;
 use federation_model::traffic::TrafficReport;
 
-/// Number of complete periods in a range. With the current one, a window covers up to a third more than its range.
+/// Number of complete periods in a range. With the current one, a window covers up to a third more
+/// than its range.
 const PERIODS: u64 = 3;
 
 /// Reports by period, the oldest first.
@@ -59,6 +60,7 @@ impl Window {
             sum.interval_ms = sum.interval_ms.saturating_add(period.interval_ms);
             add(&mut sum, period);
         }
+
         sum
     }
 

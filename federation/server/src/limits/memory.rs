@@ -1,4 +1,5 @@
-//! Memory limit of the server. Above it the server accepts nothing new and keeps serving what it has.
+//! Memory limit of the server. Above it the server accepts nothing new and keeps serving what it
+//! has.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +24,8 @@ pub struct MemoryLimit {
 }
 
 impl MemoryLimit {
-    /// A limit of `limit` bytes. `resident` shows the present use; `pressure` is 1 while it exceeds the limit.
+    /// A limit of `limit` bytes. `resident` shows the present use; `pressure` is 1 while it exceeds
+    /// the limit.
     #[must_use]
     pub fn new(limit: Option<u64>, resident: Gauge<u64, AtomicU64>, pressure: Gauge) -> Self {
         Self {
@@ -57,6 +59,7 @@ impl MemoryLimit {
         self.resident.set(resident);
         let now = self.admit();
         self.pressure.set(i64::from(now.is_err()));
+
         match now {
             Err(LimitExceeded { limit, present, .. }) if was_admitted => {
                 tracing::warn!(
@@ -84,6 +87,7 @@ impl MemoryLimit {
                 Some(bytes) => self.record(bytes),
                 None => tracing::debug!(path = PROC_STATUS, "memory use cannot be read"),
             }
+
             tokio::time::sleep(INTERVAL).await;
         }
     }
@@ -113,9 +117,11 @@ mod tests {
             ("VmRSS: kB", None),
             ("VmRSS: 18446744073709551615 kB", None),
         ];
+
         for (status, expected) in cases {
             assert_eq!(resident(status), expected, "{status}");
         }
+
         assert!(
             resident(&std::fs::read_to_string(PROC_STATUS).unwrap()).is_some_and(|bytes| bytes > 0)
         );
@@ -125,6 +131,7 @@ mod tests {
     fn new_work_is_refused_above_the_limit() {
         let memory = MemoryLimit::new(Some(100), Gauge::default(), Gauge::default());
         assert_eq!(memory.admit(), Ok(()));
+
         memory.record(101);
         assert_eq!(
             memory.admit(),
@@ -135,8 +142,10 @@ mod tests {
             })
         );
         assert_eq!(memory.pressure.get(), 1);
+
         memory.record(100);
         assert_eq!((memory.admit(), memory.pressure.get()), (Ok(()), 0));
+
         let unlimited = MemoryLimit::new(None, Gauge::default(), Gauge::default());
         unlimited.record(u64::MAX);
         assert_eq!(unlimited.admit(), Ok(()));

@@ -1,4 +1,4 @@
-//! Rate limit per cluster: a token bucket each.
+//! Rate limit per cluster: a token bucket each, for messages and for their bytes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -22,6 +22,11 @@ pub struct TokenBucket {
     capacity: Duration,
     /// When the bucket is full, or has been since.
     full_at: Duration,
+    bytes_per_second: NonZeroU32,
+    /// Time that a burst of bytes takes at this rate.
+    bytes_capacity: Duration,
+    /// When the rate has caught up with all charged bytes.
+    bytes_paid_at: Duration,
 }
 
 impl TokenBucket {
@@ -33,6 +38,9 @@ impl TokenBucket {
             refill,
             capacity: refill.saturating_mul(limits.changes_burst.get()),
             full_at: Duration::ZERO,
+            bytes_per_second: limits.bytes_per_second,
+            bytes_capacity: Duration::from_secs(limits.bytes) / limits.bytes_per_second.get(),
+            bytes_paid_at: Duration::ZERO,
         }
     }
 
@@ -41,6 +49,14 @@ impl TokenBucket {
     /// # Errors
     /// How long to wait, if there is none.
     pub fn take(&mut self, now: Duration) -> Result<(), Duration> {
+        let excess = self
+            .bytes_paid_at
+            .saturating_sub(now)
+            .saturating_sub(self.bytes_capacity);
+        if !excess.is_zero() {
+            return Err(excess);
+        }
+
         let full_at = self.full_at.max(now) + self.refill;
         let empty_at = now + self.capacity;
         if full_at > empty_at {
@@ -50,8 +66,15 @@ impl TokenBucket {
         Ok(())
     }
 
+    /// Counts the bytes of accepted messages. An excess delays the next token, so a message of any
+    /// size can pass.
+    pub fn charge(&mut self, now: Duration, bytes: usize) {
+        let cost = Duration::from_secs(bytes as u64) / self.bytes_per_second.get();
+        self.bytes_paid_at = self.bytes_paid_at.max(now).saturating_add(cost);
+    }
+
     fn is_full(&self, now: Duration) -> bool {
-        self.full_at <= now
+        self.full_at <= now && self.bytes_paid_at <= now
     }
 }
 
@@ -74,7 +97,8 @@ impl RateLimiter {
         }
     }
 
-    /// For reports, each of which is a Raft entry. An agent sends one every few seconds, and after changes.
+    /// For reports, each of which is a Raft entry. An agent sends one every few seconds, and after
+    /// changes.
     #[must_use]
     pub fn for_reports() -> Self {
         let [changes_per_second, changes_burst] =
@@ -96,16 +120,27 @@ impl RateLimiter {
         if let Some(bucket) = buckets.get_mut(cluster) {
             return bucket.take(now);
         }
+
         if buckets.len() >= MAX_IDLE_BUCKETS {
             buckets.retain(|_, bucket| !bucket.is_full(now));
         }
+
         buckets
             .entry(cluster.clone())
             .or_insert_with(|| TokenBucket::new(&self.limits))
             .take(now)
     }
 
-    /// Waits for a token of `cluster`. Meanwhile its stream is not read, so flow control stops the agent.
+    /// Counts the bytes of messages for which `cluster` has taken tokens.
+    pub fn charge(&self, cluster: &ClusterId, bytes: usize) {
+        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(bucket) = buckets.get_mut(cluster) {
+            bucket.charge(self.since.elapsed(), bytes);
+        }
+    }
+
+    /// Waits for a token of `cluster`. Meanwhile its stream is not read, so flow control stops the
+    /// agent.
     pub async fn wait(&self, cluster: &ClusterId) {
         while let Err(wait) = self.take(cluster) {
             tokio::time::sleep(wait).await;
@@ -129,12 +164,14 @@ mod tests {
             changes_burst: number(3),
             ..Limits::default()
         };
+
         let mut bucket = TokenBucket::new(&limits);
         let taken = |bucket: &mut TokenBucket, now| {
             std::iter::from_fn(|| bucket.take(now).ok())
                 .take(20)
                 .count()
         };
+
         assert_eq!(taken(&mut bucket, millis(1_000)), 3);
         assert_eq!(bucket.take(millis(1_000)), Err(millis(100)));
         assert_eq!(bucket.take(millis(1_060)), Err(millis(40)));
@@ -145,17 +182,36 @@ mod tests {
         assert_eq!(taken(&mut bucket, millis(9_000)), 3);
     }
 
+    #[test]
+    fn bytes_beyond_the_burst_delay_the_next_message() {
+        let limits = Limits {
+            bytes: 2_000,
+            bytes_per_second: NonZeroU32::new(1_000).unwrap(),
+            ..Limits::default()
+        };
+        let mut bucket = TokenBucket::new(&limits);
+        bucket.charge(millis(0), 2_000);
+        assert_eq!(bucket.take(millis(0)), Ok(()));
+
+        bucket.charge(millis(0), 5_000);
+        assert_eq!(bucket.take(millis(1_000)), Err(millis(4_000)));
+        assert_eq!(bucket.take(millis(5_000)), Ok(()));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn clusters_have_separate_buckets() {
         let limits = Limits {
             changes_burst: NonZeroU32::MIN,
             ..Limits::default()
         };
+
         let rates = RateLimiter::new(limits);
-        let (east, west) = ("east".parse().unwrap(), "west".parse().unwrap());
+        let east = "east".parse().unwrap();
+        let west = "west".parse().unwrap();
         assert_eq!(rates.take(&east), Ok(()));
         assert!(rates.take(&east).is_err());
         assert_eq!(rates.take(&west), Ok(()));
+
         rates.wait(&east).await;
         assert!(rates.take(&east).is_err());
     }

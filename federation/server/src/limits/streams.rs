@@ -8,16 +8,11 @@ use prometheus_client::metrics::gauge::Gauge;
 
 use super::{LimitExceeded, Quota};
 
-/// The kinds of streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StreamKind {
-    /// `Publish`.
     Publish,
-    /// `Watch`.
     Watch,
-    /// `Report`.
     Report,
-    /// `Count`.
     Count,
 }
 
@@ -63,12 +58,14 @@ impl StreamLimiter {
         if *count >= self.limit {
             return Err(LimitExceeded::of(Quota::Streams, self.limit, *count));
         }
+
         *count += 1;
         drop(open);
         let gauge = gauge.cloned();
         if let Some(gauge) = &gauge {
             gauge.inc();
         }
+
         Ok(StreamSlot {
             key,
             streams: self.clone(),
@@ -82,15 +79,18 @@ impl Drop for StreamSlot {
         if let Some(gauge) = &self.gauge {
             gauge.dec();
         }
+
         let mut open = self
             .streams
             .open
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+
         let left = open.get_mut(&self.key).map_or(0, |count| {
             *count = count.saturating_sub(1);
             *count
         });
+
         if left == 0 {
             open.remove(&self.key);
         }
@@ -103,19 +103,26 @@ mod tests {
 
     #[test]
     fn limit_applies_per_cluster_and_kind() {
-        let (streams, gauge) = (StreamLimiter::new(3), Gauge::default());
-        let (east, west) = ("east".parse().unwrap(), "west".parse().unwrap());
+        let streams = StreamLimiter::new(3);
+        let gauge = Gauge::default();
+        let east = "east".parse().unwrap();
+        let west = "west".parse().unwrap();
+
         let mut held: Vec<StreamSlot> = Vec::new();
         while let Ok(slot) = streams.open(&east, StreamKind::Watch, Some(&gauge)) {
             held.push(slot);
         }
+
         assert_eq!((held.len(), gauge.get()), (3, 3));
+
         let exceeded = streams.open(&east, StreamKind::Watch, None).unwrap_err();
         assert_eq!(exceeded, LimitExceeded::of(Quota::Streams, 3, 3));
         assert!(streams.open(&east, StreamKind::Report, None).is_ok());
         assert!(streams.open(&west, StreamKind::Watch, None).is_ok());
+
         held.pop();
         assert!(streams.open(&east, StreamKind::Watch, None).is_ok());
+
         drop(held);
         assert_eq!((streams.open.lock().unwrap().len(), gauge.get()), (0, 0));
     }

@@ -1,7 +1,7 @@
 //! Counts the exports of one cluster against its limits.
 //!
-//! Only the publish stream with the current session changes a cluster's exports. Usage that is read when the
-//! session opens and updated with each commit is therefore exact.
+//! Only the publish stream with the current session changes a cluster's exports. Usage that is read
+//! when the session opens and updated with each commit is therefore exact.
 
 use std::collections::BTreeMap;
 
@@ -61,9 +61,11 @@ impl ExportUsage {
             total: ExportSize::default(),
             rollback: BTreeMap::new(),
         };
+
         for (service, size) in exports {
             usage.set(&service, Some(size));
         }
+
         usage
     }
 
@@ -81,26 +83,31 @@ impl ExportUsage {
     /// Adds a proposed change, until [`Self::settle`] is called.
     ///
     /// # Errors
-    /// If the change would exceed a limit. A change that reduces usage always succeeds, even above a lowered limit.
+    /// If the change would exceed a limit. A change that reduces usage always succeeds, even above
+    /// a lowered limit.
     pub fn propose(&mut self, change: &Change) -> Result<(), LimitExceeded> {
         let (service, new) = match change {
             Change::Put(service, size) => (service, Some(*size)),
             Change::Remove(service) => (service, None),
         };
         let old = self.exports.get(service).copied();
+
         if let Some(new) = new {
             self.check(old, new)?;
         }
+
         self.rollback.entry(service.clone()).or_insert(old);
         self.set(service, new);
         Ok(())
     }
 
-    /// Ends the proposals since the last call: `committed` are the committed changes, in order. The others are undone.
+    /// Ends the proposals since the last call: `committed` are the committed changes, in order. The
+    /// others are undone.
     pub fn settle(&mut self, committed: impl IntoIterator<Item = Change>) {
         for (service, size) in std::mem::take(&mut self.rollback) {
             self.set(&service, size);
         }
+
         for change in committed {
             match change {
                 Change::Put(service, size) => self.set(&service, Some(size)),
@@ -111,8 +118,10 @@ impl ExportUsage {
 
     fn check(&self, old: Option<ExportSize>, new: ExportSize) -> Result<(), LimitExceeded> {
         let limit = |limit: u64| usize::try_from(limit).unwrap_or(usize::MAX);
-        let (old_count, count) = (usize::from(old.is_some()), self.exports.len());
+        let old_count = usize::from(old.is_some());
+        let count = self.exports.len();
         let old = old.unwrap_or_default();
+
         let checks = [
             (
                 Quota::Exports,
@@ -136,11 +145,13 @@ impl ExportUsage {
                 new.bytes,
             ),
         ];
+
         for (quota, limit, present, old, new) in checks {
             if new > old && present.saturating_sub(old).saturating_add(new) > limit {
                 return Err(LimitExceeded::of(quota, limit, present));
             }
         }
+
         Ok(())
     }
 
@@ -149,7 +160,9 @@ impl ExportUsage {
             Some(size) => self.exports.insert(service.clone(), size),
             None => self.exports.remove(service),
         };
-        let (old, new) = (old.unwrap_or_default(), size.unwrap_or_default());
+        let old = old.unwrap_or_default();
+        let new = size.unwrap_or_default();
+
         self.total = ExportSize {
             endpoints: self
                 .total
@@ -205,6 +218,7 @@ mod tests {
             usage.propose(&put("b", 7, 10)),
             exceeded(Quota::Endpoints, 10, 4)
         );
+
         assert_eq!(
             usage.propose(&put("b", 6, 61)),
             exceeded(Quota::Bytes, 100, 40)
@@ -214,6 +228,7 @@ mod tests {
             usage.propose(&put("c", 0, 0)),
             exceeded(Quota::Exports, 2, 2)
         );
+
         assert_eq!(
             usage.propose(&put("a", 5, 40)),
             exceeded(Quota::Endpoints, 10, 10)
@@ -229,6 +244,7 @@ mod tests {
         usage.propose(&put("a", 1, 1)).unwrap();
         usage.settle([]);
         assert!(!usage.contains(&service("a")));
+
         usage.propose(&put("b", 1, 1)).unwrap();
         usage.propose(&put("b", 9, 9)).unwrap();
         usage.settle([put("b", 1, 1)]);
@@ -239,6 +255,7 @@ mod tests {
                 bytes: 1
             }
         );
+
         usage.propose(&Change::Remove(service("b"))).unwrap();
         usage.settle([]);
         assert_eq!(
@@ -255,10 +272,12 @@ mod tests {
             bytes: 5,
             ..Limits::default()
         };
+
         let size = ExportSize {
             endpoints: 6,
             bytes: 6,
         };
+
         let mut usage = ExportUsage::open(limits, ["a", "b"].map(|name| (service(name), size)));
         assert_eq!(usage.propose(&put("a", 6, 5)), Ok(()));
         assert_eq!(

@@ -7,7 +7,8 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-/// `isthmus_cluster_alive{cluster}` and `isthmus_cluster_traffic_ratio{cluster}`, for registered clusters only.
+/// `isthmus_cluster_alive{cluster}` and `isthmus_cluster_traffic_ratio{cluster}`, for registered
+/// clusters only.
 #[derive(Debug)]
 pub struct ClusterCollector(pub Node);
 
@@ -20,9 +21,11 @@ impl Collector for ClusterCollector {
                 [alive, f64::from(cluster.traffic.get()) / 100.0],
             )
         };
+
         let clusters: Vec<_> = self
             .0
             .read(|state, _| state.clusters().map(values).collect());
+
         let metrics = [
             (
                 "isthmus_cluster_alive",
@@ -33,6 +36,7 @@ impl Collector for ClusterCollector {
                 "Share of its normal traffic that a cluster receives: 1 unless it is drained",
             ),
         ];
+
         for (index, (name, help)) in metrics.into_iter().enumerate() {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for (cluster, values) in &clusters {
@@ -41,6 +45,7 @@ impl Collector for ClusterCollector {
                     .encode(family.encode_family(&[("cluster", cluster.as_str())])?)?;
             }
         }
+
         Ok(())
     }
 }

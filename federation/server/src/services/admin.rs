@@ -1,15 +1,13 @@
 //! The Admin service. Every method requires an operator certificate.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_server::Admin;
 use federation_model::health::RefusedAgent;
-use federation_model::{Cluster, ClusterId, Command, Item, Lease, Operator, State, UnixMillis};
+use federation_model::{Cluster, ClusterId, Item, Lease, State, UnixMillis};
 use federation_raft::MemberRole;
-use federation_trust::JoinTokenText;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use super::{
     Context, ResponseStream, audit, backup, dashboard, drain, host_grants, membership,
@@ -17,11 +15,6 @@ use super::{
 };
 use crate::trust::clusters_with_shared_ca;
 use crate::{authz, expiry};
-
-/// Default lifetime of a join token.
-const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(3_600);
-/// Maximum lifetime of a join token.
-const MAX_TOKEN_TTL: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// `isthmus.federation.v1.Admin`.
 #[derive(Debug, Clone)]
@@ -40,6 +33,7 @@ impl Admin for AdminService {
         request: Request<wire::StatusRequest>,
     ) -> Result<Response<wire::StatusResponse>, Status> {
         self.operator(&request)?;
+
         let status = self.0.node.status();
         let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let (clusters, expired, exports) = self.0.node.read(|state, _| {
@@ -51,9 +45,11 @@ impl Admin for AdminService {
                     exports: to_u32(state.exports().filter(|e| e.cluster == cluster.id).count()),
                 }),
             };
+
             let expired: Vec<_> = state.clusters().filter_map(expired).collect();
             (state.clusters().count(), expired, state.exports().count())
         });
+
         let refused = self.0.metrics.refusal_counts();
         let health = self.0.health.report();
         let disconnected = |(cluster, since): (&ClusterId, &UnixMillis)| wire::DisconnectedAgent {
@@ -61,6 +57,7 @@ impl Admin for AdminService {
             disconnected_millis: health.now.since(*since),
         };
         let shared_cas = self.0.node.read(|state, _| clusters_with_shared_ca(state));
+
         let refused_agent = |RefusedAgent {
                                  cluster,
                                  instance,
@@ -72,14 +69,18 @@ impl Admin for AdminService {
             copied,
             trust_domain,
         };
-        // Two lists, because an earlier CLI advises to remove the cluster of each entry in `refused_agents`.
+
+        // Two lists, because an earlier CLI advises to remove the cluster of each entry in
+        // `refused_agents`.
         let agents = self
             .0
             .recently_refused_agents()
             .into_iter()
             .map(refused_agent);
+
         let (refused_agents, refused_trust_domains) =
             agents.partition(|agent| agent.trust_domain.is_none());
+
         Ok(Response::new(wire::StatusResponse {
             clusterset: self.0.trust.clusterset().to_string(),
             server_id: self.0.node.id().0,
@@ -127,6 +128,7 @@ impl Admin for AdminService {
         request: Request<wire::MembersRequest>,
     ) -> Result<Response<wire::MembersResponse>, Status> {
         self.operator(&request)?;
+
         let member = |member: federation_raft::MemberStatus| wire::Member {
             id: member.id.0,
             api_address: member.member.api,
@@ -139,6 +141,7 @@ impl Admin for AdminService {
             .into(),
             matched_index: member.matched,
         };
+
         let members = self
             .0
             .node
@@ -187,56 +190,9 @@ impl Admin for AdminService {
         request: Request<wire::CreateTokenRequest>,
     ) -> Result<Response<wire::CreateTokenResponse>, Status> {
         let operator = self.operator(&request)?;
-        let wire::CreateTokenRequest {
-            cluster,
-            ttl_seconds,
-            trust_domain,
-        } = request.into_inner();
-        let cluster: ClusterId = cluster
-            .parse()
-            .map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?;
-        let ttl = match ttl_seconds {
-            0 => DEFAULT_TOKEN_TTL,
-            seconds if seconds > MAX_TOKEN_TTL.as_secs() => {
-                let message = format!(
-                    "the lifetime of a token is at most {} seconds",
-                    MAX_TOKEN_TTL.as_secs()
-                );
-                return Err(self.0.refuse(Code::InvalidArgument, "bad_ttl", message));
-            }
-            seconds => Duration::from_secs(seconds),
-        };
-        let token = JoinTokenText::generate(cluster.clone(), self.0.trust.ca_sha256());
-        let expires = self
-            .0
-            .node
-            .now()
-            .plus(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
-        let by = Some(Operator::from_certificate(&operator));
-        let hash = token.secret_hash();
-        let mut commands = vec![Command::CreateToken {
-            hash,
-            cluster: cluster.clone(),
-            expires,
-            by,
-        }];
-        if !trust_domain.is_empty() {
-            let assignment = trust_domains::assignment(
-                &self.0,
-                &operator,
-                cluster.clone(),
-                &trust_domain,
-                Some(hash),
-            );
-            commands.push(assignment.await?);
-        }
-        self.0.commit_all(commands).await?;
-        tracing::info!(operator, %cluster, seconds = ttl.as_secs(), "join token created");
-        let token = token.to_string();
-        Ok(Response::new(wire::CreateTokenResponse {
-            token,
-            expires_unix_millis: expires.0,
-        }))
+        tokens::create(&self.0, &operator, request.get_ref())
+            .await
+            .map(Response::new)
     }
 
     async fn list_tokens(
@@ -384,7 +340,8 @@ impl Admin for AdminService {
                     .map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?,
             ),
         };
-        let (revision, items, inputs) = self.0.node.read(|state, _| {
+
+        let (revision, items, inputs, unregistered_clusters) = self.0.node.read(|state, _| {
             let items = as_cluster
                 .as_ref()
                 .map_or_else(|| all_items(state), |c| state.snapshot_for(c));
@@ -392,11 +349,20 @@ impl Admin for AdminService {
             let selected =
                 clusters.filter(|id| as_cluster.as_ref().is_none_or(|selected| selected == *id));
             let inputs = selected.map(|id| (id.clone(), self.0.health.live.inputs(state, id)));
-            (state.revision(), items, inputs.collect::<Vec<_>>())
+            let unregistered = state.unregistered_clusters().map(ToString::to_string);
+
+            (
+                state.revision(),
+                items,
+                inputs.collect::<Vec<_>>(),
+                unregistered.collect(),
+            )
         });
+
         let health = as_cluster
             .as_ref()
             .map(|cluster| calls_health(&self.0, cluster));
+
         let outlooks = inputs
             .iter()
             .map(|(cluster, inputs)| (cluster, inputs.as_ref()).into())
@@ -404,12 +370,14 @@ impl Admin for AdminService {
         let items = items.iter().map(Into::into).collect();
         let leader_unix_millis = self.0.node.last_batch_at().0;
         let revision = revision.0;
+
         Ok(Response::new(wire::CatalogResponse {
             revision,
             items,
             leader_unix_millis,
             outlooks,
             health,
+            unregistered_clusters,
         }))
     }
 
@@ -427,8 +395,9 @@ impl Admin for AdminService {
         &self,
         request: Request<wire::GraphRequest>,
     ) -> Result<Response<Self::GraphStream>, Status> {
-        self.operator(&request)?;
-        traffic::graph(&self.0, request.get_ref()).map(Response::new)
+        let (_, caller) = authz::require_operator(&self.0, request.extensions())?;
+        let edges = traffic::graph(&self.0, request.get_ref())?;
+        Ok(Response::new(self.0.until_revoked(caller, edges)))
     }
 
     async fn open_dashboard(
@@ -445,11 +414,9 @@ impl Admin for AdminService {
         &self,
         request: Request<wire::AuditRequest>,
     ) -> Result<Response<Self::AuditStream>, Status> {
-        self.operator(&request)?;
-        Ok(Response::new(audit::audit(
-            Arc::clone(&self.0),
-            &request.into_inner(),
-        )))
+        let (_, caller) = authz::require_operator(&self.0, request.extensions())?;
+        let records = audit::audit(Arc::clone(&self.0), request.get_ref());
+        Ok(Response::new(self.0.until_revoked(caller, records)))
     }
 
     type BackupStream = ResponseStream<wire::BackupPiece>;
@@ -458,8 +425,9 @@ impl Admin for AdminService {
         &self,
         request: Request<wire::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let operator = self.operator(&request)?;
-        Ok(Response::new(backup::backup(&self.0, &operator).await?))
+        let (operator, caller) = authz::require_operator(&self.0, request.extensions())?;
+        let pieces = backup::backup(&self.0, &operator).await?;
+        Ok(Response::new(self.0.until_revoked(caller, pieces)))
     }
 }
 
@@ -480,6 +448,7 @@ fn all_items(state: &State) -> Vec<Item> {
     let vips = state
         .vips()
         .map(|(service, vip)| Item::Vip(service.clone(), *vip));
+
     let exports = state
         .exports()
         .cloned()

@@ -28,7 +28,9 @@ pub(super) fn audit(
     request: &wire::AuditRequest,
 ) -> ResponseStream<wire::AuditRecord> {
     let applied = context.node.applied();
-    let (after, follow) = (request.after, request.follow);
+    let after = request.after;
+    let follow = request.follow;
+
     let audit = Audit {
         context,
         applied,
@@ -36,6 +38,7 @@ pub(super) fn audit(
         follow,
         pending: VecDeque::new(),
     };
+
     Box::pin(stream::unfold(Some(audit), |audit| async {
         let mut audit = audit?;
         match audit.next().await {
@@ -52,19 +55,26 @@ impl Audit {
             if let Some(record) = self.pending.pop_front() {
                 return Ok(Some(record));
             }
-            // Marked before the state is read, so that an entry applied in between wakes the next round.
+
+            // Marked before the state is read, so that an entry applied in between wakes the next
+            // round.
             self.applied.mark_unchanged();
-            let (after, context) = (self.after, &self.context);
+
+            let after = self.after;
+            let context = &self.context;
             self.pending = context
                 .node
                 .read(|state, _| state.audit().after(after).take(PAGE).cloned().collect());
+
             if let Some(last) = self.pending.back() {
                 self.after = last.number;
                 continue;
             }
+
             if !self.follow {
                 return Ok(None);
             }
+
             tokio::select! {
                 changed = self.applied.changed() => changed.map_err(|_| stopping())?,
                 () = self.context.drain.wait() => return Err(stopping()),

@@ -1,7 +1,6 @@
 //! `Backup`: streams the whole catalog as a file.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use federation_api::federation as wire;
@@ -9,16 +8,15 @@ use federation_kit::exit::chain;
 use federation_model::audit::Operation;
 use federation_model::{Backup, Command, Operator};
 use futures::stream;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::{Context, ResponseStream};
 
 /// Bytes per message.
 const CHUNK: usize = 256 * 1024;
-/// How long to wait until this server has applied all earlier commits.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Commits an audit record first: the saved state then includes every write that was acknowledged before the call.
+/// Commits an audit record first: the saved state then includes every write that was acknowledged
+/// before the call.
 pub(super) async fn backup(
     context: &Arc<Context>,
     operator: &str,
@@ -28,32 +26,22 @@ pub(super) async fn backup(
         by,
         operation: Operation::BackupSaved,
     };
+
     let committed = context
         .node
         .propose(vec![command])
         .await
         .map_err(|e| context.refuse_uncommitted(&e))?;
-    if !context
-        .node
-        .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
-        .await
-    {
-        return Err(context.refuse(
-            Code::Unavailable,
-            "lagging",
-            "this server lags behind; retry, or ask another server",
-        ));
-    }
-    let (state, at) = (
-        context.node.read(|state, _| state.clone()),
-        context.node.last_batch_at(),
-    );
-    let (clusterset, version) = (
-        context.trust.clusterset().clone(),
-        federation_kit::build_info::version().to_string(),
-    );
+
+    context.catch_up(committed.revision).await?;
+
+    let state = context.node.read(|state, _| state.clone());
+    let at = context.node.last_batch_at();
+    let clusterset = context.trust.clusterset().clone();
+    let version = federation_kit::build_info::version().to_string();
     let encoded =
         tokio::task::spawn_blocking(move || Backup::of(state, clusterset, at, version).to_bytes());
+
     let failed = |error: &(dyn std::error::Error + 'static)| {
         tracing::error!(error = %chain(error), "backup failed");
         Status::internal("the backup could not be written")
@@ -62,6 +50,7 @@ pub(super) async fn backup(
         .await
         .map_err(|error| failed(&error))?
         .map_err(|error| failed(&error))?;
+
     tracing::info!(
         operator,
         bytes = bytes.len(),
@@ -74,11 +63,13 @@ pub(super) async fn backup(
 fn chunks(mut remaining: Bytes) -> ResponseStream<wire::BackupPiece> {
     Box::pin(stream::iter(std::iter::from_fn(move || {
         let chunk = remaining.split_to(remaining.len().min(CHUNK));
-        (!chunk.is_empty()).then(|| {
-            Ok(wire::BackupPiece {
-                bytes: chunk.to_vec(),
-            })
-        })
+        if chunk.is_empty() {
+            return None;
+        }
+
+        Some(Ok(wire::BackupPiece {
+            bytes: chunk.to_vec(),
+        }))
     })))
 }
 
@@ -94,11 +85,13 @@ mod tests {
             let whole: Vec<u8> = (0..length)
                 .map(|at| u8::try_from(at % 251).unwrap())
                 .collect();
+
             let sent: Vec<_> = chunks(Bytes::from(whole.clone()))
                 .map(Result::unwrap)
                 .collect()
                 .await;
             assert!(sent.iter().all(|chunk| chunk.bytes.len() <= CHUNK));
+
             assert_eq!(
                 sent.into_iter()
                     .flat_map(|chunk| chunk.bytes)

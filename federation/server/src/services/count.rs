@@ -44,6 +44,7 @@ pub(super) fn count(
         sent: 0,
         _slot: slot,
     };
+
     Box::pin(stream::unfold(Some(count), |count| async {
         let mut count = count?;
         match count.next().await {
@@ -60,6 +61,7 @@ impl Count {
             loop {
                 if self.sent < *self.changes.borrow_and_update() {
                     sleep(DELAY).await;
+
                     let counts = self
                         .context
                         .health
@@ -74,6 +76,7 @@ impl Count {
                 }
             }
         };
+
         let received = async {
             loop {
                 let received = self.requests.message().await;
@@ -85,6 +88,7 @@ impl Count {
                 record(&self.context, &self.cluster, request)?;
             }
         };
+
         tokio::select! {
             counts = timeout(INTERVAL, changed) => {
                 let counts = counts.unwrap_or_default().iter().map(Into::into).collect();
@@ -105,7 +109,8 @@ fn record(
         .instance
         .parse()
         .map_err(|error| context.refuse_invalid("invalid", &error))?;
-    context.check_owner(cluster, &instance)?;
+    context.check_instance(cluster, &instance)?;
+
     let counts = request_counts(request.counts)
         .map_err(|error| context.refuse_invalid("invalid", &error))?;
     context

@@ -9,7 +9,6 @@ use super::Context;
 use crate::authz::Caller;
 use crate::dashboard::LINK_LIFETIME;
 
-/// Addresses of the dashboard.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DashboardAddresses {
     /// The loopback address, where no sign-in is needed.
@@ -29,10 +28,12 @@ pub(super) fn open(
     let DashboardAddresses {
         loopback, https, ..
     } = context.dashboard;
+
     let link = https.map(|_| context.sessions.create_link(caller, Instant::now()));
     if link.is_some() {
         tracing::info!(operator, "dashboard sign-in link created");
     }
+
     wire::OpenDashboardResponse {
         server_id: context.node.id().0,
         https_port: https.map(u32::from),

@@ -1,4 +1,5 @@
-//! `Drain`, `StartDrain` and `Drains`: move traffic away from a cluster, service, zone or gateway, or back. The caller has been authorized.
+//! `Drain`, `StartDrain` and `Drains`: move traffic away from a cluster, service, zone or gateway,
+//! or back. The caller has been authorized.
 
 mod guard;
 mod request;
@@ -15,7 +16,8 @@ use crate::health::LiveMeasurements;
 
 /// How often a drain is checked. It is checked again if another drain has started in the meantime.
 const MAX_ATTEMPTS: usize = 8;
-/// The catalog is too old for the guard if it has not changed for this time, although agents renew their leases every few seconds.
+/// The catalog is too old for the guard if it has not changed for this time, although agents renew
+/// their leases every few seconds.
 const MAX_CATALOG_AGE_MILLIS: u64 = 15_000;
 
 pub(crate) async fn drain(
@@ -30,6 +32,7 @@ pub(crate) async fn drain(
         force,
         gateway,
     } = request.clone();
+
     let scope = DrainScope::Cluster.to_string();
     let request = wire::StartDrainRequest {
         cluster,
@@ -39,19 +42,23 @@ pub(crate) async fn drain(
         force,
         options: None,
     };
+
     if gateway.is_empty() {
         return start_drain(context, operator, &request).await;
     }
+
     let DrainRequest {
         cluster,
         to,
         duration_ms,
         ..
     } = parse(context, &request)?;
+
     tracing::info!(operator, %cluster, %gateway, %to, seconds = over_seconds, "drain requested");
     let gateway = gateway
         .parse()
         .map_err(|error| context.refuse_invalid("bad_gateway", &error))?;
+
     let by = Operator::from_certificate(operator);
     let revision = context
         .commit(Command::DrainGateway {
@@ -63,6 +70,7 @@ pub(crate) async fn drain(
         })
         .await?
         .0;
+
     Ok(Response::new(wire::DrainResponse { revision }))
 }
 
@@ -71,7 +79,8 @@ pub(crate) async fn start_drain(
     operator: &str,
     request: &wire::StartDrainRequest,
 ) -> Result<Response<wire::DrainResponse>, Status> {
-    let (seconds, request) = (request.over_seconds, parse(context, request)?);
+    let seconds = request.over_seconds;
+    let request = parse(context, request)?;
     let DrainRequest {
         cluster,
         scope,
@@ -80,19 +89,23 @@ pub(crate) async fn start_drain(
         force,
         ..
     } = &request;
+
     tracing::info!(operator, %cluster, %scope, %to, seconds, ?options, force, "drain requested");
     if !request.is_plain() {
         context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
     }
+
     for _ in 0..MAX_ATTEMPTS {
         let command = checked_command(context, operator, request.clone()).await?;
         context.metrics.commands.inc();
+
         let committed = context.node.propose(vec![command]).await;
         let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
         let is_applied = context
             .node
             .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
             .await;
+
         match committed.outcomes.into_iter().find_map(Result::err) {
             None => {
                 return Ok(Response::new(wire::DrainResponse {
@@ -104,6 +117,7 @@ pub(crate) async fn start_drain(
             Some(rejection) => return Err(context.refuse_rejected(&rejection)),
         }
     }
+
     Err(context.refuse_rejected(&Rejection::DrainsChanged))
 }
 
@@ -118,19 +132,16 @@ async fn checked_command(
     operator: &str,
     request: DrainRequest,
 ) -> Result<Command, Status> {
-    let (state, now) = (
-        context.node.read(|state, _| state.clone()),
-        context.node.now(),
-    );
+    let state = context.node.read(|state, _| state.clone());
+    let now = context.node.now();
     let is_outdated =
         state.next_lease_due().is_some() && now.since(state.now()) > MAX_CATALOG_AGE_MILLIS;
     if request.is_guarded() && is_outdated {
         return Err(refuse_lagging(context));
     }
-    let (live, by) = (
-        context.health.live.clone(),
-        Operator::from_certificate(operator),
-    );
+
+    let live = context.health.live.clone();
+    let by = Operator::from_certificate(operator);
     let checked = tokio::task::spawn_blocking(move || {
         guard::check(&request, &state, &live, now).map(|()| to_command(request, &state, by))
     });
@@ -141,10 +152,13 @@ async fn checked_command(
 }
 
 fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
-    let (is_plain, checked_at) = (
-        request.is_plain(),
-        request.is_guarded().then(|| state.drain_sequence()),
-    );
+    let is_plain = request.is_plain();
+    let checked_at = if request.is_guarded() {
+        Some(state.drain_sequence())
+    } else {
+        None
+    };
+
     let DrainRequest {
         cluster,
         scope,
@@ -153,8 +167,10 @@ fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
         options,
         force,
     } = request;
+
     if is_plain && state.command_set() < GEO_FAILOVER_COMMAND_SET {
-        // This command has no `checked_at`. Its own check finds a concurrent drain of the only other exporter.
+        // This command has no `checked_at`. Its own check finds a concurrent drain of the only
+        // other exporter.
         return Command::Drain {
             cluster,
             to,
@@ -163,6 +179,7 @@ fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
             by,
         };
     }
+
     Command::StartDrain {
         cluster,
         scope,
@@ -186,6 +203,7 @@ pub(super) fn list(context: &Context) -> wire::DrainsResponse {
             active_drains(state, &context.health.live),
         )
     });
+
     let leader_unix_millis = context.node.last_batch_at().0;
     wire::DrainsResponse {
         drains: drains.iter().map(Into::into).collect(),
@@ -202,6 +220,7 @@ pub(crate) fn active_drains(state: &State, live: &LiveMeasurements) -> Vec<Activ
         let measured = if is_complete { live.of(cluster) } else { None };
         let open_connections =
             measured.and_then(|measured| measured.drained_connections.get(scope).copied());
+
         ActiveDrain {
             cluster: cluster.clone(),
             scope: scope.clone(),
@@ -209,5 +228,6 @@ pub(crate) fn active_drains(state: &State, live: &LiveMeasurements) -> Vec<Activ
             open_connections,
         }
     });
+
     drains.collect()
 }

@@ -29,6 +29,7 @@ pub(super) async fn grant(
         );
         return Err(context.refuse(Code::InvalidArgument, "bad_host", message));
     }
+
     let mut grants = BTreeMap::new();
     for (cluster, grant) in request.grants {
         let cluster: ClusterId = cluster
@@ -38,8 +39,11 @@ pub(super) async fn grant(
             .map_err(|error| context.refuse_invalid("bad_grant", &error))?;
         grants.insert(cluster, grant);
     }
+
     context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
-    let (clusters, by) = (grants.len(), Operator::from_certificate(operator));
+
+    let clusters = grants.len();
+    let by = Operator::from_certificate(operator);
     let revision = context
         .commit(Command::GrantHost {
             host: host.clone(),
@@ -48,6 +52,7 @@ pub(super) async fn grant(
         })
         .await?
         .0;
+
     tracing::info!(operator, %host, clusters, "grants of a global host replaced");
     Ok(wire::GrantHostResponse { revision })
 }

@@ -1,15 +1,22 @@
-//! `Join`: exchanges a one-time token for a certificate. The only method without a client certificate.
+//! `Join`: exchanges a one-time token for a certificate. The only method without a client
+//! certificate.
 
 use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_kit::connection_limit::{ConnectionLimit, Source};
-use federation_model::{ClusterId, Command, Rejection, TokenHash};
+use federation_model::command::OWNERS_COMMAND_SET;
+use federation_model::token::{Join, KeyHash};
+use federation_model::{ClusterId, Command, Owner, Rejection, TokenHash};
 use federation_trust::csr::verify_csr;
+use federation_trust::infra::Role;
 use federation_trust::join_token::secret_hash_of;
+use federation_trust::owner::verify_endorsement;
 use tonic::{Code, Status};
 
 use super::Context;
+use crate::authz::Caller;
+use crate::revocation;
 
 /// How long to wait for an unknown token: another server may have created it just now.
 const TOKEN_WAIT: Duration = Duration::from_millis(1_500);
@@ -18,7 +25,8 @@ const MAX_WAITING: usize = 64;
 /// Maximum number of calls that redeem a known token.
 const MAX_REDEEMING: usize = 16;
 
-/// Limits the concurrent calls. The limits are separate, so that invented tokens never displace a known one.
+/// Limits the concurrent calls. The limits are separate, so that invented tokens never displace a
+/// known one.
 #[derive(Debug)]
 pub(super) struct JoinLimits {
     waiting: ConnectionLimit<Option<Source>>,
@@ -35,7 +43,8 @@ impl Default for JoinLimits {
     }
 }
 
-/// Checks the token before it proposes anything, so that unauthenticated callers cannot fill the log.
+/// Checks the token before it proposes anything, so that unauthenticated callers cannot fill the
+/// log.
 pub(super) async fn join(
     context: &Context,
     source: Option<Source>,
@@ -47,8 +56,8 @@ pub(super) async fn join(
         .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
     let hash = secret_hash_of(&request.token_secret)
         .map_err(|error| context.refuse_invalid("bad_token", &error))?;
-    let owner = match cluster_of(context, hash) {
-        Some(owner) => owner,
+    let invited = match cluster_of(context, hash) {
+        Some(invited) => invited,
         None => {
             within(
                 context,
@@ -59,20 +68,28 @@ pub(super) async fn join(
             .await?
         }
     };
-    let redeem = async {
+
+    let issue = async {
         let csr =
             verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
-        context
-            .commit(Command::RedeemToken {
+        let key = csr.key_hash();
+        let previous = proven_owner(context, &cluster, &request, key);
+
+        let owner = redeem(
+            context,
+            &Join {
                 hash,
                 cluster: cluster.clone(),
-                key: csr.key_hash(),
-            })
-            .await?;
-        Ok(csr)
+                key,
+                previous,
+            },
+        )
+        .await?;
+
+        context.issue_agent_certificate(&cluster, owner, &csr)
     };
-    let csr = within(context, &context.joins.redeeming, owner, redeem).await?;
-    let chain = context.issue_agent_certificate(&cluster, &csr)?;
+    let chain = within(context, &context.joins.redeeming, invited, issue).await?;
+
     tracing::info!(%cluster, "agent joined");
     Ok(wire::JoinResponse {
         chain,
@@ -80,6 +97,58 @@ pub(super) async fn join(
         clusterset: context.trust.clusterset().to_string(),
         servers: context.agent_addresses()?,
     })
+}
+
+/// The owner in the agent's previous certificate. An invalid proof is no error, because only a
+/// reconnecting agent needs one.
+fn proven_owner(
+    context: &Context,
+    cluster: &ClusterId,
+    request: &wire::JoinRequest,
+    key: KeyHash,
+) -> Option<Owner> {
+    let leaf = request.previous_certificate.as_slice().into();
+    let peer = verify_endorsement(
+        &leaf,
+        &request.endorsement,
+        key,
+        &context.trust.bundles().load(),
+    )
+    .ok()?;
+    let caller = Caller::new(context, peer, &leaf).ok()?;
+
+    let is_revoked = context
+        .node
+        .read(|state, _| revocation::check(state, &caller).is_err());
+    if is_revoked || caller.role != Role::Agent(cluster.clone()) {
+        return None;
+    }
+    Some(caller.owner)
+}
+
+/// Commits a join, and returns the owner for its certificate.
+async fn redeem(context: &Context, join: &Join) -> Result<Owner, Status> {
+    if let Err(rejection) = context.node.read(|state, _| state.check_join(join)) {
+        if matches!(rejection, Rejection::ClusterOwned { .. }) {
+            context.refused_agents.record_join(join);
+        }
+        return Err(context.refuse_rejected(&rejection));
+    }
+
+    let command = if context.are_all_upgraded(OWNERS_COMMAND_SET).await {
+        Command::JoinCluster(join.clone())
+    } else {
+        Command::RedeemToken {
+            hash: join.hash,
+            cluster: join.cluster.clone(),
+            key: join.key,
+        }
+    };
+    let revision = context.commit(command).await?;
+    context.catch_up(revision).await?;
+
+    context.refused_agents.forget(&join.cluster);
+    Ok(context.node.read(|state, _| state.owner_after(join)))
 }
 
 /// Runs `work` in the share of `owner`. A caller can repeat a join that was displaced.
@@ -96,6 +165,7 @@ async fn within<O: Ord + Clone, T>(
             "too many joins at the same time",
         )
     };
+
     let slot = limit.admit(owner).ok_or_else(busy)?;
     let _working = slot.activity().begin();
     tokio::select! {

@@ -1,4 +1,5 @@
-//! `Measure`: receives the measurements of a cluster's agent, and answers with its rooms for spill-over. Neither is replicated.
+//! `Measure`: receives the measurements of a cluster's agent, and answers with its rooms for
+//! spill-over. Neither is replicated.
 
 use federation_api::federation as wire;
 use federation_model::measurements::Measurements;
@@ -16,7 +17,8 @@ pub(super) async fn measure(
         .instance
         .parse()
         .map_err(|error| context.refuse_invalid("invalid", &error))?;
-    context.check_owner(cluster, &instance)?;
+    context.check_instance(cluster, &instance)?;
+
     let measurements = request
         .measurements
         .ok_or_else(|| context.refuse(Code::InvalidArgument, "invalid", "measurements: missing"))?;
@@ -26,6 +28,7 @@ pub(super) async fn measure(
         .health
         .live
         .record(cluster, measurements, context.node.now());
+
     let rooms = context
         .health
         .rooms

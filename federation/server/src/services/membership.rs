@@ -1,7 +1,7 @@
 //! Changes of the Raft membership by operators. Callers are authorized before.
 //!
-//! The membership is not part of the catalog, so each change gets an audit record of its own, committed after it. If
-//! the server fails between the two, the record is missing.
+//! The membership is not part of the catalog, so each change gets an audit record of its own,
+//! committed after it. If the server fails between the two, the record is missing.
 
 use federation_api::federation as wire;
 use federation_kit::exit::chain;
@@ -25,17 +25,20 @@ pub(super) async fn add(
         api_address: api,
         raft_address: raft,
     } = request;
+
     for (key, address) in [("api_address", &api), ("raft_address", &raft)] {
         if !is_host_port(address) {
             let message = format!("{key} is not host:port");
             return Err(context.refuse(Code::InvalidArgument, "bad_address", message));
         }
     }
+
     tracing::info!(operator, server = id, api, raft, "adding a member");
     let outcome = context
         .node
         .add_learner(ServerId(id), Member { api, raft })
         .await;
+
     record_change(
         context,
         operator,
@@ -67,6 +70,7 @@ pub(super) async fn remove(
     request: &wire::RemoveMemberRequest,
 ) -> MembersResult {
     tracing::info!(operator, server = request.id, "removing a member");
+
     let outcome = context.node.remove(ServerId(request.id)).await;
     record_change(
         context,
@@ -88,6 +92,7 @@ pub(super) async fn transfer(
         .node
         .transfer_leadership(request.to.map(ServerId))
         .await;
+
     if let Ok(MembershipChange { leader, .. }) = outcome {
         record_change(
             context,
@@ -97,6 +102,7 @@ pub(super) async fn transfer(
         )
         .await;
     }
+
     to_response(context, outcome)
 }
 
@@ -110,6 +116,7 @@ async fn record_change(
     if !matches!(outcome, Ok(MembershipChange { changed: true, .. })) {
         return;
     }
+
     let by = Operator::from_certificate(operator);
     if let Err(error) = context
         .node

@@ -1,20 +1,24 @@
-//! Which agent may publish for a cluster: the one that registered it, until an operator removes the cluster.
+//! Gives an owner to the clusters that joined with release 0.3 or earlier, and reports refused
+//! agents.
 //!
-//! Otherwise a second agent with the same cluster name would take the cluster over while the first one restarts.
-//! Servers check this before they propose a registration, and not in `State::apply`, because servers of the previous
-//! release apply the same log entries and must reach the same state.
+//! Until such a cluster has an owner, the instance id of its session identifies its agent. Servers
+//! check the id before they propose a registration, because servers of earlier releases apply the
+//! same log entries and must reach the same state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::health::{Problem, RefusedAgent};
-use federation_model::{ClusterId, InstanceId, TrustDomain};
-use tonic::{Code, Status};
+use federation_model::token::Join;
+use federation_model::{ClusterId, Command, InstanceId, Owner, Rejection, TrustDomain};
+use tonic::Status;
 
 use super::Context;
 
-/// How long a refused agent is reported after its last attempt. Agents try again at least every 5 seconds.
+/// How long a refused agent is reported after its last attempt. Agents try again at least every 5
+/// seconds.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
 
 /// The last refused or copied agent of each cluster, and when it was noticed.
@@ -31,7 +35,8 @@ impl RefusedAgents {
 
     /// Records an agent that is refused, or that runs twice.
     pub(super) fn record(&self, cluster: &ClusterId, instance: &InstanceId, copied: bool) {
-        let (name, instance) = (cluster.to_string(), instance.to_string());
+        let name = cluster.to_string();
+        let instance = instance.to_string();
         self.insert(
             cluster,
             RefusedAgent {
@@ -43,6 +48,26 @@ impl RefusedAgents {
         );
     }
 
+    /// Records an agent whose token was refused. It has not sent its instance id, so its key names
+    /// it.
+    pub(super) fn record_join(&self, join: &Join) {
+        let instance = format!("{:?}", join.key);
+        let agent = RefusedAgent {
+            cluster: join.cluster.to_string(),
+            instance,
+            copied: false,
+            trust_domain: None,
+        };
+        self.insert(&join.cluster, agent);
+    }
+
+    pub(super) fn forget(&self, cluster: &ClusterId) {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(cluster);
+    }
+
     /// Records an agent whose trust domain is not assigned to its cluster.
     pub(super) fn record_trust_domain(
         &self,
@@ -50,13 +75,15 @@ impl RefusedAgents {
         instance: &InstanceId,
         domain: &TrustDomain,
     ) -> Problem {
-        let (instance, trust_domain) = (instance.to_string(), Some(domain.to_string()));
+        let instance = instance.to_string();
+        let trust_domain = Some(domain.to_string());
         let agent = RefusedAgent {
             cluster: cluster.to_string(),
             instance,
             copied: false,
             trust_domain,
         };
+
         self.insert(cluster, agent.clone());
         Problem::AgentRefused(agent)
     }
@@ -68,7 +95,8 @@ impl RefusedAgents {
 }
 
 impl Context {
-    /// The agents that were refused recently, except for trust domains that an operator has assigned since.
+    /// The agents that were refused recently, except for trust domains that an operator has
+    /// assigned since.
     pub(crate) fn recently_refused_agents(&self) -> BTreeSet<RefusedAgent> {
         let is_allowed_now = |agent: &RefusedAgent| {
             let domain = agent
@@ -78,10 +106,12 @@ impl Context {
             let (Ok(cluster), Some(domain)) = (agent.cluster.parse(), domain) else {
                 return false;
             };
+
             self.node.read(|state, _| {
                 state.allows_trust_domain(&cluster, self.trust.clusterset(), &domain)
             })
         };
+
         self.refused_agents
             .recent()
             .into_iter()
@@ -89,25 +119,48 @@ impl Context {
             .collect()
     }
 
-    /// Refuses an agent if another one has registered the cluster.
-    pub(super) fn check_owner(
+    /// Refuses an agent if the cluster has no owner yet, and another agent has registered it.
+    pub(super) fn check_instance(
         &self,
         cluster: &ClusterId,
         instance: &InstanceId,
     ) -> Result<(), Status> {
-        let is_owner = |state: &federation_model::State| {
-            state
-                .session(cluster)
-                .is_none_or(|session| &session.instance == instance)
-        };
-        if self.node.read(|state, _| is_owner(state)) {
+        let may_register = self.node.read(|state, _| {
+            state.owners().contains_key(cluster)
+                || state
+                    .session(cluster)
+                    .is_none_or(|session| &session.instance == instance)
+        });
+        if may_register {
             return Ok(());
         }
+
         self.refused_agents.record(cluster, instance, false);
-        let message = format!(
-            "cluster {cluster} is held by another agent; to replace that agent, run `isthmus clusters remove {cluster}` and \
-             join with a new token"
-        );
-        Err(self.refuse(Code::FailedPrecondition, "held_by_another", message))
+        Err(self.refuse_rejected(&Rejection::ClusterOwned {
+            cluster: cluster.clone(),
+        }))
+    }
+
+    /// Records `owner` for a cluster without one, if all servers store owners. All other
+    /// certificates of the cluster then become invalid, so `owner` must come from a new connection:
+    /// an older connection can use a certificate that the agent has discarded.
+    pub(super) async fn adopt_if_unowned(
+        &self,
+        cluster: &ClusterId,
+        owner: Owner,
+    ) -> Result<(), Status> {
+        let is_due = self.node.read(|state, _| {
+            state.command_set() >= OWNERS_COMMAND_SET && !state.owners().contains_key(cluster)
+        });
+
+        if is_due {
+            self.commit(Command::AdoptCluster {
+                cluster: cluster.clone(),
+                owner,
+            })
+            .await?;
+        }
+
+        Ok(())
     }
 }

@@ -1,13 +1,14 @@
 //! `Publish`: receives the exports and the trust bundle of a cluster.
 //!
-//! The first hello opens a session of the cluster. When a later stream opens a session, changes of this
-//! stream are rejected, however late they arrive.
+//! The first hello opens a session of the cluster. When a later stream opens a session, changes of
+//! this stream are rejected, however late they arrive.
 //!
-//! Messages that arrive together are committed as one batch and answered one by one, in order. The server
-//! reads no further messages from an agent that does not read the responses.
+//! Messages that arrive together are committed as one batch and answered one by one, in order. The
+//! server reads no further messages from an agent that does not read the responses.
 
 mod offer;
 mod request;
+mod session;
 mod versions;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -19,10 +20,12 @@ use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
 use federation_model::command::{
-    ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET, Registration,
+    ADDRESS_PATCHES_COMMAND_SET, ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET,
 };
 use federation_model::state::Outcome;
-use federation_model::{ClusterId, Command, Rejection, Revision, ServiceId, State, StreamId};
+use federation_model::{
+    ClusterId, Command, Export, PatchSupport, Rejection, Revision, ServiceId, StreamId,
+};
 use futures::{FutureExt, stream};
 use prost::Message as _;
 use tonic::{Code, Status, Streaming};
@@ -31,6 +34,7 @@ use self::offer::{CatalogEntries, MAX_OFFERED_EXPORTS};
 use self::request::{Action, Item, Refusal, Session};
 use self::versions::Versions;
 use super::{Context, ResponseStream, stopping};
+use crate::authz::Caller;
 use crate::limits::usage::Change;
 use crate::limits::{ExportSize, ExportUsage, StreamSlot};
 
@@ -40,20 +44,13 @@ const MAX_BATCH: usize = 256;
 const MAX_BATCH_BYTES: usize = 256 * 1024;
 /// Maximum number of exports that a sync point removes in one Raft entry.
 const MAX_REMOVALS: usize = 1_024;
-/// How long to wait until this server has applied what the stream committed.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Attempts to open a session. An attempt fails when another stream takes the session number first.
-const MAX_SESSION_ATTEMPTS: usize = 8;
-
 /// How often a quiet stream checks whether it is still the present one of its cluster.
 const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How long the stream of an agent may stay open after the agent has opened another one. Dead connections are closed
-/// after 19 s.
-const SUPERSEDED_GRACE: Duration = Duration::from_secs(20);
 
 struct Publish {
     context: Arc<Context>,
     cluster: ClusterId,
+    caller: Caller,
     requests: Streaming<wire::PublishRequest>,
     /// Random ID of this stream.
     stream: StreamId,
@@ -65,16 +62,14 @@ struct Publish {
     superseded_at: Option<Instant>,
     /// Exports of the cluster, loaded when the session opens.
     usage: ExportUsage,
-    /// Exports that the agent listed on this stream and that the catalog holds; a sync point removes all
-    /// others. A refused update counts as listed, so that the previous version of the export stays.
+    /// Exports that the agent listed on this stream and that the catalog holds; a sync point
+    /// removes all others. A refused update counts as listed, so that the previous version of the
+    /// export stays.
     listed: BTreeSet<ServiceId>,
     versions: Versions,
-    /// Whether an export lost its endpoint list, because a server could not store it.
-    has_dropped_lists: bool,
-    /// Whether an export lost its capacity for the same reason.
-    has_dropped_capacities: bool,
-    /// The command set that stores a field which the registration lost for the same reason.
-    awaited_command_set: Option<u32>,
+    /// The commands that all servers knew when the stream opened. The stream drops the fields that
+    /// they do not store.
+    command_set: u32,
     /// Revision of the last commit of this stream.
     committed: Revision,
     responses: VecDeque<wire::PublishResponse>,
@@ -88,11 +83,13 @@ type Received = Result<Option<wire::PublishRequest>, Status>;
 pub(super) fn publish(
     context: Arc<Context>,
     cluster: ClusterId,
+    caller: Caller,
     slot: StreamSlot,
     requests: Streaming<wire::PublishRequest>,
 ) -> ResponseStream<wire::PublishResponse> {
     let publish = Publish {
         cluster,
+        caller,
         requests,
         stream: StreamId(rand::random()),
         hello_count: 0,
@@ -101,15 +98,14 @@ pub(super) fn publish(
         usage: ExportUsage::open(context.limits, []),
         listed: BTreeSet::new(),
         versions: Versions::default(),
-        has_dropped_lists: false,
-        has_dropped_capacities: false,
-        awaited_command_set: None,
+        command_set: context.node.read(|state, _| state.command_set()),
         committed: Revision(0),
         responses: VecDeque::new(),
         pending: None,
         context,
         _slot: slot,
     };
+
     Box::pin(stream::unfold(Some(publish), |publish| async {
         let mut publish = publish?;
         match publish.next().await {
@@ -126,24 +122,13 @@ impl Publish {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(Some(response));
             }
-            if self.has_dropped_lists && self.stores_lists() {
+
+            if self.context.node.read(|state, _| state.command_set()) > self.command_set {
                 return Err(Status::unavailable(
-                    "all servers store endpoint lists now; publish again",
+                    "all servers are upgraded now; publish again",
                 ));
             }
-            if self.has_dropped_capacities && self.command_set() >= GEO_FAILOVER_COMMAND_SET {
-                return Err(Status::unavailable(
-                    "all servers store capacities now; publish again",
-                ));
-            }
-            if self
-                .awaited_command_set
-                .is_some_and(|awaited| self.command_set() >= awaited)
-            {
-                return Err(Status::unavailable(
-                    "all servers store more of the registration now; publish again",
-                ));
-            }
+
             let received = match self.pending.take() {
                 Some(pending) => pending,
                 None => tokio::select! {
@@ -155,54 +140,45 @@ impl Publish {
                     }
                 },
             };
+
             let Some(first) =
                 received.inspect_err(|status| self.context.count_stream_error(status))?
             else {
                 return Ok(None);
             };
+
             // Over the rate limit the stream is not read, so flow control stops the agent.
             tokio::select! {
                 () = self.context.rates.wait(&self.cluster) => {}
                 () = self.context.drain.wait() => return Err(stopping()),
             }
+
             self.process_batch(first).await?;
         }
     }
 
-    /// Whether all servers store endpoint lists.
-    fn stores_lists(&self) -> bool {
-        self.command_set() >= ENDPOINT_LISTS_COMMAND_SET
+    /// The patches that all servers can apply.
+    fn patch_support(&self) -> PatchSupport {
+        PatchSupport::new(
+            self.command_set >= ENDPOINT_LISTS_COMMAND_SET,
+            self.command_set >= ADDRESS_PATCHES_COMMAND_SET,
+        )
     }
 
-    /// The command set that all servers know.
-    fn command_set(&self) -> u32 {
-        self.context.node.read(|state, _| state.command_set())
-    }
-
-    /// Reports two agents with the same identity: another stream has opened a session since, but this one stays open. An
-    /// agent closes its old stream, and a dead connection ends earlier.
-    fn report_copied_agent(&mut self) {
-        let Some(session) = &self.session else { return };
-        let is_present = |state: &State| {
-            state
-                .session(&self.cluster)
-                .is_none_or(|present| present.stream == self.stream)
-        };
-        if self.context.node.read(|state, _| is_present(state)) {
-            self.superseded_at = None;
-        } else if self
-            .superseded_at
-            .get_or_insert_with(Instant::now)
-            .elapsed()
-            >= SUPERSEDED_GRACE
-        {
-            self.context
-                .refused_agents
-                .record(&self.cluster, &session.instance, true);
+    /// The features to announce in the response to a hello.
+    fn features(&self) -> Vec<i32> {
+        use wire::Feature::{AddressPatch, Offer, Patch};
+        match self.patch_support() {
+            PatchSupport::None => vec![Offer.into()],
+            PatchSupport::Lists => vec![Offer.into(), Patch.into()],
+            PatchSupport::ListsAndAddresses => {
+                vec![Offer.into(), Patch.into(), AddressPatch.into()]
+            }
         }
     }
 
-    /// Processes `first` and the messages that have arrived behind it, up to a hello, an offer or a sync point.
+    /// Processes `first` and the messages that have arrived behind it, up to a hello, an offer or a
+    /// sync point.
     async fn process_batch(&mut self, first: wire::PublishRequest) -> Result<(), Status> {
         let mut actions = Vec::new();
         let mut last = None;
@@ -216,6 +192,7 @@ impl Publish {
                 }
                 action => actions.push(action),
             }
+
             if last.is_none() && actions.len() < MAX_BATCH && bytes <= MAX_BATCH_BYTES {
                 match self.requests.message().now_or_never() {
                     Some(Ok(Some(message))) if self.context.rates.take(&self.cluster).is_ok() => {
@@ -225,6 +202,17 @@ impl Publish {
                 }
             }
         }
+
+        // A small patch can become a whole export in the log.
+        let proposed = actions
+            .iter()
+            .filter_map(Action::proposal)
+            .filter_map(Command::export);
+        self.context.rates.charge(
+            &self.cluster,
+            bytes.max(proposed.map(Export::estimated_bytes).sum()),
+        );
+
         self.commit(actions).await?;
         match last {
             Some(Action::Hello { item, registration }) => {
@@ -241,6 +229,7 @@ impl Publish {
         let Some(message) = message.message else {
             return Err(context.refuse(Code::InvalidArgument, "invalid", "the message is empty"));
         };
+
         if let Request::Hello(hello) = message {
             return Ok(request::hello(
                 &self.cluster,
@@ -248,10 +237,12 @@ impl Publish {
                 hello,
             ));
         }
+
         let Some(session) = &self.session else {
             let message = "send a hello first, and wait until it is accepted";
             return Err(context.refuse(Code::FailedPrecondition, "no_hello", message));
         };
+
         Ok(match message {
             Request::Hello(_) | Request::SyncPoint(_) => Action::Sync,
             Request::Offer(offer) if offer.exports.len() > MAX_OFFERED_EXPORTS => {
@@ -275,20 +266,24 @@ impl Publish {
                 {
                     self.listed.remove(service);
                 }
+
                 self.check_limits(action)
             }
             Request::Bundle(bundle) => request::bundle(session, bundle),
         })
     }
 
-    /// Checks the limits for an export, and counts it as listed if the catalog has or gets a version of it.
+    /// Checks the limits for an export, and counts it as listed if the catalog has or gets a
+    /// version of it.
     fn admit_export(&mut self, mut action: Action) -> Action {
-        if !self.stores_lists() {
-            self.has_dropped_lists |= action.drop_endpoint_list();
+        if self.command_set < ENDPOINT_LISTS_COMMAND_SET {
+            action.drop_endpoint_list();
         }
-        if self.command_set() < GEO_FAILOVER_COMMAND_SET {
-            self.has_dropped_capacities |= action.drop_capacity();
+
+        if self.command_set < GEO_FAILOVER_COMMAND_SET {
+            action.drop_capacity();
         }
+
         let action = self.check_limits(action);
         self.listed.extend(
             action
@@ -298,27 +293,38 @@ impl Publish {
         action
     }
 
-    /// Turns a change that would exceed a limit into a refusal. An export that fits without its endpoint list loses the list instead.
+    /// Turns a change that would exceed a limit into a refusal. An export that fits without its
+    /// endpoint list loses the list instead.
     fn check_limits(&mut self, mut action: Action) -> Action {
         let Some(change) = action.command().and_then(usage_change) else {
             return action;
         };
+
         let new = matches!(&change, Change::Put(service, _) if !self.usage.contains(service));
         let memory = if new {
             self.context.memory.admit()
         } else {
             Ok(())
         };
+
         let admitted = memory.and_then(|()| self.usage.propose(&change));
         if admitted.is_err() && action.drop_endpoint_list() {
             return self.check_limits(action);
         }
+
         match (admitted, action) {
-            (Ok(()), Action::Command { item, command, .. }) => Action::Command {
-                item,
-                patch: self.versions.record(&command).map(Box::new),
-                command,
-            },
+            (Ok(()), Action::Command { item, command, .. }) => {
+                let patch = self
+                    .versions
+                    .record(&command, self.patch_support())
+                    .map(Box::new);
+
+                Action::Command {
+                    item,
+                    command,
+                    patch,
+                }
+            }
             (Err(exceeded), Action::Command { item, .. }) => Action::Refused {
                 item,
                 refusal: exceeded.into(),
@@ -327,101 +333,13 @@ impl Publish {
         }
     }
 
-    /// Opens a session, or updates the registration of the open session.
-    async fn open_session(
-        &mut self,
-        item: Item,
-        mut registration: Registration,
-    ) -> Result<(), Status> {
-        self.awaited_command_set = registration.restrict_to(self.command_set());
-        let (context, cluster) = (&self.context, &self.cluster);
-        let opened = self.session.as_ref().map(|session| session.number);
-        let mut session = opened.unwrap_or_else(|| {
-            context
-                .node
-                .read(|state, _| state.session_number(cluster))
-                .next()
-        });
-        for _ in 0..MAX_SESSION_ATTEMPTS {
-            let (stream, hello, registration) =
-                (self.stream, self.hello_count, registration.clone());
-            let instance = registration.instance.clone();
-            context.check_owner(cluster, &instance)?;
-            if let Err((reason, message)) = context.check_trust_domain(&registration) {
-                self.respond_refused(
-                    item,
-                    Refusal {
-                        reason,
-                        message,
-                        exceeded: None,
-                    },
-                );
-                return Ok(());
-            }
-            let command = Command::OpenSession {
-                session,
-                stream,
-                registration_seq: hello,
-                registration,
-            };
-            context.metrics.commands.inc();
-            let committed = context.node.propose(vec![command]).await;
-            let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
-            match committed.outcomes.into_iter().next().unwrap_or(Ok(())) {
-                // Another stream was faster, or this server has not applied the present session yet.
-                Err(Rejection::Fenced { present, .. }) if opened.is_none() => {
-                    context
-                        .node
-                        .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
-                        .await;
-                    session = present.next();
-                }
-                outcome => {
-                    if outcome.is_ok() {
-                        self.committed = committed.revision;
-                        self.hello_count += 1;
-                        self.session = Some(Session {
-                            cluster: cluster.clone(),
-                            instance,
-                            number: session,
-                        });
-                    }
-                    self.respond(item, outcome)?;
-                    return if opened.is_none() {
-                        self.load_usage().await
-                    } else {
-                        Ok(())
-                    };
-                }
-            }
-        }
-        let message = "several publish streams of this cluster compete; retry later";
-        Err(context.refuse(Code::Unavailable, "contended", message))
-    }
-
-    /// Loads the exports of the cluster once: from now on only this stream changes them.
-    async fn load_usage(&mut self) -> Result<(), Status> {
-        self.catch_up().await?;
-        let cluster = &self.cluster;
-        let exports: Vec<_> = self.context.node.read(|state, _| {
-            let own = state.exports().filter(|export| &export.cluster == cluster);
-            own.filter_map(|export| state.export(&export.service, cluster).cloned())
-                .collect()
-        });
-        let sizes = exports
-            .iter()
-            .map(|export| (export.service.clone(), ExportSize::of(export)));
-        self.usage = ExportUsage::open(self.context.limits, sizes);
-        self.versions = Versions::new(exports);
-        Ok(())
-    }
-
     async fn commit(&mut self, actions: Vec<Action>) -> Result<(), Status> {
         let commands: Vec<Command> = actions
             .iter()
             .filter_map(Action::proposal)
             .cloned()
             .collect();
+
         let mut outcomes = Vec::new();
         if !commands.is_empty() {
             self.context.metrics.commands.inc_by(commands.len() as u64);
@@ -430,15 +348,18 @@ impl Publish {
             self.committed = committed.revision;
             outcomes = committed.outcomes;
         }
+
         let commands = actions.iter().filter_map(Action::command).zip(&outcomes);
         for (rejected, _) in commands.clone().filter(|(_, outcome)| outcome.is_err()) {
             self.versions.forget(rejected);
         }
+
         self.usage.settle(
             commands
                 .filter(|(_, outcome)| outcome.is_ok())
                 .filter_map(|(c, _)| usage_change(c)),
         );
+
         let mut outcomes = outcomes.into_iter();
         for action in actions {
             match action {
@@ -450,6 +371,7 @@ impl Publish {
                 },
             }
         }
+
         Ok(())
     }
 
@@ -460,23 +382,23 @@ impl Publish {
                     subject,
                     generation,
                 } = item;
+
                 let features = match &subject {
-                    Subject::Hello(_) if self.stores_lists() => {
-                        vec![wire::Feature::Offer.into(), wire::Feature::Patch.into()]
-                    }
-                    Subject::Hello(_) => vec![wire::Feature::Offer.into()],
+                    Subject::Hello(_) => self.features(),
                     _ => Vec::new(),
                 };
                 let subject = Some(wire::Subject {
                     subject: Some(subject),
                 });
                 let revision = self.committed.0;
+
                 let committed = wire::Committed {
                     subject,
                     generation,
                     revision,
                     features,
                 };
+
                 self.responses.push_back(wire::PublishResponse {
                     message: Some(Response::Committed(committed)),
                 });
@@ -502,16 +424,19 @@ impl Publish {
             exceeded,
         } = refusal;
         self.context.metrics.count_refusal(reason);
+
         let Item {
             subject,
             generation,
         } = item;
+
         let subject = Some(wire::Subject {
             subject: Some(subject),
         });
         let (limit, present) = exceeded
             .map(|exceeded| (exceeded.limit, exceeded.present))
             .unzip();
+
         let refused = wire::Refused {
             subject,
             generation,
@@ -520,31 +445,16 @@ impl Publish {
             limit,
             present,
         };
+
         self.responses.push_back(wire::PublishResponse {
             message: Some(Response::Refused(refused)),
         });
     }
 
-    /// Waits until this server has applied what the stream committed.
-    async fn catch_up(&self) -> Result<(), Status> {
-        if self
-            .context
-            .node
-            .wait_applied(self.committed, CATCH_UP_TIMEOUT)
-            .await
-        {
-            return Ok(());
-        }
-        Err(self.context.refuse(
-            Code::Unavailable,
-            "lagging",
-            "this server lags behind; retry, or use another server",
-        ))
-    }
-
-    /// Answers which offered exports the catalog already holds. All offered exports count as listed.
+    /// Answers which offered exports the catalog already holds. All offered exports count as
+    /// listed.
     async fn compare_offer(&mut self, offer: &wire::Offer) -> Result<(), Status> {
-        self.catch_up().await?;
+        self.context.catch_up(self.committed).await?;
         let service =
             |offered: &wire::OfferedExport| ServiceId::try_from(offered.service.clone()?).ok();
         let services: Vec<Option<ServiceId>> = offer.exports.iter().map(service).collect();
@@ -552,12 +462,14 @@ impl Publish {
             .context
             .node
             .read(|state, _| CatalogEntries::lookup(state, &self.cluster, &services));
+
         self.listed.extend(
             services
                 .into_iter()
                 .flatten()
                 .filter(|service| self.usage.contains(service)),
         );
+
         let compared = entries.compare(offer);
         self.responses.push_back(wire::PublishResponse {
             message: Some(Response::Compared(compared)),
@@ -570,13 +482,16 @@ impl Publish {
         let Some(session) = &self.session else {
             return Ok(());
         };
-        self.catch_up().await?;
-        let (cluster, listed) = (&self.cluster, &self.listed);
+
+        self.context.catch_up(self.committed).await?;
+        let cluster = &self.cluster;
+        let listed = &self.listed;
         let unlisted: Vec<&ServiceId> = self
             .usage
             .services()
             .filter(|service| !listed.contains(*service))
             .collect();
+
         let removals: Vec<Command> = self.context.node.read(|state, _| {
             let exports = unlisted
                 .into_iter()
@@ -585,11 +500,13 @@ impl Publish {
                 .map(|export| session.remove_export(export.service.clone(), export.generation))
                 .collect()
         });
+
         let item = Item {
             subject: Subject::SyncPoint(wire::SyncPoint {}),
             generation: 0,
         };
         let mut outcome = Ok(());
+
         for commands in removals.chunks(MAX_REMOVALS) {
             let committed = self.context.node.propose(commands.to_vec()).await;
             let committed = committed.map_err(|error| self.context.refuse_uncommitted(&error))?;
@@ -597,15 +514,18 @@ impl Publish {
             commands
                 .iter()
                 .for_each(|removal| self.versions.forget(removal));
+
             let applied = commands
                 .iter()
                 .zip(&committed.outcomes)
                 .filter(|(_, outcome)| outcome.is_ok());
             self.usage
                 .settle(applied.filter_map(|(command, _)| usage_change(command)));
+
             let all: Outcome = committed.outcomes.into_iter().collect();
             outcome = outcome.and(all);
         }
+
         self.respond(item, outcome)
     }
 }

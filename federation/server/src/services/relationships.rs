@@ -15,6 +15,7 @@ use crate::federated_bundles::known_bundle;
 /// All relationships, with the last fetch of their bundles by this server.
 pub(super) fn list(context: &Context) -> wire::RelationshipsResponse {
     let relationships = context.node.read(|state, _| state.relationships().clone());
+
     let to_wire = |(domain, relationship): (TrustDomain, Relationship)| {
         let status = context.federated.status(&domain).unwrap_or_default();
         wire::Relationship {
@@ -28,6 +29,7 @@ pub(super) fn list(context: &Context) -> wire::RelationshipsResponse {
             problem: status.problem.unwrap_or_default(),
         }
     };
+
     wire::RelationshipsResponse {
         relationships: relationships.into_iter().map(to_wire).collect(),
     }
@@ -46,6 +48,7 @@ pub(super) async fn federate(
         let message = format!("{trust_domain} is this clusterset's own trust domain");
         return Err(context.refuse(Code::InvalidArgument, "own_trust_domain", message));
     }
+
     let endpoint = request
         .endpoint_url
         .parse()
@@ -54,6 +57,7 @@ pub(super) async fn federate(
         .bundle
         .map(|bundle| validated_bundle(context, &trust_domain, bundle))
         .transpose()?;
+
     let profile = if request.endpoint_spiffe_id.is_empty() {
         EndpointProfile::HttpsWeb
     } else {
@@ -64,22 +68,28 @@ pub(super) async fn federate(
         let bundle_given = bootstrap
             .as_ref()
             .is_some_and(|bundle| &bundle.trust_domain == endpoint_domain);
+
         if !bundle_given && known_bundle(&context.node, &context.trust, endpoint_domain).is_none() {
             let next_step = if endpoint_domain == &trust_domain {
                 "provide its present bundle".to_owned()
             } else {
                 format!("federate with {endpoint_domain} first")
             };
+
             let message = format!(
                 "the endpoint is verified with the bundle of {endpoint_domain}: {next_step}"
             );
             return Err(context.refuse(Code::FailedPrecondition, "no_bundle", message));
         }
+
         EndpointProfile::HttpsSpiffe { endpoint_id }
     };
+
     let relationship = Relationship { endpoint, profile };
-    let (url, profile) = (&relationship.endpoint, relationship.profile.name());
+    let url = &relationship.endpoint;
+    let profile = relationship.profile.name();
     tracing::info!(operator, %trust_domain, %url, profile, "adding a federation relationship");
+
     let by = Operator::from_certificate(operator);
     commit(
         context,
@@ -120,6 +130,7 @@ fn validated_bundle(
         let message = format!("the bundle is of {}, not of {domain}", bundle.trust_domain);
         return Err(context.refuse(Code::InvalidArgument, "bad_bundle", message));
     }
+
     match BundleSet::from_bundles([&bundle]).1.first() {
         Some((_, problem)) => Err(context.refuse(
             Code::InvalidArgument,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use federation_api::federation as wire;
 use federation_model::{ClusterId, Command, FailoverInputs, InstanceId, Lease, Revision};
 use futures::stream;
+use prost::Message as _;
 use tonic::{Code, Status, Streaming};
 
 use super::{Context, ResponseStream, stopping};
@@ -27,7 +28,8 @@ pub struct AgentStatus {
     pub version: String,
 }
 
-/// The last report of each cluster to this server. Not replicated, because it only informs operators.
+/// The last report of each cluster to this server. Not replicated, because it only informs
+/// operators.
 #[derive(Debug, Clone, Default)]
 pub struct AgentStatuses {
     last: Arc<Mutex<BTreeMap<ClusterId, AgentStatus>>>,
@@ -74,6 +76,7 @@ pub(super) fn report(
         _slot: slot,
         _connected,
     };
+
     Box::pin(stream::unfold(Some(report), |report| async {
         let mut report = report?;
         match report.next().await {
@@ -95,6 +98,9 @@ impl Report {
             return Ok(None);
         };
         context.report_rates.wait(&self.cluster).await;
+        context
+            .report_rates
+            .charge(&self.cluster, request.encoded_len());
         let instance: InstanceId = request
             .instance
             .parse()
@@ -113,17 +119,20 @@ impl Report {
             version: request.version,
         };
 
-        let (cluster, applied) = (self.cluster.clone(), Revision(request.trusted_revision));
+        let cluster = self.cluster.clone();
+        let applied = Revision(request.trusted_revision);
         let mut commands = vec![Command::RenewLease {
             cluster: cluster.clone(),
             instance: instance.clone(),
         }];
-        // Sent only when a rotation waits for it: leases are renewed every few seconds, rotations are rare.
+        // Sent only when a rotation waits for it: leases are renewed every few seconds, rotations
+        // are rare.
         if context
             .node
             .read(|state, _| state.awaits_confirmation(&cluster, applied))
         {
-            let (cluster, instance) = (cluster.clone(), instance.clone());
+            let cluster = cluster.clone();
+            let instance = instance.clone();
             commands.push(Command::ConfirmTrust {
                 cluster,
                 instance,
@@ -162,12 +171,14 @@ impl Report {
         }))
     }
 
-    /// The end of the lease in this server's applied state. If this server lags, the earlier end is the safe answer.
+    /// The end of the lease in this server's applied state. If this server lags, the earlier end is
+    /// the safe answer.
     async fn lease_end(&self, revision: Revision) -> u64 {
         self.context
             .node
             .wait_applied(revision, CATCH_UP_TIMEOUT)
             .await;
+
         self.context.node.read(
             |state, _| match state.cluster(&self.cluster).map(|c| &c.lease) {
                 Some(Lease::Held { until, .. }) => until.0,

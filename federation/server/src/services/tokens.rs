@@ -1,10 +1,71 @@
-//! Lists and revokes join tokens.
+//! Creates, lists and revokes join tokens.
 
 use federation_api::federation as wire;
-use federation_model::{Command, JoinToken, Operator};
+use federation_model::command::OWNERS_COMMAND_SET;
+use federation_model::{ClusterId, Command, JoinToken, Operator};
+use federation_trust::JoinTokenText;
 use tonic::{Code, Response, Status};
 
-use super::Context;
+use super::{Context, trust_domains};
+
+/// Default lifetime of a join token.
+const DEFAULT_TTL_SECONDS: u64 = 3_600;
+/// Maximum lifetime of a join token.
+const MAX_TTL_SECONDS: u64 = 7 * 24 * 3_600;
+
+pub(super) async fn create(
+    context: &Context,
+    operator: &str,
+    request: &wire::CreateTokenRequest,
+) -> Result<wire::CreateTokenResponse, Status> {
+    let cluster: ClusterId = request
+        .cluster
+        .parse()
+        .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
+    let seconds = if request.ttl_seconds == 0 {
+        DEFAULT_TTL_SECONDS
+    } else {
+        request.ttl_seconds
+    };
+    if seconds > MAX_TTL_SECONDS {
+        let message = format!("the lifetime of a token is at most {MAX_TTL_SECONDS} seconds");
+        return Err(context.refuse(Code::InvalidArgument, "bad_ttl", message));
+    }
+
+    let token = JoinTokenText::generate(cluster.clone(), context.trust.ca_sha256());
+    let hash = token.secret_hash();
+    let expires = context.node.now().plus(seconds * 1_000);
+    let by = Operator::from_certificate(operator);
+
+    let mut commands = vec![Command::CreateToken {
+        hash,
+        cluster: cluster.clone(),
+        expires,
+        by: Some(by.clone()),
+    }];
+    if !request.trust_domain.is_empty() {
+        let assignment = trust_domains::assignment(
+            context,
+            operator,
+            cluster.clone(),
+            &request.trust_domain,
+            Some(hash),
+        );
+        commands.push(assignment.await?);
+    }
+    if request.replace {
+        context.check_all_upgraded(OWNERS_COMMAND_SET).await?;
+        commands.push(Command::AllowReplacement { hash, by });
+    }
+    context.commit_all(commands).await?;
+
+    tracing::info!(operator, %cluster, seconds, "join token created");
+    Ok(wire::CreateTokenResponse {
+        token: token.to_string(),
+        expires_unix_millis: expires.0,
+        replace: request.replace,
+    })
+}
 
 /// The join tokens that can still be used, the next to expire first.
 pub(super) fn list(context: &Context) -> wire::ListTokensResponse {
@@ -14,6 +75,7 @@ pub(super) fn list(context: &Context) -> wire::ListTokensResponse {
         valid.map(describe).collect()
     });
     tokens.sort_by_key(|token| token.expires_unix_millis);
+
     wire::ListTokensResponse {
         tokens,
         leader_unix_millis: now.0,
@@ -26,6 +88,7 @@ fn describe(token: &JoinToken) -> wire::JoinToken {
         cluster: token.cluster.to_string(),
         expires_unix_millis: token.expires.0,
         used: token.used_by.is_some(),
+        replace: token.replaces_owner,
         trust_domain: token
             .trust_domain
             .as_ref()
@@ -58,6 +121,7 @@ pub(super) async fn revoke(
             .cloned()
             .collect()
     });
+
     let token = match (found.pop(), found.is_empty()) {
         (Some(token), true) => token,
         (Some(_), false) => {
@@ -69,6 +133,7 @@ pub(super) async fn revoke(
             return Err(context.refuse(Code::NotFound, "unknown_token", message));
         }
     };
+
     context.check_all_upgraded(1).await?;
     let by = Operator::from_certificate(operator);
     context
@@ -77,6 +142,7 @@ pub(super) async fn revoke(
             by,
         })
         .await?;
+
     tracing::info!(operator, cluster = %token.cluster, "join token revoked");
     Ok(Response::new(wire::RevokeTokenResponse {
         cluster: token.cluster.to_string(),

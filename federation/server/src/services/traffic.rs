@@ -1,4 +1,5 @@
-//! `Traffic`, `Graph` and `Demand`: the figures of the dashboard, for `isthmus traffic`, `top` and `failover simulate`.
+//! `Traffic`, `Graph` and `Demand`: the figures of the dashboard, for `isthmus traffic`, `top` and
+//! `failover simulate`.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ pub(super) fn traffic(
 ) -> Result<wire::TrafficResponse, Status> {
     let service = request.service.map(ServiceId::try_from).transpose();
     let service = service.map_err(|error| context.refuse_invalid("bad_service", &error))?;
+
     let caller: Option<ClusterId> = match request.caller.as_str() {
         "" => None,
         name => Some(
@@ -24,9 +26,11 @@ pub(super) fn traffic(
                 .map_err(|error| context.refuse_invalid("bad_cluster", &error))?,
         ),
     };
+
     let clusters: Vec<ClusterId> = context
         .node
         .read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
+
     let traffic = |cluster: ClusterId| {
         let select = |(of, _): &ImportKey| service.as_ref().is_none_or(|service| service == of);
         let sum = context
@@ -34,18 +38,21 @@ pub(super) fn traffic(
             .history
             .rates()
             .imports(&cluster, context.node.now(), select)?;
+
         Some(wire::CallerTraffic {
             caller: cluster.to_string(),
             interval_millis: sum.interval_ms,
             calls: sum.imports.iter().map(import_to_wire).collect(),
         })
     };
+
     // The gateways do not count by service.
     let flows = if service.is_some() {
         Vec::new()
     } else {
         list_flows(context, &clusters, caller.as_ref())
     };
+
     let selected = clusters
         .into_iter()
         .filter(|cluster| caller.as_ref().is_none_or(|caller| caller == cluster));
@@ -68,10 +75,12 @@ fn list_flows(
         &health.history,
         context.node.now(),
     );
+
     let selected = all
         .0
         .iter()
         .filter(|((from, to), _)| caller.is_none_or(|it| it == from || it == to));
+
     selected
         .map(|((from, to), flow)| wire::Flow {
             from: from.to_string(),
@@ -88,11 +97,10 @@ pub(super) async fn demand(
 ) -> Result<wire::DemandResponse, Status> {
     let service = request.service.map(ServiceId::try_from).transpose();
     let service = service.map_err(|error| context.refuse_invalid("bad_service", &error))?;
-    let (state, now) = (
-        context.node.read(|state, _| state.clone()),
-        context.node.now(),
-    );
+    let state = context.node.read(|state, _| state.clone());
+    let now = context.node.now();
     let live = context.health.live.clone();
+
     let response = tokio::task::spawn_blocking(move || {
         let mut clients: BTreeMap<ClusterId, Vec<wire::ServiceDemand>> = BTreeMap::new();
         for (service, rates) in live.demand(&state, service.as_ref(), now) {
@@ -104,6 +112,7 @@ pub(super) async fn demand(
                 clients.entry(client).or_default().push(demand);
             }
         }
+
         let clients = clients.into_iter().map(|(cluster, mut services)| {
             services.truncate(MAX_IMPORTS);
             wire::ClientDemand {
@@ -111,10 +120,12 @@ pub(super) async fn demand(
                 services,
             }
         });
+
         wire::DemandResponse {
             clients: clients.collect(),
         }
     });
+
     response
         .await
         .map_err(|_| Status::internal("cannot add up the demand"))
@@ -128,11 +139,13 @@ pub(super) fn graph(
         .range
         .parse()
         .map_err(|error: &str| context.refuse(Code::InvalidArgument, "invalid", error))?;
+
     let clusters = context
         .health
         .history
         .rates()
         .edges(range, context.node.now());
+
     Ok(Box::pin(futures::stream::iter(
         clusters.into_iter().map(|edges| Ok((&edges).into())),
     )))

@@ -21,6 +21,7 @@ pub(super) fn rotations(context: &Context) -> wire::RotationsResponse {
             .map(|(domain, rotation)| to_wire(state, domain, rotation))
             .collect()
     });
+
     wire::RotationsResponse {
         rotations,
         leader_unix_millis: context.node.last_batch_at().0,
@@ -35,14 +36,17 @@ fn to_wire(state: &State, domain: &TrustDomain, rotation: &Rotation) -> wire::Ro
             Lease::Expired { at } => Some(at.0),
         },
     };
+
     let owner = state
         .clusters()
         .find(|cluster| &cluster.trust_domain == domain);
+
     let mut waits_for: Vec<_> = state.pending_clusters(rotation).map(waited_for).collect();
     if waits_for.is_empty() {
         // The cluster that rotates its CA has to act.
         waits_for.extend(owner.map(waited_for));
     }
+
     wire::Rotation {
         trust_domain: domain.to_string(),
         cluster: owner.map(|owner| owner.id.to_string()).unwrap_or_default(),
@@ -63,13 +67,16 @@ pub(super) async fn rotate(
         .iter()
         .map(|name| parse_cluster(context, name))
         .collect::<Result<_, _>>()?;
+
     let sequence = context.node.read(|state, _| {
         let bundle = state
             .cluster(&cluster)
             .and_then(|cluster| state.bundle(&cluster.trust_domain));
         bundle.map_or(0, |bundle| bundle.sequence)
     });
+
     tracing::info!(operator, %cluster, ?without, "rotating a CA");
+
     commit(
         context,
         Command::Rotate {
@@ -89,6 +96,7 @@ pub(super) async fn abort(
 ) -> TrustResult {
     let cluster = parse_cluster(context, &request.cluster)?;
     tracing::info!(operator, %cluster, "aborting a CA rotation");
+
     commit(
         context,
         Command::AbortRotation {
@@ -110,6 +118,7 @@ pub(super) async fn revoke(
         trust_domain,
         lift,
     } = request;
+
     let (trust_domain, what) = match (identity.as_str(), serial.as_str()) {
         ("", "") => {
             let message = "name a SPIFFE ID or a serial number";
@@ -131,6 +140,7 @@ pub(super) async fn revoke(
             (id.trust_domain().clone(), Revoked::Identity(id))
         }
     };
+
     let is_cluster_domain = context
         .node
         .read(|state, _| state.bundle(&trust_domain).is_some());
@@ -138,7 +148,9 @@ pub(super) async fn revoke(
         let message = format!("{trust_domain} is not a trust domain of this clusterset");
         return Err(context.refuse(Code::NotFound, "unknown_trust_domain", message));
     }
+
     tracing::info!(operator, %what, %trust_domain, lift, "changing a revocation");
+
     let by = Operator::from_certificate(operator);
     commit(
         context,
@@ -159,6 +171,7 @@ pub(super) async fn remove_cluster(
 ) -> TrustResult {
     let cluster = parse_cluster(context, &request.cluster)?;
     tracing::info!(operator, %cluster, "removing a cluster");
+
     commit(
         context,
         Command::RemoveCluster {

@@ -1,4 +1,5 @@
-//! The trust domain of a cluster: operators assign it, and servers check it before they propose a registration.
+//! The trust domain of a cluster: operators assign it, and servers check it before they propose a
+//! registration.
 
 use federation_api::federation as wire;
 use federation_model::command::{ASSIGNED_DOMAINS_COMMAND_SET, Registration};
@@ -17,6 +18,7 @@ pub(super) async fn assign(
         .cluster
         .parse()
         .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
+
     commit(
         context,
         assignment(context, operator, cluster, &request.trust_domain, None).await?,
@@ -35,6 +37,7 @@ pub(super) async fn assignment(
     let trust_domain = domain
         .parse()
         .map_err(|error| context.refuse_invalid("bad_trust_domain", &error))?;
+
     let clusterset = context.trust.clusterset();
     if !may_own(&cluster, clusterset, &trust_domain) {
         let message = format!(
@@ -43,6 +46,7 @@ pub(super) async fn assignment(
         );
         return Err(context.refuse(Code::InvalidArgument, "not_owner", message));
     }
+
     let is_free = context
         .node
         .read(|state, _| state.check_domain_is_free(&cluster, &trust_domain));
@@ -51,6 +55,7 @@ pub(super) async fn assignment(
         .check_all_upgraded(ASSIGNED_DOMAINS_COMMAND_SET)
         .await?;
     tracing::info!(operator, %cluster, %trust_domain, "assigning a trust domain");
+
     Ok(Command::AssignTrustDomain {
         cluster,
         trust_domain,
@@ -59,15 +64,18 @@ pub(super) async fn assignment(
     })
 }
 
-/// Whether an operator can assign `domain` to `cluster`. Below the clusterset's domain, the last label must be the cluster's name.
+/// Whether an operator can assign `domain` to `cluster`. Below the clusterset's domain, the last
+/// label must be the cluster's name.
 pub(super) fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &TrustDomain) -> bool {
     if domain == clusterset {
         return false;
     }
+
     let below = domain
         .as_str()
         .strip_suffix(clusterset.as_str())
         .and_then(|rest| rest.strip_suffix('.'));
+
     match below {
         None => true,
         Some(below) => below.rsplit('.').next() == Some(cluster.as_str()),
@@ -75,7 +83,8 @@ pub(super) fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &Tr
 }
 
 impl Context {
-    /// Fails with a reason code and a message if the cluster may not have the trust domain of `registration`.
+    /// Fails with a reason code and a message if the cluster may not have the trust domain of
+    /// `registration`.
     pub(super) fn check_trust_domain(
         &self,
         registration: &Registration,
@@ -86,6 +95,7 @@ impl Context {
             trust_domain,
             ..
         } = registration;
+
         let clusterset = self.trust.clusterset();
         if self
             .node
@@ -93,10 +103,12 @@ impl Context {
         {
             return Ok(());
         }
+
         let is_free = self
             .node
             .read(|state, _| state.check_domain_is_free(cluster, trust_domain));
         is_free.map_err(|rejection| (rejection.reason(), rejection.to_string()))?;
+
         let problem = self
             .refused_agents
             .record_trust_domain(cluster, instance, trust_domain);
@@ -120,7 +132,10 @@ mod tests {
             ("eastlab", true),
             ("northeast.lab", false),
         ];
-        let (east, lab) = ("east".parse().unwrap(), "lab".parse().unwrap());
+
+        let east = "east".parse().unwrap();
+        let lab = "lab".parse().unwrap();
+
         for (domain, allowed) in cases {
             assert_eq!(
                 may_own(&east, &lab, &domain.parse().unwrap()),

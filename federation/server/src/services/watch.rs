@@ -1,10 +1,11 @@
 //! `Watch`: streams to an agent what its cluster may import, from this server's applied state.
 //!
-//! The stream reads the catalog only after the transport has taken the previous messages. A slow watcher therefore
-//! costs one page of entries, and several changes of one entry reach it as one. The protocol is in
-//! docs/internals/catalog.md.
+//! The stream reads the catalog only after the transport has taken the previous messages. A slow
+//! watcher therefore costs one page of entries, and several changes of one entry reach it as one.
+//! The protocol is in docs/internals/catalog.md.
 //!
-//! Reading order: [`snapshots`] and [`feed`] (what to send) → [`batching`] (when) → [`encoder`] → [`lag`] → this file.
+//! Reading order: [`snapshots`] and [`feed`] (what to send) → [`batching`] (when) → [`encoder`] →
+//! [`lag`] → this file.
 
 mod batching;
 mod encoder;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_api::federation::watch_response::Message;
-use federation_model::{ClusterId, Incarnation, Revision};
+use federation_model::{ClusterId, Incarnation, PatchSupport, Revision};
 use futures::{TryStreamExt, stream};
 use prost::Message as _;
 use tokio::sync::watch;
@@ -36,7 +37,8 @@ use crate::limits::StreamSlot;
 
 /// Maximum time between two `Progress` messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// How long to wait until this server reaches the watcher's revision. Agents wait longer for the first message.
+/// How long to wait until this server reaches the watcher's revision. Agents wait longer for the
+/// first message.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Size of the gRPC header of each message, in bytes.
 const GRPC_HEADER_BYTES: usize = 5;
@@ -50,7 +52,8 @@ pub struct SharedWatchState {
     pub lags: Arc<WatchLags>,
 }
 
-/// Where the watcher's last stream ended. Revisions are comparable only within one incarnation of the catalog.
+/// Where the watcher's last stream ended. Revisions are comparable only within one incarnation of
+/// the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ResumePoint {
     incarnation: Incarnation,
@@ -88,15 +91,16 @@ pub(super) fn watch(
 
 /// Decides where a watch continues: after `resume_from`, or with a snapshot (`None`).
 ///
-/// A server that is behind its watcher waits, and then refuses with `behind`, so that the watcher tries another server
-/// and never goes back in time. A server without a catalog does the same, because its state must not be taken for an
-/// empty catalog.
+/// A server that is behind its watcher waits, and then refuses with `behind`, so that the watcher
+/// tries another server and never goes back in time. A server without a catalog does the same,
+/// because its state must not be taken for an empty catalog.
 async fn resume_after(
     context: &Context,
     resume_from: ResumePoint,
 ) -> Result<Option<Revision>, Status> {
     let mut applied = context.node.applied();
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+
     loop {
         let (has_catalog, present) = context.node.read(|state, _| {
             let present = ResumePoint {
@@ -112,12 +116,15 @@ async fn resume_after(
             // A new watcher, or one of an earlier incarnation, whose revisions mean nothing here.
             return Ok(None);
         }
+
         if has_catalog && present >= resume_from {
             return Ok(Some(resume_from.revision));
         }
+
         if !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
             let message = if has_catalog {
-                let (own, theirs) = (present.revision, resume_from.revision);
+                let own = present.revision;
+                let theirs = resume_from.revision;
                 format!("this server is at revision {own}, behind the watcher's {theirs}")
             } else {
                 "this server has not received the catalog yet".to_owned()
@@ -134,20 +141,23 @@ impl Watch {
         slot: StreamSlot,
         request: wire::WatchRequest,
     ) -> Result<Self, Status> {
-        let (incarnation, revision) = (
-            Incarnation(request.resume_incarnation),
-            Revision(request.resume_revision),
-        );
+        let incarnation = Incarnation(request.resume_incarnation);
+        let revision = Revision(request.resume_revision);
         let resume_from = ResumePoint {
             incarnation,
             revision,
         };
         let resume_after = resume_after(&context, resume_from).await?;
+
         Ok(Self {
             changes: context.node.last_change(),
             position: context.watch.lags.open(cluster.clone()),
             context,
-            feed: Feed::new(cluster, resume_after, request.accepts_patches),
+            feed: Feed::new(
+                cluster,
+                resume_after,
+                PatchSupport::new(request.accepts_patches, request.accepts_address_patches),
+            ),
             pending: VecDeque::new(),
             delay: BatchDelay::default(),
             progress_due: Instant::now(),
@@ -160,6 +170,7 @@ impl Watch {
             if let Some(event) = self.pending.pop_front() {
                 return Ok(self.message(&event));
             }
+
             if let Some(until) = self.delay.take() {
                 tokio::select! {
                     () = sleep_until(until) => {}
@@ -168,16 +179,20 @@ impl Watch {
                     }
                 }
             }
-            // Marked before the state is read, so that an entry applied in between wakes the next round.
+
+            // Marked before the state is read, so that an entry applied in between wakes the next
+            // round.
             self.changes.mark_unchanged();
             let next = self.read();
             self.position.set(self.feed.position());
+
             if matches!(next, Next::CaughtUp(_)) {
                 self.delay.start(
                     self.feed.take_processed(),
                     self.context.metrics.watchers.get(),
                 );
             }
+
             let revision = match next {
                 Next::CaughtUp(revision) if self.pending.is_empty() => revision,
                 _ => {
@@ -186,6 +201,7 @@ impl Watch {
                     continue;
                 }
             };
+
             tokio::select! {
                 changed = self.changes.changed() => {
                     if changed.is_err() {
@@ -207,10 +223,12 @@ impl Watch {
             pending,
             ..
         } = self;
+
         let snapshots = &context.watch.snapshots;
         if feed.next_snapshot_page(snapshots, pending) {
             return Next::More;
         }
+
         context
             .node
             .read(|state, changes| feed.next_changes(state, changes, snapshots, pending))
@@ -234,6 +252,7 @@ impl Watch {
                 })
             }
         };
+
         let message = wire::WatchResponse {
             message: Some(message),
         };

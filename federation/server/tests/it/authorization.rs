@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use federation_kit::testing::eventually;
 use federation_model::{ServerId, SpiffeId, TrustDomain};
+use federation_testkit::eventually;
 use federation_trust::csr::verify_csr;
 use federation_trust::{DomainCa, Identity, Lifetime, PrivateKey, SharedIdentity, infra};
 use tonic::client::Grpc;
@@ -262,6 +262,7 @@ enum Outcome {
 
 fn expected(allowed: Allowed, caller: Caller) -> Outcome {
     use Outcome::{Accepted, HandshakeFailed, Refused};
+
     match (caller, allowed) {
         // Certificates that the clusterset CA did not sign fail in the handshake.
         (Caller::Gateway | Caller::Workload | Caller::ForgedCa | Caller::OtherClusterset, _)
@@ -293,6 +294,7 @@ fn identity(federation: &Federation, caller: Caller) -> Option<SharedIdentity> {
     let agent = |clusterset: &TrustDomain, cluster: &str| {
         infra::agent_id(clusterset, &cluster.parse().unwrap())
     };
+
     let from_own_ca = |domain: &str, id: &dyn Fn(&TrustDomain) -> SpiffeId| {
         let domain: TrustDomain = domain.parse().unwrap();
         Some(issued(
@@ -301,6 +303,7 @@ fn identity(federation: &Federation, caller: Caller) -> Option<SharedIdentity> {
             lifetime(),
         ))
     };
+
     match caller {
         Caller::Anonymous => None,
         Caller::Agent => Some(federation.identity(&agent(ours, "east"))),
@@ -321,13 +324,14 @@ fn identity(federation: &Federation, caller: Caller) -> Option<SharedIdentity> {
     }
 }
 
-/// Calls a method with one empty message and returns the first response. All kinds of methods look alike at this
-/// level.
+/// Calls a method with one empty message and returns the first response. All kinds of methods look
+/// alike at this level.
 async fn call(channel: Channel, method: &str) -> Result<(), Status> {
     let mut grpc = Grpc::new(channel);
     grpc.ready()
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
+
     let path = PathAndQuery::try_from(format!("/{method}")).unwrap();
     let one = futures::stream::iter([()]);
     let mut answers = grpc
@@ -358,6 +362,7 @@ async fn each_method_accepts_only_its_allowed_callers() {
     let federation = Federation::start().await;
     let server = &federation.servers[0];
     let page = format!("http://{}/metrics", server.http);
+
     let raft = server
         .node
         .status()
@@ -367,8 +372,10 @@ async fn each_method_accepts_only_its_allowed_callers() {
         .unwrap()
         .member
         .raft;
+
     for caller in CALLERS {
         let identity = identity(&federation, caller);
+
         for (method, allowed, empty_result) in CALLS {
             let (address, port) = match allowed {
                 Allowed::Servers => (&raft, "raft"),
@@ -376,17 +383,20 @@ async fn each_method_accepts_only_its_allowed_callers() {
             };
             let handshakes = format!("isthmus_{port}_tls_handshake_failures");
             let outcome = expected(*allowed, caller);
+
             let before = match outcome {
                 Outcome::Accepted => 0,
                 Outcome::Refused(_, reason) => server.metrics.refusal_count(reason),
                 Outcome::HandshakeFailed(reason) => read_counter(&page, &handshakes, reason).await,
             };
+
             let result = call(federation.channel_to(address, identity.clone()), method).await;
             let refusal = result
                 .as_ref()
                 .err()
                 .map(|status| (status.code(), reason(status)));
             let case = format!("{caller:?} calls {method}: {result:?}");
+
             match outcome {
                 Outcome::Accepted => assert_eq!(refusal, *empty_result, "{case}"),
                 Outcome::Refused(code, reason) => {
@@ -394,19 +404,21 @@ async fn each_method_accepts_only_its_allowed_callers() {
                     assert_eq!(server.metrics.refusal_count(reason), before + 1, "{case}");
                 }
                 Outcome::HandshakeFailed(reason) => {
-                    // In TLS 1.3 the client finishes the handshake before it is refused, and sees the error in its
-                    // first call.
+                    // In TLS 1.3 the client finishes the handshake before it is refused, and sees
+                    // the error in its first call.
                     let broken = [Code::Unavailable, Code::Cancelled, Code::Unknown];
                     assert!(
                         refusal.is_some_and(|(code, _)| broken.contains(&code)),
                         "{case}"
                     );
+
                     let more = async || read_counter(&page, &handshakes, reason).await > before;
                     eventually(LONG, more).await.unwrap();
                 }
             }
         }
     }
+
     federation.stop().await;
 }
 
@@ -415,6 +427,7 @@ fn table_lists_every_method_of_the_protos() {
     let protos = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/proto");
     let mut compiler = protox::Compiler::new([&protos]).unwrap();
     compiler.include_imports(true);
+
     for file in [
         "federation/v1/federation.proto",
         "federation/v1/admin.proto",
@@ -422,6 +435,7 @@ fn table_lists_every_method_of_the_protos() {
     ] {
         compiler.open_file(format!("isthmus/{file}")).unwrap();
     }
+
     let mut defined = BTreeSet::new();
     for file in compiler.file_descriptor_set().file {
         for service in &file.service {
@@ -435,6 +449,7 @@ fn table_lists_every_method_of_the_protos() {
             }
         }
     }
+
     let listed: BTreeSet<String> = CALLS
         .iter()
         .map(|(method, ..)| (*method).to_owned())

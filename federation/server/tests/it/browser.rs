@@ -1,13 +1,14 @@
 //! Controls a headless Chromium through the Chrome DevTools Protocol.
 //!
-//! It uses a pipe (`--remote-debugging-pipe`) instead of a port: JSON messages, each followed by a zero byte.
+//! It uses a pipe (`--remote-debugging-pipe`) instead of a port: JSON messages, each followed by a
+//! zero byte.
 
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -34,6 +35,7 @@ fn find_chromium() -> Option<PathBuf> {
     if let Some(given) = std::env::var_os("ISTHMUS_CHROMIUM") {
         return Some(given.into());
     }
+
     let path = std::env::var_os("PATH")?;
     let names = [
         "chromium",
@@ -41,25 +43,20 @@ fn find_chromium() -> Option<PathBuf> {
         "google-chrome-stable",
         "google-chrome",
     ];
+
     std::env::split_paths(&path)
         .flat_map(|dir| names.map(|name| dir.join(name)))
         .find(|file| file.is_file())
 }
 
 impl Browser {
-    /// Starts a browser. Without an installed Chromium it prints a message and returns `None`, or fails if
-    /// `ISTHMUS_REQUIRE=all`.
+    /// Starts a browser. Without Chromium, skips the test and returns `None`.
     pub(crate) async fn start() -> anyhow::Result<Option<Self>> {
         let Some(program) = find_chromium() else {
-            let missing =
-                "Chromium is not installed, so the dashboard was not tested; run `make chromium`";
-            ensure!(
-                std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
-                missing
-            );
-            eprintln!("{missing}");
+            federation_testkit::skip("it needs Chromium: run `make chromium`");
             return Ok(None);
         };
+
         let profile = tempfile::tempdir()?;
         let mut child = Command::new("sh")
             .args(["-c", PIPE_SCRIPT])
@@ -70,8 +67,8 @@ impl Browser {
                 "--no-first-run",
                 "--disable-gpu",
             ])
-            // Tests often run as root in containers, where Chromium's sandbox does not work. It only opens our own
-            // pages.
+            // Tests often run as root in containers, where Chromium's sandbox does not work. It
+            // only opens our own pages.
             .args([
                 "--no-sandbox",
                 "--disable-dev-shm-usage",
@@ -85,9 +82,11 @@ impl Browser {
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("starting {}", program.display()))?;
+
         let to = child.stdin.take().context("no standard input")?;
         let from = BufReader::new(child.stdout.take().context("no standard output")?);
         let errors = Vec::new();
+
         let mut browser = Self {
             to,
             from,
@@ -97,15 +96,18 @@ impl Browser {
             _child: child,
             _profile: profile,
         };
+
         let target = browser
             .call("Target.createTarget", json!({ "url": "about:blank" }))
             .await?;
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         let attached = browser.call("Target.attachToTarget", attach).await?;
         browser.session = attached["sessionId"].as_str().map(str::to_owned);
+
         for domain in ["Page", "Runtime", "Log"] {
             browser.call(&format!("{domain}.enable"), json!({})).await?;
         }
+
         Ok(Some(browser))
     }
 
@@ -116,6 +118,7 @@ impl Browser {
         if let Some(session) = &self.session {
             message["sessionId"] = session.clone().into();
         }
+
         let mut bytes = serde_json::to_vec(&message)?;
         bytes.push(0);
         self.to.write_all(&bytes).await?;
@@ -129,11 +132,13 @@ impl Browser {
             let mut bytes = Vec::new();
             self.from.read_until(0, &mut bytes).await?;
             ensure!(bytes.pop() == Some(0), "the browser has exited");
+
             let mut message: Value = serde_json::from_slice(&bytes)?;
             if message["id"] == self.last {
                 ensure!(message["error"].is_null(), "{}", message["error"]);
                 return Ok(message["result"].take());
             }
+
             self.errors.extend(browser_error(&message));
         }
     }
@@ -167,6 +172,7 @@ impl Browser {
             }
             texts.iter().all(|text| text_shown.contains(text))
         });
+
         let found = all.await;
         ensure!(
             found.is_ok(),
@@ -187,6 +193,7 @@ impl Browser {
             let params = json!({ "type": kind, "key": key, "text": text });
             self.call("Input.dispatchKeyEvent", params).await?;
         }
+
         Ok(())
     }
 
@@ -205,7 +212,8 @@ impl Browser {
         Ok(())
     }
 
-    /// Returns script errors, console warnings and violations of the Content-Security-Policy since the last call.
+    /// Returns script errors, console warnings and violations of the Content-Security-Policy since
+    /// the last call.
     pub(crate) fn take_errors(&mut self) -> Vec<String> {
         std::mem::take(&mut self.errors)
     }
@@ -213,6 +221,7 @@ impl Browser {
 
 fn browser_error(message: &Value) -> Option<String> {
     let params = &message["params"];
+
     match message["method"].as_str()? {
         "Runtime.exceptionThrown" => Some(params["exceptionDetails"].to_string()),
         "Runtime.consoleAPICalled" if params["type"] == "error" || params["type"] == "warning" => {

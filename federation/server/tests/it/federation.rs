@@ -12,19 +12,21 @@ mod host_grants;
 mod limits;
 mod membership;
 mod mixed_releases;
+mod owners;
 mod partner;
 mod publish;
 mod request_counts;
+mod revocation;
 mod trust_domains;
 mod watch;
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient;
 use federation_api::federation::publish_request::Message as Request;
-use federation_kit::testing::eventually;
 use federation_model::{FederationView, Revision};
 use federation_server::Config;
 use federation_server::config::VipConfig;
+use federation_testkit::eventually;
 use federation_trust::{DomainCa, JoinTokenText, PrivateKey, SharedIdentity, infra};
 use tonic::{Code, Status};
 
@@ -182,7 +184,8 @@ async fn role_comes_from_the_certificate() {
     let refusal = AdminClient::new(federation.channel(0, Some(forged)))
         .status(wire::StatusRequest {})
         .await;
-    // In TLS 1.3 the client finishes the handshake before it is refused, and sees the error in its first call.
+    // In TLS 1.3 the client finishes the handshake before it is refused, and sees the error in its
+    // first call.
     let refusal = refusal.unwrap_err();
     assert!(
         [Code::Unavailable, Code::Cancelled, Code::Unknown].contains(&refusal.code()),
@@ -231,6 +234,7 @@ async fn operators_can_read_status_members_and_catalog() {
         let request = wire::CatalogRequest {
             as_cluster: as_cluster.to_owned(),
         };
+
         federation
             .admin(follower)
             .catalog(request)
@@ -302,10 +306,8 @@ async fn operators_can_read_status_members_and_catalog() {
 #[tokio::test]
 async fn join_tokens_are_listed_and_revoked() {
     let federation = Federation::start().await;
-    let (token, other) = (
-        federation.token("east").await,
-        federation.token("west").await,
-    );
+    let token = federation.token("east").await;
+    let other = federation.token("west").await;
     let mut admin = federation.admin(federation.leader().await);
     let mut list = async || {
         admin
@@ -361,11 +363,13 @@ async fn vip_of_a_withdrawn_service_is_released() {
     east.commit(Request::Hello(hello("east", '1'))).await;
     east.commit(Request::Put(export("a", 1, &[]))).await;
     east.commit(Request::Put(export("b", 1, &[]))).await;
+
     east.commit(Request::Remove(wire::RemoveExport {
         service: Some(service("a")),
         generation: 2,
     }))
     .await;
+
     let node = &federation.servers[leader].node;
     let vips = || {
         node.read(|state, _| {
@@ -375,6 +379,7 @@ async fn vip_of_a_withdrawn_service_is_released() {
                 .collect::<Vec<_>>()
         })
     };
+
     eventually(LONG, async || vips() == ["b"]).await.unwrap();
     federation.stop().await;
 }

@@ -11,15 +11,16 @@ use federation_api::federation::federation_client::FederationClient;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::connect_tls;
-use federation_kit::testing::eventually;
 use federation_model::command::COMMAND_SET;
-use federation_model::{Bundle, ClusterId, Command, ServerId, SpiffeId, State, TrustDomain};
+use federation_model::token::KeyHash;
+use federation_model::{Bundle, ClusterId, Command, Owner, ServerId, SpiffeId, State, TrustDomain};
 use federation_raft::{Node, Timing};
 use federation_server::config::{CaFiles, MemberConfig, VipConfig};
 use federation_server::https::HttpsConfig;
 use federation_server::limits::Limits;
 use federation_server::metrics::Metrics;
 use federation_server::{App, Config, Listeners};
+use federation_testkit::eventually;
 use federation_trust::authorize::FederationServers;
 use federation_trust::csr::verify_csr;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -108,7 +109,8 @@ impl Federation {
         Self::start_at(COMMAND_SET, configure).await
     }
 
-    /// With an earlier `command_set`, one of the servers is down, so that the others do not raise it.
+    /// With an earlier `command_set`, one of the servers is down, so that the others do not raise
+    /// it.
     pub(crate) async fn start_at(command_set: u32, configure: impl Fn(Config) -> Config) -> Self {
         let clusterset: TrustDomain = "lab".parse().unwrap();
         let ca = DomainCa::create(&clusterset, lifetime()).unwrap();
@@ -131,16 +133,21 @@ impl Federation {
                 raft: listeners.raft_addr().to_string(),
             })
             .collect();
-        let (mut servers, mut apps) = (Vec::new(), Vec::new());
+        let mut servers = Vec::new();
+        let mut apps = Vec::new();
         for (mut config, listeners, trigger, process) in bound {
             config.members = members.clone();
-            let (id, api) = (config.id, listeners.api_addr().to_string());
+
+            let id = config.id;
+            let api = listeners.api_addr().to_string();
             let http = listeners.http_addr().to_string();
             let bundles = listeners.bundles_addr().unwrap();
             let dashboard = listeners.dashboard_addr().unwrap();
             let app = App::build(config, listeners, &process).await.unwrap();
-            let (node, metrics) = (app.node(), app.metrics());
+            let node = app.node();
+            let metrics = app.metrics();
             apps.push(app);
+
             servers.push(RunningServer {
                 id,
                 api,
@@ -208,8 +215,14 @@ impl Federation {
             let agrees = |s: &RunningServer| {
                 s.node.leadership().borrow().leader == Some(self.servers[leader].id)
             };
-            self.servers.iter().all(agrees).then_some(leader)
+
+            if self.servers.iter().all(agrees) {
+                Some(leader)
+            } else {
+                None
+            }
         };
+
         eventually(LONG, find_leader).await.unwrap()
     }
 
@@ -218,12 +231,16 @@ impl Federation {
         (self.leader().await + 1) % self.servers.len()
     }
 
+    /// All these certificates name the same owner, like the renewed certificates of one agent.
     pub(crate) fn identity(&self, id: &SpiffeId) -> SharedIdentity {
+        let owner = Owner::implied_by(KeyHash([1; 32])).to_string();
         let key = PrivateKey::generate().unwrap();
         let csr = verify_csr(&key.csr().unwrap().0).unwrap();
-        SharedIdentity::new(
-            Identity::new(self.ca.issue(&csr, id, lifetime()).unwrap(), &key).unwrap(),
-        )
+        let chain = self
+            .ca
+            .issue_described(&csr, id, Some(&owner), lifetime())
+            .unwrap();
+        SharedIdentity::new(Identity::new(chain, &key).unwrap())
     }
 
     pub(crate) fn channel(&self, server: usize, identity: Option<SharedIdentity>) -> Channel {
@@ -239,12 +256,14 @@ impl Federation {
             authorize,
         };
         let alpn = vec![b"h2".to_vec()];
+
         let tls = client_config(ClientTls {
             identity,
             server: server_is,
             alpn,
         })
         .unwrap();
+
         let name = ServerName::try_from("server").unwrap();
         connect_tls(address.to_owned(), tls, name)
     }
@@ -270,6 +289,7 @@ impl Federation {
             ttl_seconds: 60,
             ..Default::default()
         };
+
         let created = self
             .admin(self.follower().await)
             .create_token(request)
@@ -308,6 +328,7 @@ pub(crate) fn join_request(
         token_secret: token.secret_text().to_string(),
         cluster: cluster.to_owned(),
         csr: key.csr().unwrap().0,
+        ..wire::JoinRequest::default()
     }
 }
 
@@ -349,12 +370,14 @@ pub(crate) fn service(name: &str) -> wire::ServiceId {
 /// An export of TCP port 80, visible to `scope`, or to all clusters if it is empty.
 pub(crate) fn export(name: &str, generation: u64, scope: &[ClusterId]) -> wire::Export {
     use wire::export::{Mtls, Scope};
+
     let scope = match scope {
         [] => Scope::All(wire::AllClusters {}),
         named => Scope::Clusters(wire::ClusterList {
             clusters: named.iter().map(ToString::to_string).collect(),
         }),
     };
+
     wire::Export {
         service: Some(service(name)),
         generation,

@@ -1,4 +1,5 @@
-//! Integration tests of the server: three servers in one process over real TLS, and the binary itself.
+//! Integration tests of the server: three servers in one process over real TLS, and the binary
+//! itself.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -12,4 +13,5 @@ mod federation;
 mod harness;
 mod process;
 mod sample;
+mod strangers;
 mod streams;

@@ -14,8 +14,10 @@ fn run(dir: &Path, extra: &[&str], change: impl FnOnce(String) -> String) -> (i3
         Lifetime::starting_at(SystemTime::now(), Duration::from_secs(600)),
     )
     .unwrap();
+
     std::fs::write(dir.join("ca.pem"), ca.cert_pem()).unwrap();
     std::fs::write(dir.join("ca.key"), ca.key_pem().as_bytes()).unwrap();
+
     let path = |name: &str| dir.join(name).display().to_string();
     let text = format!(
         "id = 1\nclusterset = \"lab\"\ndata_dir = \"{}\"\napi_listen = \"127.0.0.1:0\"\n\
@@ -25,6 +27,7 @@ fn run(dir: &Path, extra: &[&str], change: impl FnOnce(String) -> String) -> (i3
         path("ca.pem"),
         path("ca.key"),
     );
+
     std::fs::write(dir.join("server.toml"), change(text)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_isthmus-server"))
         .arg("--config")
@@ -32,6 +35,7 @@ fn run(dir: &Path, extra: &[&str], change: impl FnOnce(String) -> String) -> (i3
         .args(extra)
         .output()
         .unwrap();
+
     (
         output.status.code().unwrap(),
         String::from_utf8(output.stderr).unwrap(),
@@ -41,6 +45,7 @@ fn run(dir: &Path, extra: &[&str], change: impl FnOnce(String) -> String) -> (i3
 #[test]
 fn invalid_configuration_exits_with_64_and_location() {
     let dir = tempfile::tempdir().unwrap();
+
     let cases: [(&str, &str, &str); 4] = [
         ("data_dir", "datadir", "server.toml:3:1: `datadir`"),
         (
@@ -55,11 +60,13 @@ fn invalid_configuration_exits_with_64_and_location() {
         ),
         ("ca.key\"", "ca.pem\"", "private key"),
     ];
+
     for (from, to, expected) in cases {
         let (code, stderr) = run(dir.path(), &[], |text| text.replacen(from, to, 1));
         assert_eq!(code, 64, "{to}: {stderr}");
         assert!(stderr.contains(expected), "{to}: {stderr}");
     }
+
     let check = |clusterset: &str| {
         run(dir.path(), &["--check-config"], |text| {
             text.replacen("= \"lab\"", &format!("= \"{clusterset}\""), 1)
@@ -73,6 +80,7 @@ fn port_in_use_exits_with_69() {
     let dir = tempfile::tempdir().unwrap();
     let held = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = held.local_addr().unwrap().to_string();
+
     for key in ["api_listen", "raft_listen", "http_listen"] {
         let taken = |text: String| {
             text.replace(
@@ -80,6 +88,7 @@ fn port_in_use_exits_with_69() {
                 &format!("{key} = \"{address}\""),
             )
         };
+
         let (code, stderr) = run(dir.path(), &[], taken);
         assert_eq!(code, 69, "{key}: {stderr}");
         assert!(stderr.contains(&address), "{key}: {stderr}");
@@ -100,6 +109,7 @@ fn unusable_data_directory_exits_with_74_and_is_unchanged() {
         ("format 7\n", "has format 7"),
         ("format 1\nclusterset lab\nserver 1\n", "has lost its log"),
     ];
+
     for (marker, expected) in cases {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");

@@ -1,4 +1,5 @@
-//! Sample data: a clusterset of any size. Commands that agents would cause are proposed to the servers directly.
+//! Sample data: a clusterset of any size. Commands that agents would cause are proposed to the
+//! servers directly.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,13 +80,16 @@ impl SampleClusterset {
                 self.bundle(n),
             ]
         });
+
         let inputs = (0..self.clusters).map(|n| Command::PutFailoverInputs {
             cluster: self.cluster(n).parse().unwrap(),
             instance: instance(),
             inputs: self.measured_links(n),
         });
+
         let exports = (0..self.services).flat_map(|n| self.exports(n));
         let mut all: Vec<Command> = clusters.chain(inputs).chain(exports).collect();
+
         while !all.is_empty() {
             let some = all.drain(..all.len().min(BATCH_SIZE)).collect();
             let committed = node.propose(some).await.unwrap();
@@ -97,13 +101,14 @@ impl SampleClusterset {
         }
     }
 
-    /// Adds `shop/checkout` with a capacity and a global host to the first and the fourth cluster, and drains a zone of the first.
+    /// Adds `shop/checkout` with a capacity and a global host to the first and the fourth cluster,
+    /// and drains a zone of the first.
     pub(crate) async fn add_geo_failover(self, node: &Node) {
-        let (host, by) = (
-            || testing::parse("www.example.com"),
-            || Operator::from_certificate("ana"),
-        );
-        let (mut commands, mut grants) = (Vec::new(), BTreeMap::new());
+        let host = || testing::parse("www.example.com");
+        let by = || Operator::from_certificate("ana");
+        let mut commands = Vec::new();
+        let mut grants = BTreeMap::new();
+
         for (n, ready, weight) in [(0, 2, 3), (3, 5, 1)] {
             let addresses = [testing::parse(&format!("203.0.113.{}", n + 1))].into();
             let ingress_hosts = [(
@@ -115,20 +120,24 @@ impl SampleClusterset {
                 },
             )]
             .into();
+
             commands.push(Command::RegisterCluster(Registration {
                 ingress_hosts,
                 ..self.registration(n)
             }));
+
             let export = Box::new(Export {
                 capacity: Some(Rate::per_second(100)),
                 localities: vec![testing::locality(ready, ready)],
                 ..testing::export(&self.cluster(n), "shop/checkout")
             });
+
             commands.push(Command::PutExport {
                 instance: instance(),
                 session: SessionNumber(0),
                 export,
             });
+
             grants.insert(
                 testing::parse(&self.cluster(n)),
                 HostGrant {
@@ -137,12 +146,16 @@ impl SampleClusterset {
                 },
             );
         }
+
         commands.push(Command::GrantHost {
             host: host(),
             grants,
             by: by(),
         });
-        let (expires_after_ms, close_after_ms) = (Some(7_200_000), Some(3_600_000));
+
+        let expires_after_ms = Some(7_200_000);
+
+        let close_after_ms = Some(3_600_000);
         commands.push(Command::StartDrain {
             cluster: testing::parse(&self.cluster(0)),
             scope: testing::parse("zone=dublin-a"),
@@ -156,6 +169,7 @@ impl SampleClusterset {
             checked_at: None,
             by: by(),
         });
+
         let committed = node.propose(commands).await.unwrap();
         assert!(
             committed.outcomes.iter().all(Result::is_ok),
@@ -164,7 +178,8 @@ impl SampleClusterset {
         );
     }
 
-    /// Like [`Self::report`]. The clients of the first cluster call `shop/checkout` more often than its local endpoints can take.
+    /// Like [`Self::report`]. The clients of the first cluster call `shop/checkout` more often than
+    /// its local endpoints can take.
     pub(crate) fn geo_failover_report(self, cluster: usize) -> MeasureRequest {
         let mut report = self.measurements(cluster);
         if cluster == 0 {
@@ -175,6 +190,7 @@ impl SampleClusterset {
                 .drained_connections
                 .insert(testing::parse("zone=dublin-a"), 17);
         }
+
         MeasureRequest {
             instance: instance().to_string(),
             measurements: Some((&report).into()),
@@ -222,6 +238,7 @@ impl SampleClusterset {
         let ca = DomainCa::create(&domain, lifetime)
             .unwrap()
             .ca_certificate();
+
         Command::PutBundle {
             cluster: self.cluster(n).parse().unwrap(),
             instance: instance(),
@@ -239,12 +256,15 @@ impl SampleClusterset {
                     between * (10 * percent + u32::try_from((n + to) % 7).unwrap() * 20),
                 )
             };
+
             let round_trip = Some(Percentiles {
                 p50: took(100),
                 p90: took(115),
                 p99: took(150),
             });
+
             let loss_percent = u8::from((n + 2 * to) % 23 == 5) * 3;
+
             (
                 self.cluster(to).parse().unwrap(),
                 Link {
@@ -255,6 +275,7 @@ impl SampleClusterset {
                 },
             )
         };
+
         let links = (0..self.clusters).filter(|to| *to != n).map(link).collect();
         Arc::new(FailoverInputs {
             links,
@@ -270,8 +291,8 @@ impl SampleClusterset {
         }
     }
 
-    /// Five seconds of the traffic of a cluster. The services of a namespace form a tree, and some call the next namespaces. Every
-    /// 50th one has failures, and every 30th no mTLS.
+    /// Five seconds of the traffic of a cluster. The services of a namespace form a tree, and some
+    /// call the next namespaces. Every 50th one has failures, and every 30th no mTLS.
     fn measurements(self, cluster: usize) -> Measurements {
         let width = NAMESPACES.len();
         let home = |service: usize| (service % width + service / 64) % self.clusters;
@@ -279,10 +300,12 @@ impl SampleClusterset {
             |service| format!("{}@{}", self.service(service), self.cluster(home(service)));
         let inside = (width..self.services).map(|n| ((n / width - 1) / 4 * width + n % width, n));
         let across = (1..width).map(|n| ((n - 1) / 3 + width, n));
+
         let mut report = Measurements {
             inputs: self.measured_links(cluster),
             ..testing::measured_imports([])
         };
+
         for (client, server) in inside
             .chain(across)
             .filter(|(client, _)| home(*client) == cluster)
@@ -294,17 +317,20 @@ impl SampleClusterset {
                 + requests % 9;
             let latencies =
                 Latencies::from_buckets([(Latencies::bucket(millis * 1_100), requests)]);
+
             let stats = TrafficStats {
                 requests,
                 failed_requests: u32::from(server % 50 == 32) * 9,
                 latencies,
                 ..TrafficStats::default()
             };
+
             let security = if server % 30 == 10 {
                 Security::Plaintext
             } else {
                 Security::Mtls
             };
+
             let edge = Edge {
                 security,
                 ..testing::edge(&workload(client), &service.host(), &workload(server))
@@ -315,31 +341,32 @@ impl SampleClusterset {
                 .imports
                 .insert((service, self.cluster(home(server)).parse().ok()), stats);
         }
+
         report
     }
 
     pub(crate) fn service(self, n: usize) -> String {
-        let (namespace, name) = (
-            NAMESPACES[n % NAMESPACES.len()],
-            NAMES[n / NAMESPACES.len() % NAMES.len()],
-        );
+        let namespace = NAMESPACES[n % NAMESPACES.len()];
+        let name = NAMES[n / NAMESPACES.len() % NAMES.len()];
         match n / (NAMESPACES.len() * NAMES.len()) {
             0 => format!("{namespace}/{name}"),
             more => format!("{namespace}/{name}-{}", more + 1),
         }
     }
 
-    /// Exports of service `n` by one to three clusters. Every 400th service has no ready endpoint, and every 60th too
-    /// few in one cluster.
+    /// Exports of service `n` by one to three clusters. Every 400th service has no ready endpoint,
+    /// and every 60th too few in one cluster.
     fn exports(self, n: usize) -> Vec<Command> {
         let total = 2 + u32::try_from(n % 5).unwrap();
         let exporters = (1 + n % 3).min(self.clusters);
+
         let export = |at: usize| {
             let ready = match n {
                 n if n % 400 == 7 => 0,
                 n if n % 60 == 11 && at == 0 => 1,
                 _ => total,
             };
+
             self.export(
                 &self.service(n),
                 (n + n / 7 + at * (1 + n % 4)) % self.clusters,
@@ -347,6 +374,7 @@ impl SampleClusterset {
                 total,
             )
         };
+
         let mut exports: Vec<Command> = (0..exporters).map(export).collect();
         exports.dedup();
         exports
@@ -361,6 +389,7 @@ impl SampleClusterset {
             localities: vec![testing::locality(ready, total)],
             ..testing::export(&self.cluster(cluster), service)
         };
+
         Command::PutExport {
             instance: instance(),
             session: SessionNumber(0),

@@ -24,6 +24,7 @@ impl Publisher {
             .publish(ReceiverStream::new(stream))
             .await?
             .into_inner();
+
         Ok(Self {
             requests,
             responses,
@@ -81,6 +82,7 @@ pub(crate) struct Watcher {
     stream: Streaming<wire::WatchResponse>,
     pub(crate) view: FederationView,
     pub(crate) snapshots: usize,
+    pub(crate) received_bytes: usize,
     /// Keys received since the last snapshot began.
     pub(crate) received_keys: BTreeSet<ItemKey>,
 }
@@ -94,12 +96,15 @@ impl Watcher {
             resume_revision: resume.revision.0,
             resume_incarnation: resume.incarnation.0,
             accepts_patches: true,
+            accepts_address_patches: true,
         };
+
         let stream = agent.watch(request).await?.into_inner();
         Ok(Self {
             stream,
             view: resume,
             snapshots: 0,
+            received_bytes: 0,
             received_keys: BTreeSet::new(),
         })
     }
@@ -112,6 +117,8 @@ impl Watcher {
                 .message()
                 .await?
                 .ok_or_else(|| Status::aborted("the stream ended"))?;
+            self.received_bytes += prost::Message::encoded_len(&message);
+
             match message.message.unwrap() {
                 Message::SnapshotBegin(_) => {
                     self.snapshots += 1;

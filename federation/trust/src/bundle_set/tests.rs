@@ -26,6 +26,7 @@ fn invalid_ca_certificates_are_reported_and_skipped() {
                 .to_vec(),
         )
     };
+
     let cases = [
         (CaCertificate(vec![]), BundleError::Malformed),
         (CaCertificate(vec![0x30; 64]), BundleError::Malformed),
@@ -36,6 +37,7 @@ fn invalid_ca_certificates_are_reported_and_skipped() {
         (self_signed_leaf, BundleError::NotCa),
         (ca("west.lab"), BundleError::OtherDomain),
     ];
+
     for (bad, expected) in cases {
         let east = bundle("east.lab", vec![bad, ca("east.lab")]);
         let (set, problems) = BundleSet::from_bundles([&east]);
@@ -114,6 +116,7 @@ fn pem_domain_requires_agreement_of_all_cas() {
             domains.iter().map(|domain| ca(domain)).collect(),
         ))
     };
+
     let east: TrustDomain = "east.lab".parse().unwrap();
     assert_eq!(
         domain_in_pem(&pem(&["east.lab", "east.lab"])).unwrap(),
@@ -123,6 +126,7 @@ fn pem_domain_requires_agreement_of_all_cas() {
         domain_in_pem(&pem(&["east.lab", "west.lab"])).unwrap(),
         None
     );
+
     let nameless = rcgen::CertificateParams::default()
         .self_signed(&rcgen::KeyPair::generate().unwrap())
         .unwrap();
@@ -162,7 +166,8 @@ fn revocation_closes_connections_and_rotation_does_not() {
     let another = revoked(Revoked::Identity(
         "spiffe://east.lab/ns/demo/sa/other".parse().unwrap(),
     ));
-    // The next bundle, then whether it accepts new handshakes, existing connections, and relayed connections.
+    // The next bundle, then whether it accepts new handshakes, existing connections, and relayed
+    // connections.
     let cases = [
         ("the same", &plain, true, true, true),
         ("replaced at once", &replaced, false, false, false),

@@ -88,6 +88,7 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
     let constraints = certificate
         .basic_constraints()
         .map_err(|_| CaProblem::Malformed)?;
+
     let kind = if !constraints.is_some_and(|c| c.value.ca) {
         CertificateKind::Leaf
     } else if signature::signed_by(&certificate, &certificate) {
@@ -95,7 +96,9 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
     } else {
         CertificateKind::Intermediate
     };
+
     let lifetime = validity(&certificate);
+
     let mut warnings: Vec<CertificateWarning> = match kind {
         CertificateKind::Leaf => Svid::parse(der)
             .err()
@@ -107,6 +110,7 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
             .map(CertificateWarning::Ca)
             .collect(),
     };
+
     let seconds = unix_seconds(now);
     if seconds < lifetime.not_before {
         warnings.push(CertificateWarning::Ca(CaProblem::NotYetValid));
@@ -115,6 +119,7 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
     } else if unix_seconds(now + EXPIRY_WARNING) > lifetime.not_after {
         warnings.push(CertificateWarning::ExpiresSoon);
     }
+
     let anchor = webpki::anchor_from_trusted_cert(der).ok();
     Ok(CertificateInfo {
         kind,

@@ -16,8 +16,8 @@ use crate::svid::{parse_certificate, trust_domain_of, uri_names, validity};
 /// Maximum number of certificates from a CA to its root.
 pub const MAX_CA_CHAIN: usize = 5;
 
-/// A CA certificate, followed by its issuers, up to the root if it is known. Each certificate is a CA with a strong key
-/// and has signed the previous one.
+/// A CA certificate, followed by its issuers, up to the root if it is known. Each certificate is a
+/// CA with a strong key and has signed the previous one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CaChain {
     ca: CertificateDer<'static>,
@@ -30,14 +30,16 @@ impl CaChain {
     /// Reads the chain from a PEM text. [`CaChain::check_validity`] checks the dates.
     ///
     /// # Errors
-    /// When there is no certificate, or the first one that is not a valid CA or in the wrong position.
+    /// When there is no certificate, or the first one that is not a valid CA or in the wrong
+    /// position.
     pub fn from_pem(text: &str) -> Result<Self, TrustError> {
         let mut certificates = pem::read_certificates(text)?.into_iter();
         let ca = certificates.next().ok_or(TrustError::NoCertificate)?;
         Self::new(ca, certificates.collect()).map_err(TrustError::Ca)
     }
 
-    /// Creates a chain from a CA certificate and its issuers, in order. Certificates that occur again are dropped.
+    /// Creates a chain from a CA certificate and its issuers, in order. Certificates that occur
+    /// again are dropped.
     ///
     /// # Errors
     /// See [`CaChain::from_pem`].
@@ -52,9 +54,11 @@ impl CaChain {
                 issuers.push(issuer);
             }
         }
+
         if issuers.len() >= MAX_CA_CHAIN {
             return Err(fault(MAX_CA_CHAIN + 1, CaProblem::TooMany(MAX_CA_CHAIN)));
         }
+
         let mut parsed = Vec::new();
         for (at, der) in std::iter::once(&ca).chain(&issuers).enumerate() {
             let certificate =
@@ -64,6 +68,7 @@ impl CaChain {
             }
             parsed.push(certificate);
         }
+
         for (at, (child, issuer)) in parsed.iter().zip(parsed.iter().skip(1)).enumerate() {
             if !signature::signed_by(child, issuer) {
                 let problem = if is_misplaced(child, issuer, &parsed) {
@@ -73,15 +78,18 @@ impl CaChain {
                 };
                 return Err(fault(at + 2, problem));
             }
+
             let below = u32::try_from(at + 1).unwrap_or(u32::MAX);
             if let Some(allowed) = path_len(issuer).filter(|allowed| *allowed < below) {
                 return Err(fault(at + 2, CaProblem::PathLength { allowed, below }));
             }
         }
+
         let rooted = parsed
             .last()
             .is_some_and(|last| signature::signed_by(last, last));
         drop(parsed);
+
         Ok(Self {
             ca,
             issuers,
@@ -89,8 +97,8 @@ impl CaChain {
         })
     }
 
-    /// Appends the issuers that `others` contains, up to the root. Some tools, such as cert-manager, save there only the
-    /// next issuer, which may be part of the chain already.
+    /// Appends the issuers that `others` contains, up to the root. Some tools, such as
+    /// cert-manager, save there only the next issuer, which may be part of the chain already.
     ///
     /// # Errors
     /// When no certificate of `others` belongs to this chain.
@@ -102,6 +110,7 @@ impl CaChain {
             number: 2 + self.issuers.len(),
             problem: CaProblem::Unrelated,
         };
+
         let mut related = self.certificates().any(|own| others.contains(own));
         while self.root().is_none() {
             let with = |issuer: &CertificateDer<'static>| {
@@ -113,8 +122,11 @@ impl CaChain {
             let Some(longer) = others.iter().find_map(with) else {
                 break;
             };
-            (self, related) = (longer, true);
+
+            self = longer;
+            related = true;
         }
+
         if related { Ok(self) } else { Err(unrelated) }
     }
 
@@ -130,11 +142,15 @@ impl CaChain {
 
     /// The root, if the chain contains it. A self-signed CA is its own root.
     pub fn root(&self) -> Option<&CertificateDer<'static>> {
-        self.rooted.then(|| self.issuers.last().unwrap_or(&self.ca))
+        if self.rooted {
+            Some(self.issuers.last().unwrap_or(&self.ca))
+        } else {
+            None
+        }
     }
 
-    /// The certificates that servers and clients present after their leaf: all except the root, which peers already
-    /// have. A self-signed CA is included.
+    /// The certificates that servers and clients present after their leaf: all except the root,
+    /// which peers already have. A self-signed CA is included.
     pub fn presented(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         let hidden = usize::from(self.rooted && !self.issuers.is_empty());
         self.certificates().take(1 + self.issuers.len() - hidden)
@@ -148,6 +164,7 @@ impl CaChain {
         let fault = |problem| CaChainError { number: 1, problem };
         let certificate = parse_certificate(&self.ca).map_err(|_| fault(CaProblem::Malformed))?;
         let mut names = uri_names(&certificate).unwrap_or_default().into_iter();
+
         match names.find(|uri| trust_domain_of(uri).as_ref() != Some(domain)) {
             None => Ok(()),
             Some(found) => Err(fault(CaProblem::OtherDomain {
@@ -163,6 +180,7 @@ impl CaChain {
     /// The first certificate that is not valid.
     pub fn check_validity(&self, now: SystemTime) -> Result<(), CaChainError> {
         let now = unix_seconds(now);
+
         for (at, der) in self.certificates().enumerate() {
             let fault = |problem| CaChainError {
                 number: at + 1,
@@ -173,10 +191,12 @@ impl CaChain {
             if now < lifetime.not_before {
                 return Err(fault(CaProblem::NotYetValid));
             }
+
             if now > lifetime.not_after {
                 return Err(fault(CaProblem::Expired));
             }
         }
+
         Ok(())
     }
 
@@ -218,27 +238,33 @@ pub(super) fn problems(certificate: &X509Certificate<'_>) -> Vec<CaProblem> {
     ) else {
         return vec![CaProblem::Malformed];
     };
+
     if !constraints.is_some_and(|c| c.value.ca) {
         found.push(CaProblem::NotCa);
     } else if usage.is_some_and(|u| !u.value.key_cert_sign()) {
         found.push(CaProblem::NoCertSign);
     }
+
     let (key, strong) = key_kind::describe(certificate.public_key());
     if !strong {
         found.push(CaProblem::Key(key));
     }
+
     if let Some(hash) = signature::weak(certificate) {
         found.push(CaProblem::Signature(hash.to_owned()));
     }
+
     let wrong = names
         .iter()
         .find(|uri| trust_domain_of(uri).is_none())
         .or_else(|| names.get(1));
+
     if let Some(uri) = wrong
         && !found.contains(&CaProblem::NotCa)
     {
         found.push(CaProblem::Name((*uri).to_owned()));
     }
+
     found
 }
 

@@ -72,6 +72,7 @@ pub(super) fn describe(key: &SubjectPublicKeyInfo<'_>) -> (String, bool) {
                 .parameters
                 .as_ref()
                 .and_then(|p| p.as_oid().ok());
+
             match curve {
                 Some(oid) if oid == OID_EC_P256 => ("ECDSA P-256".to_owned(), true),
                 Some(oid) if oid == OID_NIST_EC_P384 => ("ECDSA P-384".to_owned(), true),

@@ -35,6 +35,7 @@ impl RootCa {
             .map_err(TrustError::Issue)?
             .der()
             .clone();
+
         let chain = CaChain::new(certificate, Vec::new()).map_err(TrustError::Ca)?;
         Ok(Self {
             chain,
@@ -48,15 +49,18 @@ impl RootCa {
     /// # Errors
     /// If the CA cannot sign other CAs, or the key does not match.
     pub fn load(cert_pem: &str, key_pem: &str) -> Result<Self, TrustError> {
-        let (chain, key) = (CaChain::from_pem(cert_pem)?, PrivateKey::from_pem(key_pem)?);
+        let chain = CaChain::from_pem(cert_pem)?;
+        let key = PrivateKey::from_pem(key_pem)?;
         let parsed = parse_certificate(chain.ca()).map_err(TrustError::Svid)?;
         if let Some(allowed @ 0) = path_len(&parsed) {
             let problem = CaProblem::PathLength { allowed, below: 1 };
             return Err(TrustError::Ca(CaChainError { number: 1, problem }));
         }
+
         key.matches_certificate(chain.ca())?;
         let lifetime = validity(&parsed);
         drop(parsed);
+
         Ok(Self {
             chain,
             lifetime,
@@ -79,8 +83,8 @@ impl RootCa {
         DomainCa::from_parts(domain, chain, key)
     }
 
-    /// Signs a request for a CA certificate of `domain` and returns it with its chain. Only the key of the request is
-    /// used. The caller must authorize the requester.
+    /// Signs a request for a CA certificate of `domain` and returns it with its chain. Only the key
+    /// of the request is used. The caller must authorize the requester.
     ///
     /// # Errors
     /// If the root is not valid at any time of `lifetime`.
@@ -106,6 +110,7 @@ impl RootCa {
         let mut params = ca_params("Isthmus CA", hash, lifetime, 0)?;
         params.subject_alt_names = vec![uri(format!("spiffe://{domain}"))?];
         params.use_authority_key_identifier_extension = true;
+
         let pair = self.key.pair();
         let issuer =
             Issuer::from_ca_cert_der(self.chain.ca(), &*pair).map_err(TrustError::Issue)?;

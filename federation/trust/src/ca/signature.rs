@@ -14,16 +14,18 @@ pub(super) fn signed_by(child: &X509Certificate<'_>, parent: &X509Certificate<'_
     if child.issuer().as_raw() != parent.subject().as_raw() {
         return false;
     }
+
     let der = CertificateDer::from(parent.as_raw());
     let Ok(parent) = EndEntityCert::try_from(&der) else {
         return false;
     };
-    let (message, signature) = (
-        child.tbs_certificate.as_ref(),
-        child.signature_value.data.as_ref(),
-    );
+
+    let message = child.tbs_certificate.as_ref();
+    let signature = child.signature_value.data.as_ref();
+
     // One identifier can stand for several algorithms, depending on the key type.
     let algorithms = provider().signature_verification_algorithms.all;
+
     algorithms.iter().any(|algorithm| {
         parent
             .verify_signature(*algorithm, message, signature)

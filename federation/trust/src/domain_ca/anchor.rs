@@ -1,8 +1,9 @@
 //! A self-signed form of a CA certificate, for bundles.
 //!
-//! A bundle contains the CA of one trust domain and not the root that it shares with others. However, OpenSSL and
-//! Envoy's SPIFFE validator only accept self-signed certificates as the end of a path. Therefore the bundle contains a
-//! self-signed certificate with the same name and key, to which the issued certificates lead as well.
+//! A bundle contains the CA of one trust domain and not the root that it shares with others.
+//! However, OpenSSL and Envoy's SPIFFE validator only accept self-signed certificates as the end of
+//! a path. Therefore the bundle contains a self-signed certificate with the same name and key, to
+//! which the issued certificates lead as well.
 
 use std::time::SystemTime;
 
@@ -22,9 +23,9 @@ use crate::names::with_names;
 use crate::svid::parse_certificate;
 
 impl DomainCa {
-    /// The certificate for the domain's bundle: the CA certificate itself if it is self-signed, otherwise a new
-    /// self-signed one with the same name, key and expiry. Store it, because each call produces a different
-    /// certificate.
+    /// The certificate for the domain's bundle: the CA certificate itself if it is self-signed,
+    /// otherwise a new self-signed one with the same name, key and expiry. Store it, because each
+    /// call produces a different certificate.
     ///
     /// # Errors
     /// When the CA has expired.
@@ -33,6 +34,7 @@ impl DomainCa {
         if self.chain.root() == Some(own) {
             return Ok(own.clone());
         }
+
         let parsed = parse_certificate(own).map_err(TrustError::Svid)?;
         let from =
             unix_seconds(now).saturating_sub(i64::try_from(BACK_DATING.as_secs()).unwrap_or(0));
@@ -40,6 +42,7 @@ impl DomainCa {
             not_before: from,
             ..self.lifetime
         };
+
         let expired = || TrustError::CaExpired {
             domain: self.domain.clone(),
         };
@@ -47,6 +50,7 @@ impl DomainCa {
             .within(self.lifetime)
             .ok_or_else(expired)?
             .dates()?;
+
         let mut params = CertificateParams::default();
         params.not_before = not_before;
         params.not_after = not_after;
@@ -55,12 +59,15 @@ impl DomainCa {
             Some(Ok(below)) => BasicConstraints::Constrained(below),
             _ => BasicConstraints::Unconstrained,
         });
+
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri(format!("spiffe://{}", self.domain))?];
         params.distinguished_name = DistinguishedName::new();
+
         if let Some(id) = key_id(&parsed) {
             params.key_identifier_method = KeyIdMethod::PreSpecified(id);
         }
+
         let key = self.key.pair();
         let nameless = params.self_signed(&*key).map_err(TrustError::Issue)?;
         let name = parsed.subject().as_raw();
@@ -69,8 +76,8 @@ impl DomainCa {
             .ok_or(TrustError::Name)
     }
 
-    /// Whether certificates of this CA verify against `anchor`: it has the same name and key, and may sign for the
-    /// domain.
+    /// Whether certificates of this CA verify against `anchor`: it has the same name and key, and
+    /// may sign for the domain.
     pub fn matches_anchor(&self, anchor: &CertificateDer<'static>) -> bool {
         let (Ok(own), Ok(other)) = (
             parse_certificate(self.certificate()),
@@ -78,6 +85,7 @@ impl DomainCa {
         ) else {
             return false;
         };
+
         own.subject().as_raw() == other.subject().as_raw()
             && own.public_key().raw == other.public_key().raw
             && other.subject().as_raw() == other.issuer().as_raw()

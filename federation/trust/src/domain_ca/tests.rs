@@ -45,6 +45,7 @@ fn leaf_does_not_outlive_ca() {
         Svid::parse(&chain[0]).unwrap().lifetime.not_after,
         ca.lifetime().not_after
     );
+
     let later = Lifetime {
         not_before: short.not_after + 1,
         not_after: short.not_after + 9,
@@ -60,6 +61,7 @@ fn renewed_certificate_has_new_serial() {
     let ca = DomainCa::create(&domain("east.lab"), year()).unwrap();
     let csr = request(&PrivateKey::generate().unwrap());
     let id = "spiffe://east.lab/isthmus/gateway".parse().unwrap();
+
     let serial = || {
         let chain = ca.issue(&csr, &id, year()).unwrap();
         let parsed = crate::svid::parse_certificate(&chain[0]).unwrap();

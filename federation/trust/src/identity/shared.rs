@@ -11,8 +11,8 @@ use rustls::sign::CertifiedKey;
 
 use crate::identity::Identity;
 
-/// An [`Identity`] that can be set and replaced at run time. Clones share it. New handshakes use the current identity;
-/// established connections are not affected.
+/// An [`Identity`] that can be set and replaced at run time. Clones share it. New handshakes use
+/// the current identity; established connections are not affected.
 #[derive(Clone, Default)]
 pub struct SharedIdentity(Arc<ArcSwapOption<Identity>>);
 
@@ -22,7 +22,8 @@ impl SharedIdentity {
         Self(Arc::new(ArcSwapOption::from_pointee(identity)))
     }
 
-    /// Starts without an identity. Until one is set, servers reject all handshakes, and clients present no certificate.
+    /// Starts without an identity. Until one is set, servers reject all handshakes, and clients
+    /// present no certificate.
     pub fn empty() -> Self {
         Self::default()
     }

@@ -48,6 +48,7 @@ fn identity_rejects_wrong_key_and_ca_certificate() {
         Identity::new(chain.clone(), &other),
         Err(TrustError::KeyMismatch(_))
     ));
+
     assert!(matches!(
         Identity::new(vec![], &key),
         Err(TrustError::NoCertificate)
@@ -64,6 +65,7 @@ fn debug_shows_id_but_no_key() {
     let identity = Identity::new(issue(&key, Duration::from_secs(600)), &key).unwrap();
     let shown = format!("{identity:?} {:?}", SharedIdentity::new(identity.clone()));
     assert!(shown.contains("spiffe://east.lab/isthmus/gateway"));
+
     let secret = identity.to_pem().1;
     assert!(
         secret

@@ -15,6 +15,7 @@ fn token_text_has_documented_format() {
         "ab".repeat(32)
     );
     assert_eq!(text, expected);
+
     let (begin, end) = text.split_at(80);
     for stored in [
         format!("{text}\n"),
@@ -36,6 +37,7 @@ fn received_secret_has_stored_hash() {
         secret_hash_of(&token.secret_text()).unwrap(),
         token.secret_hash()
     );
+
     assert_eq!(secret_hash_of("short"), Err(InvalidJoinToken::Secret));
     assert_eq!(
         secret_hash_of(&"A".repeat(100_000)),
@@ -54,6 +56,7 @@ fn debug_hides_the_secret() {
 #[test]
 fn error_names_invalid_part() {
     let secret = URL_SAFE_NO_PAD.encode([7; 32]);
+
     let hash = "ab".repeat(32);
     let cases = [
         (String::new(), "join token does not start with isthmus1."),
@@ -98,6 +101,7 @@ fn error_names_invalid_part() {
             "join token has an invalid CA hash",
         ),
     ];
+
     for (text, expected) in cases {
         assert_eq!(
             text.parse::<JoinTokenText>().unwrap_err().to_string(),

@@ -49,6 +49,7 @@ fn jwks_follows_spiffe_format() {
     let document: Value = serde_json::from_str(&to_jwks(&bundle(&[&ca]))).unwrap();
     assert_eq!(document["spiffe_sequence"], 7);
     assert_eq!(document["spiffe_refresh_hint"], 300);
+
     let key = &document["keys"][0];
     assert_eq!(
         (&key["kty"], &key["use"], &key["crv"]),
@@ -56,6 +57,7 @@ fn jwks_follows_spiffe_format() {
     );
     assert_eq!(key["x5c"], json!([x5c(&ca)]));
     assert!(key.get("kid").is_none());
+
     for coordinate in ["x", "y"] {
         assert_eq!(
             URL_SAFE_NO_PAD
@@ -69,7 +71,8 @@ fn jwks_follows_spiffe_format() {
 
 #[test]
 fn unknown_keys_are_ignored() {
-    let (first, second) = (ca(), ca());
+    let first = ca();
+    let second = ca();
     let text = json!({"keys": [
         {"kty": "EC", "use": "jwt-svid", "kid": "a", "x5c": ["?"]},
         {"kty": "EC", "x5c": [x5c(&second)]},
@@ -77,6 +80,7 @@ fn unknown_keys_are_ignored() {
         {"kty": "EC", "use": "x509-svid", "x5c": [x5c(&first), "?"]},
         {"kty": "EC", "use": "x509-svid", "x5c": [x5c(&first)]},
     ], "more": true});
+
     let read = from_jwks(&east(), &text.to_string()).unwrap();
     assert_eq!(read.authorities, [first.ca_certificate()]);
     assert_eq!((read.sequence, read.refresh_hint), (0, 0));
@@ -91,10 +95,12 @@ fn invalid_bundle_is_rejected() {
         from_jwks(&east(), &entry("?")),
         Err(JwksError::Base64(1))
     ));
+
     assert!(matches!(
         from_jwks(&east(), &entry("aGVsbG8=")),
         Err(JwksError::CaCertificate { number: 1, .. })
     ));
+
     let foreign = from_jwks(&east(), &entry(&x5c(&west))).unwrap_err();
     assert!(matches!(
         foreign,
@@ -103,6 +109,7 @@ fn invalid_bundle_is_rejected() {
             ..
         }
     ));
+
     let json = [
         "",
         "[]",
@@ -115,17 +122,20 @@ fn invalid_bundle_is_rejected() {
         r#"{"keys": [], "spiffe_sequence": "1"}"#,
         r#"{"keys": []} x"#,
     ];
+
     for text in json {
         assert!(
             matches!(from_jwks(&east(), text), Err(JwksError::Json(_))),
             "{text}"
         );
     }
+
     let large = " ".repeat(MAX_JWKS + 1);
     assert!(matches!(
         from_jwks(&east(), &large),
         Err(JwksError::TooLarge(_))
     ));
+
     let many: Vec<_> = (0..=MAX_CA_CERTIFICATES)
         .map(|_| json!({"kty": "EC", "use": "x509-svid", "x5c": [x5c(&ca())]}))
         .collect();

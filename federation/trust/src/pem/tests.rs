@@ -11,11 +11,13 @@ fn ca() -> DomainCa {
 
 #[test]
 fn certificates_are_read_however_they_were_pasted() {
-    let (first, second) = (ca(), ca());
+    let first = ca();
+    let second = ca();
     let both = [first.certificate().clone(), second.certificate().clone()];
     let pem = write_certificates(&both);
     let joined = first.cert_pem().trim_end().to_owned() + &second.cert_pem();
     let indented: String = pem.lines().map(|line| format!("    {line}\n")).collect();
+
     let variants = [
         pem.clone(),
         joined,
@@ -27,13 +29,16 @@ fn certificates_are_read_however_they_were_pasted() {
         format!("\u{feff}Bag Attributes: <No Attributes>\n{pem}\n"),
         pem.replace(" CERTIFICATE-", " X509 CERTIFICATE-"),
     ];
+
     for text in variants {
         assert_eq!(read_certificates(&text).unwrap(), both, "{text:?}");
     }
+
     assert!(matches!(
         read_certificates(""),
         Err(TrustError::NoCertificate)
     ));
+
     let cut = pem.get(..pem.len() - 100).unwrap();
     assert!(
         matches!(read_certificates(cut), Err(TrustError::Pem(_))),
@@ -55,6 +60,7 @@ fn keys_and_requests_are_read_however_they_were_pasted() {
             key.public_hash()
         );
     }
+
     let request = key.ca_request(&"east.lab".parse().unwrap()).unwrap();
     let request = request
         .replace("CERTIFICATE REQUEST", "NEW CERTIFICATE REQUEST")
@@ -70,10 +76,12 @@ fn der_and_utf16_files_become_pem() {
     let ca = ca();
     let text = text_of_file(ca.certificate().to_vec()).unwrap();
     assert_eq!(*text, ca.cert_pem());
+
     let key = ca.key_pem();
     let der = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     let read = PrivateKey::from_pem(&text_of_file(der.secret_der().to_vec()).unwrap()).unwrap();
     assert!(read.matches_certificate(ca.certificate()).is_ok());
+
     for (mark, bytes) in [
         ([0xFF, 0xFE], u16::to_le_bytes as fn(u16) -> [u8; 2]),
         ([0xFE, 0xFF], u16::to_be_bytes),
@@ -83,11 +91,13 @@ fn der_and_utf16_files_become_pem() {
             .encode_utf16()
             .flat_map(bytes)
             .collect::<Vec<_>>();
+
         assert_eq!(
             *text_of_file([&mark[..], &utf16].concat()).unwrap(),
             ca.cert_pem()
         );
     }
+
     assert!(matches!(
         text_of_file(vec![0x30, 0x82, 0xff]),
         Err(TrustError::NotPem)
@@ -102,10 +112,12 @@ fn trusted_certificate_of_openssl_is_read_without_its_settings() {
         .unwrap()
         .der()
         .clone();
+
     // `openssl x509 -addtrust serverAuth`
     let settings = [
         0x30, 0x0c, 0x30, 0x0a, 0x06, 0x08, 0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01,
     ];
+
     for settings in [&settings[..], &[]] {
         let text = write(TRUSTED, &[&certificate, settings].concat());
         assert_eq!(
@@ -113,6 +125,7 @@ fn trusted_certificate_of_openssl_is_read_without_its_settings() {
             std::slice::from_ref(&certificate)
         );
     }
+
     let swapped = read_certificates(&key.serialize_pem());
     assert!(matches!(swapped, Err(TrustError::KeyInsteadOfCertificate)));
 }

@@ -1,5 +1,5 @@
-//! Verifies the certificate of a client during the handshake: first the chain, then the proof of the private key, then
-//! the authorization.
+//! Verifies the certificate of a client during the handshake: first the chain, then the proof of
+//! the private key, then the authorization.
 
 use std::slice;
 use std::sync::Arc;
@@ -37,8 +37,8 @@ impl ClientVerifier {
         }
     }
 
-    /// Authorizes a client only after it has proved its private key. Otherwise a client with a copied certificate could
-    /// find out what the owner of the certificate may do.
+    /// Authorizes a client only after it has proved its private key. Otherwise a client with a
+    /// copied certificate could find out what the owner of the certificate may do.
     fn authorize(&self, cert: &CertificateDer<'_>) -> Result<(), Error> {
         let id = peer_id(slice::from_ref(cert)).map_err(rejected)?;
         self.authorize

@@ -27,6 +27,7 @@ impl ServerVerifier {
                 authorize,
             } => (verify_pinned(chain, ca_sha256, now)?, authorize),
         };
+
         authorize.peer_verified(&peer);
         authorize
             .authorize(&peer.id)

@@ -1,10 +1,10 @@
-//! In-memory TLS handshakes between the client and server configurations of this crate, with the alerts that each side
-//! receives.
+//! In-memory TLS handshakes between the client and server configurations of this crate, with the
+//! alerts that each side receives.
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::support::{TestCa, at, bundle, bundles, unedited};
+use federation_testkit::certificates::{TestCa, at, bundle, bundles, unedited};
 use federation_trust::authorize::{AllowAll, AllowOnly, DenyAll, FederationServers};
 use federation_trust::tls::{
     ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config,
@@ -39,6 +39,7 @@ impl TrustDomains {
         let east = TestCa::root("east", now, unedited);
         let unknown_ca = TestCa::root("east", now, unedited);
         let known = bundles(&[bundle("lab", &[&lab]), bundle("east.lab", &[&east])]);
+
         Self {
             lab,
             east,
@@ -84,6 +85,7 @@ impl TrustDomains {
                 clusterset: Some("lab".parse().unwrap()),
             }),
         };
+
         client_config(ClientTls {
             identity,
             server,
@@ -140,14 +142,18 @@ fn handshake(client: &Arc<ClientConfig>, server: &Arc<ServerConfig>) -> Outcome 
     let name = ServerName::try_from("ignored.example").unwrap();
     let mut client = Connection::from(ClientConnection::new(Arc::clone(client), name).unwrap());
     let mut server = Connection::from(ServerConnection::new(Arc::clone(server)).unwrap());
-    let (mut client_result, mut server_result) = (Ok(()), Ok(()));
+    let mut client_result = Ok(());
+
+    let mut server_result = Ok(());
     while transfer(&mut client, &mut server, &mut server_result)
         | transfer(&mut server, &mut client, &mut client_result)
     {}
+
     let peer = |side: &Connection| {
         let chain = side.peer_certificates()?;
         Some(verify::peer_id(chain).unwrap().to_string())
     };
+
     if client_result.is_ok() && server_result.is_ok() {
         assert_eq!(
             (client.is_handshaking(), server.is_handshaking()),
@@ -155,6 +161,7 @@ fn handshake(client: &Arc<ClientConfig>, server: &Arc<ServerConfig>) -> Outcome 
         );
         assert_eq!(client.alpn_protocol(), Some(&b"h2"[..]));
     }
+
     Outcome {
         client_kind: client.handshake_kind(),
         key_exchange: client
@@ -173,11 +180,13 @@ fn transfer(from: &mut Connection, to: &mut Connection, result: &mut Result<(), 
     while from.wants_write() {
         from.write_tls(&mut wire).unwrap();
     }
+
     let mut rest = wire.as_slice();
     while !rest.is_empty() && result.is_ok() {
         to.read_tls(&mut rest).unwrap();
         *result = to.process_new_packets().map(drop);
     }
+
     !wire.is_empty()
 }
 
@@ -196,6 +205,7 @@ fn mutually_trusted_peers_connect() {
 #[test]
 fn client_without_certificate_gets_certificate_required() {
     let domains = TrustDomains::new();
+
     for identity in [None, Some(SharedIdentity::empty())] {
         let outcome = handshake(
             &domains.client(identity.clone()),
@@ -223,11 +233,13 @@ fn client_without_certificate_gets_certificate_required() {
 fn client_of_unknown_ca_gets_unknown_ca() {
     let domains = TrustDomains::new();
     let foreign = || Some(SharedIdentity::new(domains.unknown_ca.identity(CLIENT)));
+
     let unknown = || {
         Some(SharedIdentity::new(
             domains.unknown_ca.identity("spiffe://nowhere/x"),
         ))
     };
+
     for client_auth in [ClientAuth::Required, ClientAuth::Optional] {
         for identity in [foreign(), unknown()] {
             for server in [
@@ -248,6 +260,7 @@ fn client_of_unknown_ca_gets_unknown_ca() {
 #[test]
 fn unauthorized_client_gets_access_denied() {
     let domains = TrustDomains::new();
+
     let only_another = AllowOnly("spiffe://east.lab/ns/demo/sa/other".parse().unwrap());
     for server in [
         domains.server(ClientAuth::Required, DenyAll),
@@ -275,6 +288,7 @@ fn expired_client_gets_certificate_expired() {
         &domains.client(Some(identity)),
         &domains.server(ClientAuth::Required, AllowAll),
     );
+
     assert_eq!(
         outcome.alert_to_client(),
         Some(AlertDescription::CertificateExpired)
@@ -305,6 +319,7 @@ fn client_checks_trust_domain_and_role_of_server() {
             AlertDescription::AccessDenied,
         ),
     ];
+
     for (identity, alert) in cases {
         let server = domains.server_as(
             SharedIdentity::new(identity),
@@ -357,10 +372,8 @@ fn new_identities_and_bundles_apply_to_existing_configuration() {
 #[test]
 fn sessions_are_not_resumed() {
     let domains = TrustDomains::new();
-    let (client, server) = (
-        domains.client(domains.client_identity()),
-        domains.server(ClientAuth::Required, AllowAll),
-    );
+    let client = domains.client(domains.client_identity());
+    let server = domains.server(ClientAuth::Required, AllowAll);
     for _ in 0..3 {
         let outcome = handshake(&client, &server);
         outcome.assert_success();
@@ -376,6 +389,7 @@ fn pinned_hash_accepts_only_that_ca() {
             ca_sha256,
             authorize: Arc::new(FederationServers { clusterset: None }),
         };
+
         client_config(ClientTls {
             identity: None,
             server,
@@ -450,9 +464,11 @@ fn key_exchange_is_post_quantum_where_possible_and_takes_one_round_trip() {
         .unwrap()
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SharedIdentity::new(domains.lab.identity(SERVER))));
+
         config.alpn_protocols = vec![b"h2".to_vec()];
         Arc::new(config)
     };
+
     for (server, expected) in [
         (
             domains.server(ClientAuth::Required, AllowAll),

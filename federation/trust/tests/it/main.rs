@@ -8,4 +8,3 @@
 mod handshakes;
 mod invalid_certificates;
 mod properties;
-mod support;

@@ -1,11 +1,12 @@
-//! Property tests. For more cases: `PROPTEST_CASES=1000000 cargo test --release -p federation-trust --test it`.
+//! Property tests. For more cases: `PROPTEST_CASES=1000000 cargo test --release -p federation-trust
+//! --test it`.
 
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use crate::support::{TestCa, bundle, bundles, unedited, uri};
 use federation_model::spiffe_id::{MAX_SPIFFE_ID, SpiffeId};
 use federation_model::trust_domain::MAX_TRUST_DOMAIN;
+use federation_testkit::certificates::{TestCa, bundle, bundles, unedited, uri};
 use federation_trust::BundleSet;
 use federation_trust::jwks::{from_jwks, to_jwks};
 use federation_trust::verify::verify_peer;
@@ -23,12 +24,14 @@ fn is_spiffe_id(text: &str) -> bool {
     {
         return false;
     }
+
     let mut parts = bytes[9..].split(|byte| *byte == b'/');
     let letter = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
     let domain = parts.next().unwrap();
     if domain.is_empty() || domain.len() > MAX_TRUST_DOMAIN || !domain.iter().all(letter) {
         return false;
     }
+
     let mut segments = 0;
     for segment in parts {
         segments += 1;
@@ -37,6 +40,7 @@ fn is_spiffe_id(text: &str) -> bool {
             return false;
         }
     }
+
     segments > 0
 }
 
@@ -53,37 +57,41 @@ fn certificates() -> &'static Certificates {
     static CERTIFICATES: OnceLock<Certificates> = OnceLock::new();
     const EAST: &str = "spiffe://east.lab/ns/demo/sa/echo";
     const WEST: &str = "spiffe://west.lab/ns/demo/sa/echo";
+
     CERTIFICATES.get_or_init(|| {
         let root = TestCa::root("root", NOW, |params| {
             params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained)
         });
-        let (east, west) = (
-            root.intermediate("east", unedited),
-            root.intermediate("west", unedited),
-        );
+
+        let east = root.intermediate("east", unedited);
+        let west = root.intermediate("west", unedited);
         let leaf = |by: &TestCa, id: &str| by.leaf(id, unedited).0[0].clone();
         let twice = east
             .leaf(EAST, |params| params.subject_alt_names.push(uri(WEST)))
             .0[0]
             .clone();
         let leaves = [(leaf(&east, EAST), EAST), (leaf(&west, WEST), WEST)];
+
         let forged = [
             leaf(&west, EAST),
             leaf(&east, WEST),
             leaf(&root, EAST),
             twice,
         ];
+
         let authorities = [
             east.certificate.clone(),
             west.certificate.clone(),
             root.certificate.clone(),
         ];
+
         let presented = leaves
             .iter()
             .map(|(leaf, _)| leaf.clone())
             .chain(forged)
             .chain(authorities)
             .collect();
+
         Certificates {
             bundles: bundles(&[bundle("east.lab", &[&east]), bundle("west.lab", &[&west])]),
             leaves,

@@ -29,10 +29,12 @@ impl Cluster {
                 return Ok(None);
             }
         };
+
         let api = ApiServer::start(Options::default()).await?;
         let objects = api.objects().await?;
         objects.create_namespace(NAMESPACE).await?;
         create_services(&objects, &single_endpoint_services("s", services)).await?;
+
         let address = unused_address().await?;
         let config = format!(
             ".:{} {{\n  bind {}\n  kubernetes cluster.local {{\n    kubeconfig {}\n  }}\n}}\n",
@@ -40,12 +42,14 @@ impl Cluster {
             address.ip(),
             api.kubeconfig(ADMIN)?.display()
         );
+
         let file = directory.join("Corefile");
         std::fs::write(&file, config)?;
         let Some(process) = Program::start_peer(Command::new(coredns).arg("-conf").arg(file))?
         else {
             return Ok(None);
         };
+
         let server = Server::new(
             "coredns",
             address,
@@ -55,6 +59,7 @@ impl Cluster {
             services,
         )
         .await?;
+
         Ok(Some(Self { server, _api: api }))
     }
 }

@@ -24,15 +24,18 @@ pub(super) async fn run(server: &Server, time: Duration) -> anyhow::Result<Load>
         "-p",
         &server.address.port().to_string(),
     ]);
+
     dnsperf
         .args(["-c", "16", "-q", "200", "-l", &time.as_secs().to_string()])
         .arg("-d")
         .arg(&server.queries);
+
     let output = dnsperf
         .kill_on_drop(true)
         .output()
         .await
         .context("dnsperf is missing; install its package")?;
+
     let text = String::from_utf8_lossy(&output.stdout);
     let number = |label: &str| {
         let value = text
@@ -40,16 +43,20 @@ pub(super) async fn run(server: &Server, time: Duration) -> anyhow::Result<Load>
             .find_map(|line| line.trim().strip_prefix(label))?;
         value.split_whitespace().next()?.parse::<f64>().ok()
     };
+
     let load = || {
-        let (completed, lost) = (number("Queries completed:")?, number("Queries lost:")?);
+        let completed = number("Queries completed:")?;
+        let lost = number("Queries lost:")?;
         Some(Load {
             completed,
             lost,
             seconds: number("Run time (s):")?,
         })
     };
+
     let load = load().with_context(|| format!("unexpected output of dnsperf: {text}"))?;
     let expected = format!("NOERROR {} (100.00%)", load.completed);
+
     ensure!(
         text.contains(&expected),
         "{} did not answer all queries: {text}",

@@ -37,6 +37,7 @@ impl Server {
         let address = unused_address().await?;
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["dns-server", &address.to_string(), &services.to_string()]);
+
         let process = Program::start(&mut command)?;
         Self::new(
             "isthmus",
@@ -59,17 +60,22 @@ impl Server {
             address.ip(),
             address.port()
         );
+
         for number in 0..services {
-            let (name, vip) = (name(number, "clusterset.local"), vip(number));
+            let name = name(number, "clusterset.local");
+            let vip = vip(number);
             writeln!(config, " local-data: \"{name}. 5 A {vip}\"")?;
         }
+
         let file = directory.join("unbound.conf");
         std::fs::write(&file, config)?;
+
         let Some(process) =
             Program::start_peer(Command::new("unbound").arg("-d").arg("-c").arg(file))?
         else {
             return Ok(None);
         };
+
         Self::new(
             "unbound",
             address,
@@ -96,18 +102,21 @@ impl Server {
             .map(|number| format!("{} A\n", self::name(number, zone)))
             .collect();
         std::fs::write(&queries, lines)?;
+
         let server = Self {
             name,
             address,
             queries,
             process: Arc::new(process),
         };
+
         let answers = || async {
             Ok(match load::run(&server, Duration::from_secs(1)).await {
                 Ok(_) => Condition::Met(()),
                 Err(error) => Condition::NotMet(format!("{error:#}")),
             })
         };
+
         wait_until(&format!("answers of {name}"), START_TIMEOUT, answers).await?;
         Ok(server)
     }
@@ -133,16 +142,19 @@ pub async fn serve(address: SocketAddr, services: usize) -> anyhow::Result<()> {
             protocol: Protocol::Tcp,
             port: 80,
         };
+
         let service = DnsService {
             kind: DnsKind::Vip(vec![vip(number).into()]),
             ports: vec![port],
         };
         anyhow::Ok((format!("{NAMESPACE}/s{number}").parse()?, Arc::new(service)))
     };
+
     let table = SharedTable::not_loaded();
     table.set(DnsTable {
         services: (0..services).map(service).collect::<anyhow::Result<_>>()?,
     });
+
     let options = DnsOptions::new(address, Vec::new());
     let server = DnsServer::bind(&options, table, &mut Registry::default()).await?;
     server

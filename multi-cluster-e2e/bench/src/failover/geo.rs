@@ -1,7 +1,8 @@
-//! Spill-over, evacuation and global DNS, with a round trip of 80 ms between all clusters and to the servers.
+//! Spill-over, evacuation and global DNS, with a round trip of 80 ms between all clusters and to
+//! the servers.
 //!
-//! Each part has its own lab. All loads are open loops with a new connection for each request, and the time of a request
-//! counts from when it was due.
+//! Each part has its own lab. All loads are open loops with a new connection for each request, and
+//! the time of a request counts from when it was due.
 
 mod dns;
 mod evacuation;
@@ -29,7 +30,8 @@ const ROUND_TRIP: Duration = Duration::from_millis(80);
 pub enum Part {
     /// Errors and latency at 150 % of the local capacity, and the requests that leave at 78 %.
     Spill,
-    /// The load that `isthmus failover simulate` predicts for a drain, compared with the measured load.
+    /// The load that `isthmus failover simulate` predicts for a drain, compared with the measured
+    /// load.
     Simulate,
     /// Time until a drain that causes errors is aborted.
     Abort,
@@ -50,6 +52,7 @@ pub async fn measure(parts: &[Part]) -> anyhow::Result<Vec<BenchResult>> {
         lab.down().await?;
         results.extend(measured?);
     }
+
     Ok(results)
 }
 
@@ -60,11 +63,13 @@ impl Part {
         } else {
             &["east", "west"]
         };
+
         let mut links = Vec::new();
         for (index, one) in clusters.iter().enumerate() {
             let others = clusters.iter().skip(index + 1).chain(&["servers"]);
             links.extend(others.map(|other| format!("{one}-{other}={}ms", ROUND_TRIP.as_millis())));
         }
+
         Ok(LabSpec {
             clusters: clusters
                 .iter()
@@ -98,10 +103,12 @@ async fn run_isthmus(lab: &Lab, line: &str) -> anyhow::Result<Output> {
             .map(ToString::to_string),
     )
     .join(",");
+
     let mut command = Command::new(lab.binaries().program("isthmus")?);
     command
         .args(["-o", "json", "--servers", &servers, "--identity"])
         .arg(lab.layout().admin());
+
     Ok(command
         .args(line.split(' '))
         .kill_on_drop(true)
@@ -146,6 +153,7 @@ fn time_results(case: &str, times: &Samples, target: Duration) -> [BenchResult; 
             times.count(),
         )
     };
+
     [
         result("p50", 50),
         result("max", 100).with_target(crate::samples::millis(target)),

@@ -1,4 +1,5 @@
-//! The lab for failover trials: `west` and `south` export the same service, and clients are in `east`.
+//! The lab for failover trials: `west` and `south` export the same service, and clients are in
+//! `east`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ impl FailoverLab {
             ..LabSpec::default()
         })
         .await?;
+
         add_exporter(&lab, "south", "echo")?;
         let vip = lab
             .dig("east", HOST, "A")
@@ -47,6 +49,7 @@ impl FailoverLab {
             .addresses()
             .first()
             .copied();
+
         let vip = (vip.context("the service has no address")?, SERVICE_PORT).into();
         Ok(Self {
             lab,
@@ -65,8 +68,10 @@ impl FailoverLab {
         };
         self.lab.stop(&name, false).await?;
         self.lab.start(&name).await?;
+
         if proxy == Proxy::Gateway {
             self.lab.wait_ready(&name, east.gateway_http).await?;
+
             let check = || async {
                 let status = self.lab.observer().status(east.gateway_http).await?;
                 let links = status
@@ -74,16 +79,20 @@ impl FailoverLab {
                     .and_then(Value::as_array)
                     .cloned()
                     .unwrap_or_default();
+
                 let reachable = |link: &Value| link.get("answers") == Some(&Value::Bool(true));
                 let measured = links.len() > 1 && links.iter().all(reachable);
+
                 Ok(if measured {
                     Condition::Met(())
                 } else {
                     Condition::NotMet(format!("{links:?}"))
                 })
             };
+
             wait_until("the gateway to measure its links", READY_TIMEOUT, check).await?;
         }
+
         for cluster in ["west", "south"] {
             let check = || async {
                 let url = format!("http://{HOST}:{SERVICE_PORT}/");
@@ -94,17 +103,21 @@ impl FailoverLab {
                 let responding = response
                     .and_then(|response| response.backend())
                     .map(|backend| backend.cluster);
+
                 Ok(match responding {
                     Ok(responding) if responding == cluster => Condition::Met(()),
                     other => Condition::NotMet(format!("{other:?}")),
                 })
             };
+
             wait_until(&format!("{cluster} to respond"), READY_TIMEOUT, check).await?;
         }
+
         Ok(())
     }
 
-    /// Starts clients that send half of the load, with at most `attempts` attempts for each request.
+    /// Starts clients that send half of the load, with at most `attempts` attempts for each
+    /// request.
     pub(super) async fn start_clients(
         &self,
         proxy: Proxy,
@@ -122,6 +135,7 @@ impl FailoverLab {
                     .outbound
             }
         };
+
         let spec = RequestJournalSpec {
             dial,
             host: format!("{HOST}:{SERVICE_PORT}"),
@@ -131,6 +145,7 @@ impl FailoverLab {
             attempts,
             timeout: ATTEMPT_TIMEOUT,
         };
+
         RequestJournal::start(spec).await
     }
 }

@@ -85,7 +85,9 @@ impl fmt::Display for Fault {
 
 async fn drain(lab: &Lab, percent: u32) -> anyhow::Result<()> {
     // Some sample services have no other exporter, but receive no requests.
-    let (cluster, gateway) = ("west".to_owned(), String::new());
+    let cluster = "west".to_owned();
+
+    let gateway = String::new();
     let request = DrainRequest {
         cluster,
         percent,
@@ -93,6 +95,7 @@ async fn drain(lab: &Lab, percent: u32) -> anyhow::Result<()> {
         force: true,
         gateway,
     };
+
     lab.operator()?.drain(&request).await?;
     Ok(())
 }
@@ -121,6 +124,7 @@ impl fmt::Display for Trial {
             failed_in_flight,
             failed_later,
         } = self;
+
         write!(
             f,
             "failover in {} ms, of new requests in {} ms; failed: {failed_with_retries} with retries, \
@@ -133,21 +137,29 @@ impl fmt::Display for Trial {
 
 pub(super) async fn run(lab: &FailoverLab, proxy: Proxy, fault: Fault) -> anyhow::Result<Trial> {
     lab.prepare(proxy).await?;
-    let per_connection = (fault == Fault::Drained).then_some(REQUESTS_BEFORE_RECONNECT);
+    let per_connection = if fault == Fault::Drained {
+        Some(REQUESTS_BEFORE_RECONNECT)
+    } else {
+        None
+    };
+
     let retrying = lab.start_clients(proxy, 5, per_connection).await?;
     let single = lab.start_clients(proxy, 1, per_connection).await?;
+
     for journal in [&retrying, &single] {
         wait_records(journal, 0, "the first requests", |records| {
             records.len() >= STABLE / 5
         })
         .await?;
     }
+
     let start = Instant::now();
     fault.inject(&lab.lab).await?;
     let injection = Injection {
         start,
         end: Instant::now(),
     };
+
     for journal in [&retrying, &single] {
         wait_records(
             journal,
@@ -157,8 +169,10 @@ pub(super) async fn run(lab: &FailoverLab, proxy: Proxy, fault: Fault) -> anyhow
         )
         .await?;
     }
+
     let until_failover = [retrying.since(0), single.since(0)].concat();
     fault.repair(&lab.lab).await?;
+
     if fault == Fault::Drained {
         let returned = |records: &[RequestRecord]| records.iter().any(is_from_west);
         wait_records(
@@ -169,6 +183,7 @@ pub(super) async fn run(lab: &FailoverLab, proxy: Proxy, fault: Fault) -> anyhow
         )
         .await?;
     }
+
     Ok(injection.evaluate(
         &until_failover,
         &retrying.stop().await,
@@ -191,6 +206,7 @@ fn failover_is_complete(records: &[RequestRecord]) -> bool {
         .checked_sub(STABLE)
         .and_then(|from| records.get(from..))
         .unwrap_or_default();
+
     let clients: BTreeSet<u32> = last.iter().map(|record| record.client).collect();
     clients.len() == CLIENTS as usize
         && !last
@@ -217,6 +233,7 @@ async fn wait_records(
             ))
         })
     };
+
     wait_until(what, TIMEOUT, check).await.map(drop)
 }
 
@@ -239,8 +256,8 @@ impl Injection {
             .unwrap_or_default()
     }
 
-    /// Time from the start until the first request after the last affected one was sent. While all clients wait for a
-    /// response, none is sent.
+    /// Time from the start until the first request after the last affected one was sent. While all
+    /// clients wait for a response, none is sent.
     fn move_time(&self, records: &[RequestRecord]) -> Duration {
         let affected = records
             .iter()
@@ -248,6 +265,7 @@ impl Injection {
         let Some(last) = affected.map(|record| record.started).max() else {
             return Duration::ZERO;
         };
+
         let next = records
             .iter()
             .map(|record| record.started)
@@ -268,6 +286,7 @@ impl Injection {
                 .filter(|record| record.answered_by.is_none() && matches(record));
             u32::try_from(failed.count()).unwrap_or(u32::MAX)
         };
+
         Trial {
             failover_time: self.failover_time(until_failover),
             move_time: self.move_time(until_failover),
@@ -294,21 +313,25 @@ mod tests {
             last_error: None,
             answered_by: cluster.map(str::to_owned),
         };
+
         // The first request failed before the fault, and the last one was not affected.
         let retrying = [
             record(0, 10, 1, Some("west")),
             record(99, 140, 1, Some("south")),
             record(200, 201, 0, Some("south")),
         ];
+
         let single = [
             record(90, 110, 1, None),
             record(101, 120, 1, None),
             record(120, 230, 0, Some("south")),
         ];
+
         let injection = Injection {
             start: at(95),
             end: at(100),
         };
+
         let expected = Trial {
             failover_time: Duration::from_millis(135),
             move_time: Duration::from_millis(105),
@@ -316,10 +339,12 @@ mod tests {
             failed_in_flight: 1,
             failed_later: 1,
         };
+
         assert_eq!(
             injection.evaluate(&[&retrying[..], &single].concat(), &retrying, &single),
             expected
         );
+
         let later = Injection {
             start: at(300),
             end: at(300),

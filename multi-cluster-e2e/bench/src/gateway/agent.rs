@@ -47,11 +47,13 @@ impl Agent {
         let server = tonic::transport::Server::builder()
             .add_service(GatewayControlServer::new(Service { ca, config }))
             .serve_with_incoming(incoming);
+
         let task = tokio::spawn(async move {
             if let Err(error) = server.await {
                 eprintln!("the agent of the gateway failed: {error}");
             }
         });
+
         Ok(Self {
             _task: AbortOnDropHandle::new(task),
         })
@@ -73,6 +75,7 @@ pub(crate) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayCo
         |ca: &DomainCa| Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 300);
     let domain =
         |(cluster, ca): &(&str, &DomainCa)| anyhow::Ok((ca.domain().clone(), cluster.parse()?));
+
     Ok(GatewayConfig {
         trust: Trust {
             bundles: clusters
@@ -115,6 +118,7 @@ impl GatewayControl for Service {
         let chain = self
             .ca
             .issue(&csr, &infra::gateway_id(self.ca.domain()), lifetime());
+
         let chain = chain
             .map_err(|error| invalid(&error))?
             .iter()

@@ -45,6 +45,7 @@ impl Echo {
 
     pub(crate) fn serve(listener: TcpListener) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
+
         let serve = async move {
             let mut connections = JoinSet::new();
             loop {
@@ -54,6 +55,7 @@ impl Echo {
                 while connections.try_join_next().is_some() {}
             }
         };
+
         Ok(Self {
             address,
             _task: AbortOnDropHandle::new(tokio::spawn(serve)),
@@ -63,6 +65,7 @@ impl Echo {
 
 async fn echo(mut stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
+
     // Idle connections have no buffer.
     loop {
         stream.readable().await?;
@@ -73,6 +76,7 @@ async fn echo(mut stream: TcpStream) -> io::Result<()> {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
             Err(error) => return Err(error),
         };
+
         stream
             .write_all(buffer.get(..length).unwrap_or_default())
             .await?;
@@ -99,6 +103,14 @@ async fn connect(relay: SocketAddr, hello: &[u8]) -> anyhow::Result<TcpStream> {
     Ok(stream)
 }
 
+/// Also sends one encrypted record. The gateway closes a relayed connection whose handshake does
+/// not get that far.
+async fn establish(relay: SocketAddr, hello: &[u8]) -> anyhow::Result<TcpStream> {
+    let mut stream = connect(relay, hello).await?;
+    exchange(&mut stream, &[23, 3, 3, 0, 1, 0]).await?;
+    Ok(stream)
+}
+
 /// Opens connections, a few at a time.
 pub(crate) async fn open(
     relay: SocketAddr,
@@ -108,7 +120,7 @@ pub(crate) async fn open(
     let mut open = Vec::with_capacity(count);
     while open.len() < count {
         let some = (count - open.len()).min(64);
-        open.extend(try_join_all((0..some).map(|_| connect(relay, hello))).await?);
+        open.extend(try_join_all((0..some).map(|_| establish(relay, hello))).await?);
     }
     Ok(open)
 }
@@ -135,11 +147,14 @@ pub(crate) async fn run(
         Load::Requests(clients) | Load::Connections(clients) => (clients, Instant::now() + time),
         Load::Bulk => (1, Instant::now() + time),
     };
+
     let mut tasks = JoinSet::new();
     for _ in 0..clients {
         let hello = Arc::clone(hello);
         tasks.spawn(async move {
-            let (mut count, mut stream) = (0.0, connect(relay, &hello).await?);
+            let mut count = 0.0;
+
+            let mut stream = establish(relay, &hello).await?;
             while Instant::now() < end {
                 count += match load {
                     Load::Requests(_) => {
@@ -153,19 +168,23 @@ pub(crate) async fn run(
                     Load::Bulk => transfer(&mut stream).await?,
                 };
             }
+
             anyhow::Ok(count)
         });
     }
+
     let mut all = 0.0;
     while let Some(count) = tasks.join_next().await {
         all += count??;
     }
+
     Ok(all)
 }
 
 /// Sends and receives 64 MB at the same time. Returns the number of megabytes in both directions.
 async fn transfer(stream: &mut TcpStream) -> anyhow::Result<f64> {
     const BLOCKS: usize = 1_000;
+
     let (mut from, mut to) = stream.split();
     let send = async {
         let block = vec![7; BLOCK];
@@ -174,6 +193,7 @@ async fn transfer(stream: &mut TcpStream) -> anyhow::Result<f64> {
         }
         io::Result::Ok(())
     };
+
     let receive = async {
         let mut block = vec![0; BLOCK];
         for _ in 0..BLOCKS {
@@ -181,6 +201,7 @@ async fn transfer(stream: &mut TcpStream) -> anyhow::Result<f64> {
         }
         io::Result::Ok(())
     };
+
     tokio::try_join!(send, receive)?;
     Ok((2 * BLOCKS * BLOCK) as f64 / 1e6)
 }

@@ -21,30 +21,33 @@ const FIRST_MESSAGE: [u8; 16] = [7; 16];
 
 /// Clients of `east` connect to a service of `west`.
 pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Result<Relay> {
-    let (east, west) = (new_ca("east")?, new_ca("west")?);
-    let (near, far, client) = (
-        unused_address().await?,
-        unused_address().await?,
-        unused_address().await?,
-    );
+    let east = new_ca("east")?;
+    let west = new_ca("west")?;
+    let near = unused_address().await?;
+    let far = unused_address().await?;
+    let client = unused_address().await?;
     let port: ServicePortId = format!("demo/echo:{}", client.port()).parse()?;
     let mut west_config = config(&[("west", &west), ("east", &east)])?;
     west_config
         .ingress
         .insert(port.clone(), route(server, false));
+
     let expect = ExpectedPeer::OneOf([infra::gateway_id(west.domain())].into());
     let via = Via::Mtls {
         sni: port.sni(),
         trust_domain: west.domain().clone(),
         expect,
     };
+
     let target = Target {
         address: far,
         weight: 1,
         cluster: "west".parse()?,
         via,
     };
+
     let mut east_config = config(&[("east", &east), ("west", &west)])?;
+
     let listener = EgressListener {
         vip: vec![client.ip()],
         listen_port: None,
@@ -55,7 +58,9 @@ pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Res
             targets: vec![target],
         }]),
     };
+
     east_config.egress.insert(port, listener);
+
     let (far, far_agent) = start_gateway(&directory.join("west"), far, west, &west_config).await?;
     let (near, near_agent) =
         start_gateway(&directory.join("east"), near, east, &east_config).await?;
@@ -73,18 +78,20 @@ pub(super) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Res
     // P-256 and X25519 are much faster with OpenSSL than its default, P-384.
     let CertifiedKey { cert, signing_key } =
         rcgen::generate_simple_self_signed(["lab".to_owned()])?;
-    let (file, ca_file) = (
-        directory.join("haproxy.pem"),
-        directory.join("haproxy-ca.pem"),
-    );
+    let file = directory.join("haproxy.pem");
+    let ca_file = directory.join("haproxy-ca.pem");
     std::fs::write(&file, cert.pem() + &signing_key.serialize_pem())?;
     std::fs::write(&ca_file, cert.pem())?;
+
     let tls = format!(
         "ssl crt {} ca-file {} verify required",
         file.display(),
         ca_file.display()
     );
-    let (far, client) = (unused_address().await?, unused_address().await?);
+
+    let far = unused_address().await?;
+    let client = unused_address().await?;
+
     let start = |name: &str, bind: String, server: String| {
         let config = format!(
             "global\n  maxconn 9000\ndefaults\n  mode tcp\n  timeout connect 60s\n  timeout client 1h\n  timeout server 1h\n\
@@ -94,6 +101,7 @@ pub(super) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Res
         std::fs::write(&file, config)?;
         Program::start_peer(Command::new("haproxy").arg("-db").arg("-f").arg(file))
     };
+
     let near = start("near.cfg", client.to_string(), format!("{far} {tls}"))?;
     let far = start(
         "far.cfg",
@@ -103,6 +111,7 @@ pub(super) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Res
     let (Some(near), Some(far)) = (near, far) else {
         return Ok(None);
     };
+
     Relay::new(client, FIRST_MESSAGE.into(), vec![near, far], Vec::new())
         .await
         .map(Some)

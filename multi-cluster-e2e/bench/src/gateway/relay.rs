@@ -34,7 +34,8 @@ impl Relay {
     /// Starts a gateway that relays connections to `server`.
     pub(crate) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Result<Self> {
         let port = service()?;
-        let (ca, address) = (new_ca("west")?, unused_address().await?);
+        let ca = new_ca("west")?;
+        let address = unused_address().await?;
         let mut config = config(&[("west", &ca)])?;
         config.ingress.insert(port.clone(), route(server, true));
         let (process, agent) =
@@ -47,20 +48,24 @@ impl Relay {
         directory: &Path,
         server: SocketAddr,
     ) -> anyhow::Result<Option<Self>> {
-        let (port, address) = (service()?, unused_address().await?);
+        let port = service()?;
+        let address = unused_address().await?;
         let config = format!(
             "global\n  maxconn 9000\ndefaults\n  mode tcp\n  timeout connect 5s\n  timeout client 1h\n  timeout server 1h\n\
              frontend tls\n  bind {address}\n  tcp-request inspect-delay 5s\n  tcp-request content accept if {{ req.ssl_hello_type 1 }}\n  \
              use_backend server if {{ req.ssl_sni -i {} }}\nbackend server\n  server server {server}\n",
             port.sni()
         );
+
         let file = directory.join("haproxy.cfg");
         std::fs::write(&file, config)?;
+
         let Some(process) =
             Program::start_peer(Command::new("haproxy").arg("-db").arg("-f").arg(file))?
         else {
             return Ok(None);
         };
+
         Self::new(address, hello(&port)?, vec![process], Vec::new())
             .await
             .map(Some)
@@ -79,11 +84,13 @@ impl Relay {
             processes,
             _agents: agents,
         };
+
         let relayed = async {
             while load::open(relay.address, &relay.hello, 1).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }
         };
+
         timeout(START_TIMEOUT, relayed)
             .await
             .context("the program relays no connections")?;
@@ -153,6 +160,7 @@ fn hello(port: &ServicePortId) -> anyhow::Result<Arc<[u8]>> {
         .with_root_certificates(rustls::RootCertStore::empty())
         .with_no_client_auth();
     config.alpn_protocols = vec![b"istio".to_vec()];
+
     let mut connection = ClientConnection::new(Arc::new(config), port.sni().try_into()?)?;
     let mut bytes = Vec::new();
     connection.write_tls(&mut bytes)?;

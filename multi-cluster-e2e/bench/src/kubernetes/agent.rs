@@ -18,8 +18,8 @@ pub(super) const GATEWAY_PORT: u16 = 15_443;
 /// Lifetime of join tokens.
 const TOKEN_SECONDS: u64 = 600;
 
-/// Starts the agent of a cluster. It joins the servers of the lab, which has the cluster `south`. `options` are added to
-/// its configuration.
+/// Starts the agent of a cluster. It joins the servers of the lab, which has the cluster `south`.
+/// `options` are added to its configuration.
 pub(crate) async fn launch(
     lab: &Lab,
     ports: &mut Ports,
@@ -30,15 +30,18 @@ pub(crate) async fn launch(
     let cluster = plan_cluster(lab, ports, name, lab.cluster("south")?)?;
     let dir = lab.layout().cluster(name);
     create_private_dir(&dir)?;
+
     let token = lab
         .operator()?
         .create_token(&cluster.id, TOKEN_SECONDS)
         .await?
         .token;
+
     write_secret(&dir.join("join-token"), &token)?;
     let path = dir.join("agent.toml");
     let config = agent_toml(lab, &cluster, &dir, &api.kubeconfig("admin")?);
     write_secret(&path, &format!("{config}{options}"))?;
+
     let args = vec![OsString::from("--config"), path.into()];
     lab.launch(
         &cluster.agent_name(),
@@ -57,6 +60,7 @@ fn plan_cluster(
 ) -> anyhow::Result<LabCluster> {
     let ip = existing.agent_http.ip();
     let mut pick = || ports.pick(ip, 0);
+
     Ok(LabCluster {
         id: name.parse()?,
         octet: existing.octet,
@@ -81,6 +85,7 @@ fn agent_toml(lab: &Lab, cluster: &LabCluster, dir: &Path, kubeconfig: &Path) ->
         .iter()
         .map(ToString::to_string)
         .collect();
+
     let LabCluster {
         id,
         dns,
@@ -89,7 +94,10 @@ fn agent_toml(lab: &Lab, cluster: &LabCluster, dir: &Path, kubeconfig: &Path) ->
         gateway,
         ..
     } = cluster;
-    let (data, token) = (dir.join("data"), dir.join("join-token"));
+
+    let data = dir.join("data");
+    let token = dir.join("join-token");
+
     format!(
         "cluster = '{id}'\nclusterset = '{}'\ndata_dir = '{}'\nip_families = ['IPv4']\n\
          join.servers = {servers:?}\njoin.token_file = '{}'\n\

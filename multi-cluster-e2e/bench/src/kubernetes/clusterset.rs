@@ -41,18 +41,22 @@ impl Clusterset {
             ApiServer::start(Options::default()),
             ApiServer::start(Options::default())
         )?;
+
         for cluster in [&east, &west] {
             cluster.install_crds(&crds::ours()?).await?;
             cluster.objects().await?.create_namespace(NAMESPACE).await?;
         }
+
         let south = vec!["south".parse()?];
         let spec = LabSpec {
             clusters: south,
             ports: PortChoice::Random,
             ..LabSpec::default()
         };
+
         let lab = Lab::temporary(spec).await?;
         let started = start_agents(&lab, &east, &west).await;
+
         let (agents, envoy_admin) = match started {
             Ok(started) => started,
             Err(error) => {
@@ -61,6 +65,7 @@ impl Clusterset {
                 return Err(error);
             }
         };
+
         let west_objects = west.objects().await?;
         Ok(Self {
             lab,
@@ -94,14 +99,17 @@ impl Clusterset {
                 let is_zero =
                     |field| controller.and_then(|status| status.get(field)?.as_u64()) == Some(0);
                 let idle = is_zero("pending") && is_zero("in_flight");
+
                 Ok(if idle {
                     Condition::Met(())
                 } else {
                     Condition::NotMet(format!("{controller:?}"))
                 })
             };
+
             wait_until("an agent to be idle", timeout, check).await?;
         }
+
         Ok(())
     }
 
@@ -116,6 +124,7 @@ impl Clusterset {
             format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n");
         self.lab
             .save_manifest_text("south", "bench.yaml", &namespace)?;
+
         services.iter().try_for_each(|service| {
             self.lab.save_manifest_text(
                 "south",
@@ -132,8 +141,8 @@ fn with_logs(lab: &Lab, error: &anyhow::Error) -> anyhow::Error {
     anyhow::anyhow!("{error:#}\n{}", tails.join("\n"))
 }
 
-/// Starts the agents of `east` and `west`, and an Envoy in `east`. Returns the HTTP addresses of the agents and the
-/// admin address of the Envoy.
+/// Starts the agents of `east` and `west`, and an Envoy in `east`. Returns the HTTP addresses of
+/// the agents and the admin address of the Envoy.
 async fn start_agents(
     lab: &Lab,
     east: &ApiServer,
@@ -144,10 +153,12 @@ async fn start_agents(
     for (name, api) in [("east", east), ("west", west)] {
         clusters.push(agent::launch(lab, &mut ports, name, api, "").await?);
     }
+
     for cluster in &clusters {
         lab.wait_ready(&cluster.agent_name(), cluster.agent_http)
             .await?;
     }
+
     let east = clusters.first().context("there is no cluster")?;
     let ip = east.agent_http.ip();
     let addresses = LabEnvoy {
@@ -155,22 +166,26 @@ async fn start_agents(
         outbound: ports.pick(ip, 0)?,
         admin: ports.pick(ip, 0)?,
     };
+
     let meta = NodeMeta {
         outbound: Some(addresses.outbound),
         ..NodeMeta::default()
     };
+
     let spec = EnvoySpec {
         name: east.envoy_name(),
         admin: addresses.admin,
         meta,
         protocol: XdsProtocol::Delta,
     };
+
     envoy::start(lab, east, spec)?;
     let check = || async {
         Ok(Condition::from_result(
             lab.observer().get(addresses.admin, "/ready").await,
         ))
     };
+
     wait_until("the Envoy of east to be ready", ENVOY_READY, check).await?;
     Ok((
         clusters.iter().map(|cluster| cluster.agent_http).collect(),

@@ -37,6 +37,7 @@ impl EnvoyView {
             .no_proxy()
             .tcp_nodelay(true)
             .timeout(Duration::from_secs(5));
+
         Ok(Self {
             http: http.build()?,
             admin,
@@ -51,14 +52,15 @@ impl EnvoyView {
         Ok(())
     }
 
-    /// Waits until the Envoy has the present endpoints of a service. Returns when it applied them, to half a
-    /// millisecond.
+    /// Waits until the Envoy has the present endpoints of a service. Returns when it applied them,
+    /// to half a millisecond.
     pub(super) async fn wait_applied(
         &self,
         service: &Service,
         timeout: Duration,
     ) -> anyhow::Result<Instant> {
         let start = Instant::now();
+
         loop {
             let dump = self.endpoints(&service.name).await?;
             let current = match self.endpoint_count {
@@ -70,10 +72,14 @@ impl EnvoyView {
             if current == service.ready() as u64 {
                 return self.applied_at(&service.name).await;
             }
+
             if start.elapsed() > timeout {
-                let (name, time, ready) = (&service.name, timeout.as_millis(), service.ready());
+                let name = &service.name;
+                let time = timeout.as_millis();
+                let ready = service.ready();
                 bail!("{name} has {current} endpoints instead of {ready} after {time} ms");
             }
+
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -84,15 +90,18 @@ impl EnvoyView {
             EndpointCount::Listed => format!("cluster.{NAMESPACE}/{service}_{PORT}."),
             EndpointCount::Endpoints => format!("cluster.outbound|{PORT}||{service}.{NAMESPACE}."),
         };
+
         // The filter is a regular expression, in which a dot matches any character.
         let filter = format!("{}.*update_time$", name.replace('|', "."));
         let url = format!("http://{}/stats?format=json&filter={filter}", self.admin);
+
         let response = self
             .http
             .get(url)
             .send()
             .await
             .context("the Envoy does not respond")?;
+
         let stats: Value = serde_json::from_slice(&response.bytes().await?)?;
         let now = (Instant::now(), SystemTime::now());
         let applied = update_time(&stats, &name)
@@ -101,6 +110,7 @@ impl EnvoyView {
             .1
             .duration_since(UNIX_EPOCH + applied + ROUNDING_ERROR)
             .unwrap_or_default();
+
         now.0
             .checked_sub(ago)
             .context("the update is older than the uptime of this machine")
@@ -113,6 +123,7 @@ impl EnvoyView {
             "http://{}/config_dump?include_eds&resource=dynamic_endpoint_configs&name_regex={name}",
             self.admin
         );
+
         let response = self
             .http
             .get(url)
@@ -123,12 +134,14 @@ impl EnvoyView {
     }
 }
 
-/// Counts the healthy endpoints whose address below the JSON pointer `at` has this port, anywhere in a dump.
+/// Counts the healthy endpoints whose address below the JSON pointer `at` has this port, anywhere
+/// in a dump.
 fn count(dump: &Value, at: &str, port: u16) -> u64 {
     let found_port = dump
         .pointer(&format!("{at}/address/socket_address/port_value"))
         .and_then(Value::as_u64);
     let health = dump.get("health_status").and_then(Value::as_str);
+
     match dump {
         _ if found_port == Some(port.into()) => {
             u64::from(matches!(health, None | Some("HEALTHY" | "UNKNOWN")))
@@ -146,6 +159,7 @@ fn update_time(stats: &Value, prefix: &str) -> Option<Duration> {
         let name = stat.get("name").and_then(Value::as_str);
         name.is_some_and(|name| name.starts_with(prefix) && name.ends_with(".update_time"))
     };
+
     stats
         .filter(matches)
         .find_map(|stat| stat.get("value")?.as_u64())
@@ -165,6 +179,7 @@ mod tests {
                 "load_balancing_weight": weight,
             })
         };
+
         let dump = json!({"configs": [{"endpoint_config": {"endpoints": [
             {"lb_endpoints": [endpoint(1, 5)]}, {"lb_endpoints": [endpoint(2, 7)]},
         ]}}]});
@@ -172,6 +187,7 @@ mod tests {
             (count(&dump, "/endpoint", 2), count(&dump, "/endpoint", 3)),
             (1, 0)
         );
+
         let mut unhealthy = endpoint(2, 7);
         unhealthy["health_status"] = json!("UNHEALTHY");
         assert_eq!(count(&unhealthy, "/endpoint", 2), 0);

@@ -68,11 +68,10 @@ impl Imports {
                 .copied()
                 .unwrap_or_else(Instant::now));
         }
+
         let ready = self.ready.borrow();
-        let (all, missing) = (
-            names.clone().count(),
-            names.filter(|name| !ready.contains_key(*name)).count(),
-        );
+        let all = names.clone().count();
+        let missing = names.filter(|name| !ready.contains_key(*name)).count();
         bail!(
             "{missing} of {all} ServiceImports are not ready after {} s",
             limit.as_secs()
@@ -91,6 +90,7 @@ async fn record(api: Api<DynamicObject>, ready: Arc<watch::Sender<ReadyTimes>>) 
                 continue;
             }
         };
+
         let now = Instant::now();
         if is_ready(&object.data) {
             let name = object.metadata.name.unwrap_or_default();
@@ -108,6 +108,7 @@ fn is_ready(import: &Value) -> bool {
     let has = |condition: &Value, key: &str, value: &str| {
         condition.get(key).and_then(Value::as_str) == Some(value)
     };
+
     conditions
         .into_iter()
         .flatten()

@@ -1,5 +1,5 @@
-//! The same measurement with istiod in `east`, which watches the API server of `west`, and an Envoy. Isthmus does not
-//! run at the same time.
+//! The same measurement with istiod in `east`, which watches the API server of `west`, and an
+//! Envoy. Isthmus does not run at the same time.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -61,18 +61,23 @@ pub(super) async fn measure(
     let west_objects = west.objects().await?;
     west_objects.create_namespace(NAMESPACE).await?;
     create_services(&west_objects, services).await?;
+
     let east_objects = east.objects().await?;
     east_objects.create_namespace(SYSTEM).await?;
     east_objects
         .apply(remote_secret(&west.kubeconfig_text("admin", west.ca())))
         .await?;
+
     let kubeconfig = east.kubeconfig("admin")?;
-    let (mut services, mut measured) = (services.to_vec(), Vec::new());
+    let mut services = services.to_vec();
+    let mut measured = Vec::new();
+
     for debounce in [Debounce::Default, Debounce::Off] {
         eprintln!(
             "measuring {samples} endpoint changes with {}",
             debounce.peer()
         );
+
         let peer = Peer::start(program, &kubeconfig, debounce)?;
         let times = peer.measure(&west_objects, &mut services, samples).await;
         let times = times.map_err(|error| peer.with_logs(&error));
@@ -80,6 +85,7 @@ pub(super) async fn measure(
         peer.supervisor.dismiss_reaper().await;
         measured.push((debounce, times?));
     }
+
     east.stop().await;
     west.stop().await;
     Ok(measured)
@@ -112,24 +118,31 @@ impl Peer {
         let dir = TempDir::with_prefix("isthmus-istiod-")?;
         let mut ports = Ports::new(PortChoice::Random);
         let mut pick = || ports.pick(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
-        let (xds, http, monitoring, admin) = (pick()?, pick()?, pick()?, pick()?);
+        let xds = pick()?;
+        let http = pick()?;
+        let monitoring = pick()?;
+        let admin = pick()?;
         let mesh = dir.path().join("mesh.yaml");
+
         // Disables the filters of Istio, which a standard Envoy does not have.
         write_secret(&mesh, "enableAutoMtls: false\n")?;
         let bootstrap = dir.path().join("envoy.json");
         write_secret(&bootstrap, &bootstrap_json(xds, admin).to_string())?;
         let supervisor = Supervisor::new(reaper);
         supervisor.remove_on_death(dir.path().to_owned());
+
         let peer = Self {
             supervisor,
             dir,
             admin,
         };
+
         let eds = if debounce == Debounce::Off {
             "false"
         } else {
             "true"
         };
+
         let environment = [
             ("CLUSTER_ID", "east"),
             ("POD_NAME", ISTIOD),
@@ -139,16 +152,19 @@ impl Peer {
             ("PILOT_ENABLE_ALPN_FILTER", "false"),
             ("PILOT_ENABLE_EDS_DEBOUNCE", eds),
         ];
+
         let mut args: Vec<OsString> = environment
             .iter()
             .map(|(name, value)| format!("{name}={value}").into())
             .collect();
+
         args.extend([
             program.into(),
             "discovery".into(),
             "--kubeconfig".into(),
             kubeconfig.into(),
         ]);
+
         args.extend(["--meshConfig".into(), mesh.into()]);
         let flags = [
             format!("--grpcAddr={xds}"),
@@ -158,8 +174,10 @@ impl Peer {
             "--secureGRPCAddr=".to_owned(),
             "--registries=Kubernetes".to_owned(),
         ];
+
         args.extend(flags.map(OsString::from));
         peer.launch(ISTIOD, PathBuf::from("/usr/bin/env"), args)?;
+
         let flags = [
             "--disable-hot-restart",
             "--concurrency",
@@ -168,6 +186,7 @@ impl Peer {
             "warning",
             "-c",
         ];
+
         let mut args: Vec<OsString> = flags.into_iter().map(OsString::from).collect();
         args.push(bootstrap.into());
         peer.launch(ENVOY, Binaries::envoy()?, args)?;
@@ -201,6 +220,7 @@ impl Peer {
             }
             Ok(Condition::from_result(envoy.check_ready().await))
         };
+
         wait_until("istiod and its Envoy to be ready", READY_TIMEOUT, check).await?;
         for service in services.iter() {
             envoy
@@ -208,6 +228,7 @@ impl Peer {
                 .await
                 .context("the Envoy of istiod is incomplete")?;
         }
+
         let (_, apply_times) = change_endpoints(west, &envoy, services, samples).await?;
         Ok(apply_times)
     }
@@ -226,11 +247,13 @@ impl Peer {
                 .join("\n");
             format!("last log lines of {name}:\n{end}")
         };
+
         anyhow::anyhow!("{error:#}\n{}\n{}", tail(ISTIOD), tail(ENVOY))
     }
 }
 
-/// Bootstrap configuration of an Envoy that requests clusters and endpoints, like a sidecar in `east`.
+/// Bootstrap configuration of an Envoy that requests clusters and endpoints, like a sidecar in
+/// `east`.
 fn bootstrap_json(xds: SocketAddr, admin: SocketAddr) -> Value {
     let socket = |address: SocketAddr| json!({"socket_address": {"address": address.ip().to_string(), "port_value": address.port()}});
     json!({

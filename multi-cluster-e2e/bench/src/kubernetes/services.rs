@@ -57,7 +57,6 @@ impl Service {
         }
     }
 
-    /// The Service.
     pub(crate) fn service(&self) -> Value {
         json!({
             "apiVersion": "v1", "kind": "Service", "metadata": self.metadata(&self.name),
@@ -74,6 +73,7 @@ impl Service {
                 json!({"kubernetes.io/service-name": self.name}),
             );
         }
+
         json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata,
             "addressType": "IPv4", "ports": [{"name": "http", "port": TARGET_PORT, "protocol": "TCP"}],
@@ -92,6 +92,7 @@ impl Service {
             );
             json!({"addresses": [address], "conditions": {"ready": ready}})
         };
+
         self.endpoints.iter().enumerate().map(endpoint).collect()
     }
 
@@ -122,9 +123,11 @@ impl Service {
                 index % 250 + 1
             )
         };
+
         let endpoints: Vec<String> = (0..self.endpoints.len()).map(endpoint).collect();
         let endpoints = endpoints.join(", ");
         let mut yaml = String::new();
+
         let _infallible = write!(
             yaml,
             "apiVersion: v1\nkind: Service\nmetadata: {{name: {name}, namespace: {NAMESPACE}}}\n\
@@ -136,6 +139,7 @@ impl Service {
              apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\n\
              metadata: {{name: {name}, namespace: {NAMESPACE}}}\n"
         );
+
         yaml
     }
 }

@@ -1,4 +1,5 @@
-//! The agent of one node proxy: it sends one complete configuration and then changes, and signs all requests.
+//! The agent of one node proxy: it sends one complete configuration and then changes, and signs all
+//! requests.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -64,30 +65,33 @@ impl FakeAgent {
             update: watch::Sender::default(),
             report: watch::Sender::default(),
         };
+
         let incoming =
             LocalIncoming::bind(&LocalAddr::Unix(directory.path().join("agent.sock"))).await?;
         let server = Server::builder()
             .add_service(NodeControlServer::new(service.clone()))
             .serve_with_incoming(incoming);
-        let (file, path) = (
-            directory.path().join("node.toml"),
-            directory.path().display(),
-        );
+
+        let file = directory.path().join("node.toml");
+        let path = directory.path().display();
         let host = format!(
             "{{agent = 'unix:{path}/agent.sock', agent_ca = '', agent_token_file = '', lock_dir = '{path}'}}"
         );
+
         std::fs::write(
             &file,
             format!(
                 "http_listen = '127.0.0.1:0'\nmax_connections = 20000\nhost.kubernetes = {host}\n"
             ),
         )?;
+
         let proxy = Program::start(
             Command::new(Binaries::locate()?.program("isthmus-node")?)
                 .env("TOKIO_WORKER_THREADS", "2")
                 .arg("--config")
                 .arg(file),
         )?;
+
         Ok((
             Self {
                 service,
@@ -105,6 +109,7 @@ impl FakeAgent {
                 Ipv4Addr::from_bits(SERVER.to_bits() + service * ENDPOINTS_PER_SERVICE + index)
             })
         };
+
         let routes = (0..services).map(|index| {
             let host = format!("service-{index}.demo.svc.cluster.local");
             let target = |address| {
@@ -114,6 +119,7 @@ impl FakeAgent {
                     Via::sidecar(PORT, &host, [identity()]),
                 )
             };
+
             let mut route = Route::to(endpoints(index).map(target).collect());
             route.service = Some((parse(&format!("demo/service-{index}")), host.into()));
             (
@@ -121,6 +127,7 @@ impl FakeAgent {
                 route,
             )
         });
+
         let peers = (0..services).flat_map(endpoints).map(|address| {
             (
                 address,
@@ -131,6 +138,7 @@ impl FakeAgent {
                 },
             )
         });
+
         let changes = json!({
             "is_complete": true,
             "federation": Federation { trust: config(&[("west", &self.service.ca)])?.trust.into(), exports: Arc::default() },
@@ -143,10 +151,8 @@ impl FakeAgent {
 
     /// Returns when the new pods are redirected.
     pub(super) async fn replace(&self, old: &[FakePod], new: &[FakePod]) -> anyhow::Result<()> {
-        let (removed, added) = (
-            old.iter().map(|pod| (&pod.uid, None)),
-            new.iter().map(|pod| (&pod.uid, Some(pod_config(pod)))),
-        );
+        let removed = old.iter().map(|pod| (&pod.uid, None));
+        let added = new.iter().map(|pod| (&pod.uid, Some(pod_config(pod))));
         let pods = Vec::from_iter(removed.chain(added));
         self.send(
             &json!({"is_complete": false, "routes": [], "peers": [], "pods": pods}),
@@ -161,11 +167,13 @@ impl FakeAgent {
             sequence: 1,
             changes: serde_json::to_vec(changes)?,
         }));
+
         let mut reports = self.service.report.subscribe();
         let redirected = reports.wait_for(|report| {
             pods.iter()
                 .all(|pod| report.redirected.contains_key(&pod.uid))
         });
+
         drop(
             tokio::time::timeout(Duration::from_secs(60), redirected)
                 .await
@@ -179,20 +187,24 @@ impl FakeAgent {
 fn pod_config(FakePod { uid, address, .. }: &FakePod) -> PodConfig {
     let mut policy = ConnectionPolicy::default();
     policy.required = PortSet::all();
+
     let annotations = ["inbound", "outbound"].map(|direction| {
         (
             format!("isthmus.dev/exclude-{direction}-ports"),
             EXCLUDED_PORTS.to_owned(),
         )
     });
+
     let member = Member {
         id: identity(),
         workload: Arc::default(),
         policy,
         waypoint: None,
         services: [].into(),
+        exported_ports: [].into(),
         port_services: [].into(),
     };
+
     PodConfig {
         name: format!("demo/{uid}"),
         addresses: vec![(*address).into()],
@@ -219,6 +231,7 @@ impl NodeControl for Service {
             .into_inner()
             .map(move |report| drop(last.send_replace(report.unwrap_or_default())))
             .count();
+
         Ok(Response::new(
             WatchStream::new(self.update.subscribe())
                 .filter_map(ready)
@@ -239,6 +252,7 @@ impl NodeControl for Service {
                 lifetime(),
             )?)
         };
+
         let chain = sign().map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok(Response::new(IssueResponse {
             chain: chain.iter().map(|part| part.to_vec()).collect(),

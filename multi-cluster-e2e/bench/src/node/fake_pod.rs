@@ -1,4 +1,5 @@
-//! What a node proxy needs of a pod: a process with its own network namespace, in a control group with the pod's UID.
+//! What a node proxy needs of a pod: a process with its own network namespace, in a control group
+//! with the pod's UID.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -38,6 +39,7 @@ impl FakePod {
             .context("no control groups")?
             .join(format!("pod{uid}"));
         fs::create_dir_all(&group)?;
+
         let process = Command::new("unshare")
             .args([
                 "--net",
@@ -46,12 +48,14 @@ impl FakePod {
                 "ip link set lo up; exec sleep infinity",
             ])
             .spawn()?;
+
         let mut pod = Self {
             uid,
             address,
             process,
             group,
         };
+
         while fs::read_to_string(format!("/proc/{}/comm", pod.process.id()))? != "sleep\n" {
             ensure!(
                 pod.process.try_wait()?.is_none(),
@@ -59,6 +63,7 @@ impl FakePod {
             );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+
         fs::write(pod.group.join("cgroup.procs"), pod.process.id().to_string())?;
         Ok(pod)
     }
@@ -74,6 +79,7 @@ impl FakePod {
             self.process.id(),
             other.process.id()
         ))?;
+
         // Without TIME_WAIT, new connections do not use up the ports.
         [self, other].into_iter().try_for_each(|Self { address, process, .. }| {
             let script = format!("ip address add {address}/24 dev eth0; ip link set eth0 up; echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets");

@@ -23,10 +23,12 @@ pub(super) fn start(
     });
     let config = directory.join("ztunnel.json");
     std::fs::write(&config, json!({"workloads": workloads}).to_string())?;
+
     let rules = format!(
         "table ip ztunnel {{ chain outbound {{ type nat hook output priority -99; tcp dport {PORT} redirect to :15001; }}; }}"
     );
     client.network()?.nft(&rules).map_err(anyhow::Error::msg)?;
+
     // Neither proxy writes an access log or keeps the source address.
     let settings = [
         ("FAKE_CA", "true"),
@@ -36,6 +38,7 @@ pub(super) fn start(
         ("ENABLE_ORIG_SRC", "false"),
         ("RUST_LOG", "warn"),
     ];
+
     let start = |pod: &FakePod| {
         let mut command = Command::new(binary);
         command

@@ -32,15 +32,18 @@ impl Cluster {
             .iter()
             .map(ToString::to_string)
             .collect();
+
         let address = addresses
             .get(number % addresses.len().max(1))
             .context("the lab has no servers")?;
+
         let token = lab
             .operator()?
             .create_token(&name.parse()?, TOKEN_SECONDS)
             .await?
             .token
             .parse()?;
+
         let servers = Servers::new(vec![address.clone()])?;
         let joined = join(
             &servers,
@@ -49,11 +52,13 @@ impl Cluster {
             &Timing::default(),
         )
         .await?;
+
         let (bundles, _) = BundleSet::from_bundles([&joined.bundle]);
         let clusterset = joined.clusterset;
         let authorize = Arc::new(FederationServers {
             clusterset: Some(clusterset.clone()),
         });
+
         let tls = client_config(ClientTls {
             identity: Some(SharedIdentity::new(joined.identity)),
             server: ServerAuth::Bundles {
@@ -62,11 +67,13 @@ impl Cluster {
             },
             alpn: vec![b"h2".to_vec()],
         })?;
+
         let channel = connect_tls(
             address.clone(),
             tls,
             ServerName::try_from("federation.isthmus")?,
         );
+
         Ok(Self {
             name,
             number,

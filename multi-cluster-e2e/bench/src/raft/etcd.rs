@@ -51,20 +51,24 @@ impl Group {
     fn start() -> anyhow::Result<Self> {
         let program = Binaries::find()?.program("etcd");
         let reaper = Reaper::start(&LabBinaries::locate()?.program("isthmus-lab")?)?;
+
         // Labs use the same parent directory, and so the same disk.
         let dir = TempDir::with_prefix("isthmus-etcd-")?;
         let supervisor = Supervisor::new(reaper);
         supervisor.remove_on_death(dir.path().to_owned());
+
         let mut ports = Ports::new(PortChoice::Random);
         let mut pick = || ports.pick(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
         let mut members = Vec::new();
         for number in 1..=MEMBERS {
             members.push((format!("etcd-{number}"), pick()?, pick()?));
         }
+
         let cluster: Vec<String> = members
             .iter()
             .map(|(name, _, peers)| format!("{name}=http://{peers}"))
             .collect();
+
         for (name, clients, peers) in &members {
             let args = [
                 format!("--name={name}"),
@@ -76,8 +80,10 @@ impl Group {
                 format!("--initial-cluster={}", cluster.join(",")),
                 "--log-level=error".to_owned(),
             ];
+
             let args = args.into_iter().map(OsString::from).collect();
             let log = dir.path().join(format!("{name}.log"));
+
             supervisor.launch(ProcessSpec {
                 name: name.clone(),
                 program: program.clone(),
@@ -85,6 +91,7 @@ impl Group {
                 log,
             })?;
         }
+
         Ok(Self {
             supervisor,
             _dir: dir,
@@ -101,6 +108,7 @@ impl Group {
             };
             wait_until("etcd to have a leader", READY_TIMEOUT, check).await?;
         }
+
         let mut loads = Vec::new();
         for count in &options.writers {
             eprintln!("measuring {count} writers of etcd");
@@ -109,6 +117,7 @@ impl Group {
                 .collect();
             loads.push(load::measure(&mut writers?, options.time).await?);
         }
+
         Ok(Measured {
             loads,
             fan_out: self.fan_out(options).await?,
@@ -120,12 +129,14 @@ impl Group {
         if options.watchers == 0 {
             return Ok(None);
         }
+
         let mut writer = self.writer(0, options.bytes)?;
         writer.put.key = WATCHED.to_vec();
         let mut watchers = Vec::new();
         for number in 0..options.watchers {
             watchers.push(Watcher::open(self.channel(number)?).await?);
         }
+
         eprintln!("measuring {} watchers of etcd", options.watchers);
         fanout::measure(&mut writer, watchers, options.time)
             .await
@@ -138,6 +149,7 @@ impl Group {
             key,
             value: vec![b'x'; bytes],
         };
+
         Ok(Writer {
             grpc: Grpc::new(self.channel(number)?),
             put,
@@ -183,6 +195,7 @@ impl Watcher {
     async fn open(channel: Channel) -> anyhow::Result<Self> {
         let mut grpc = Grpc::new(channel);
         grpc.ready().await?;
+
         let (requests, receiver) = mpsc::channel(1);
         requests
             .send(WatchRequest {
@@ -191,6 +204,7 @@ impl Watcher {
                 }),
             })
             .await?;
+
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
         let codec = ProstCodec::<WatchRequest, WatchResponse>::default();
         let request = Request::new(ReceiverStream::new(receiver));
@@ -200,6 +214,7 @@ impl Watcher {
             first.is_some_and(|first| first.created),
             "etcd did not create the watch"
         );
+
         Ok(Self {
             responses,
             _requests: requests,
@@ -217,6 +232,7 @@ impl Watch for Watcher {
             .events
             .is_empty()
         {}
+
         Ok(())
     }
 }

@@ -37,6 +37,7 @@ pub(super) async fn measure<S: Watch>(
     let count = watchers.len();
     let (sender, mut received) = mpsc::channel(count.max(1));
     let mut watching = JoinSet::new();
+
     for mut watcher in watchers {
         let sender = sender.clone();
         watching.spawn(async move {
@@ -49,12 +50,16 @@ pub(super) async fn measure<S: Watch>(
             }
         });
     }
+
     drop(sender);
-    let (mut each, mut last) = (Vec::new(), Vec::new());
+    let mut each = Vec::new();
+    let mut last = Vec::new();
     let start = Instant::now();
+
     while start.elapsed() < time {
         let write_start = Instant::now();
         writer.write().await?;
+
         let mut latest = Duration::ZERO;
         for _ in 0..count {
             let at: Instant = tokio::select! {
@@ -64,12 +69,15 @@ pub(super) async fn measure<S: Watch>(
                     anyhow::bail!("a watch ended");
                 }
             };
+
             let duration = at.saturating_duration_since(write_start);
             each.push(duration);
             latest = latest.max(duration);
         }
+
         last.push(latest);
     }
+
     Ok(FanOut {
         each: each.into_iter().collect(),
         last: last.into_iter().collect(),

@@ -1,4 +1,5 @@
-//! Writes and watches with Isthmus: clusters that publish one export repeatedly, and clusters that watch.
+//! Writes and watches with Isthmus: clusters that publish one export repeatedly, and clusters that
+//! watch.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ pub(super) async fn measure(options: &Options) -> anyhow::Result<Measured> {
 async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Measured> {
     let max_writers = options.writers.iter().max().copied().unwrap_or_default();
     eprintln!("joining {} clusters", max_writers + options.watchers);
+
     let mut writers = Vec::new();
     for number in 0..max_writers {
         let cluster = Cluster::join(lab, format!("w{number}"), number).await?;
@@ -47,6 +49,7 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Measured> {
         });
         writers.push(Writer::open(cluster, "own", scope, options.bytes).await?);
     }
+
     let mut loads = Vec::new();
     for count in &options.writers {
         eprintln!("measuring {count} writers");
@@ -54,11 +57,13 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Measured> {
         loads.push(load::measure(&mut active, options.time).await?);
         writers.extend(active);
     }
+
     let fan_out = fan_out(lab, options).await?;
     let follower_killed = match options.writers.iter().max() {
         Some(_) => Some(kill_follower(lab, &mut writers, options.time).await?),
         None => None,
     };
+
     Ok(Measured {
         loads,
         fan_out,
@@ -78,6 +83,7 @@ async fn kill_follower(
         .iter()
         .position(|server| Some(server.id) != leader)
         .context("there is no follower")?;
+
     let follower = servers.get(index).context("there is no follower")?.name();
     writers.retain(|writer| writer.number % servers.len() != index);
     writers.truncate(FOLLOWER_KILLED_WRITERS);
@@ -85,8 +91,10 @@ async fn kill_follower(
         "measuring {} writers while {follower} is killed",
         writers.len()
     );
+
     let before = load::measure(writers, time).await?.samples;
     lab.stop(&follower, true).await?;
+
     let after = load::run(writers, time).await?.samples;
     Ok(FollowerKilled {
         writers: writers.len(),
@@ -99,6 +107,7 @@ async fn fan_out(lab: &Lab, options: &Options) -> anyhow::Result<Option<FanOut>>
     if options.watchers == 0 {
         return Ok(None);
     }
+
     let cluster = Cluster::join(lab, "watched".to_owned(), 0).await?;
     let mut writer = Writer::open(
         cluster,
@@ -107,11 +116,13 @@ async fn fan_out(lab: &Lab, options: &Options) -> anyhow::Result<Option<FanOut>>
         options.bytes,
     )
     .await?;
+
     let mut watchers = Vec::new();
     for number in 0..options.watchers {
         watchers
             .push(Watcher::open(&Cluster::join(lab, format!("v{number}"), number).await?).await?);
     }
+
     eprintln!("measuring {} watchers", options.watchers);
     fanout::measure(&mut writer, watchers, options.time)
         .await
@@ -139,6 +150,7 @@ impl Writer {
             clusterset,
             channel,
         } = cluster;
+
         let (requests, receiver) = mpsc::channel(1);
         let registration = wire::Registration {
             instance: format!("{number:032x}"),
@@ -146,21 +158,25 @@ impl Writer {
             trust_domain: format!("{name}.{clusterset}"),
             ..wire::Registration::default()
         };
+
         requests
             .send(wire::PublishRequest {
                 message: Some(PublishMessage::Hello(registration)),
             })
             .await?;
+
         let responses = FederationClient::new(channel)
             .publish(ReceiverStream::new(receiver))
             .await?
             .into_inner();
+
         let mut writer = Self {
             number,
             requests,
             responses,
             export: export(&format!("{service}-{name}"), scope, bytes),
         };
+
         writer.committed().await?;
         Ok(writer)
     }
@@ -172,6 +188,7 @@ impl Writer {
             .message()
             .await?
             .and_then(|response| response.message);
+
         match response.context("the stream ended")? {
             PublishResult::Committed(_) => Ok(()),
             PublishResult::Compared(_) => bail!("unexpected response: compared"),
@@ -185,6 +202,7 @@ impl Writer {
 impl Write for Writer {
     async fn write(&mut self) -> anyhow::Result<()> {
         self.export.generation += 1;
+
         // Watchers receive only exports that have changed.
         let ready = u32::try_from(self.export.generation % 1_000)?;
         self.export.localities = vec![wire::Locality {
@@ -192,6 +210,7 @@ impl Write for Writer {
             ready,
             total: 1_000,
         }];
+
         self.requests
             .send(wire::PublishRequest {
                 message: Some(PublishMessage::Put(self.export.clone())),
@@ -231,7 +250,9 @@ impl Watch for Watcher {
             let WatchMessage::Upsert(item) = self.message().await? else {
                 continue;
             };
+
             let item = wire::Item::decode(item.as_ref())?.item;
+
             let of = |export: &wire::Export| {
                 export
                     .service
@@ -251,12 +272,14 @@ fn export(name: &str, scope: Scope, bytes: usize) -> wire::Export {
         namespace: "bench".to_owned(),
         name: name.to_owned(),
     };
+
     let port = wire::ServicePort {
         name: "http".to_owned(),
         protocol: wire::Protocol::Tcp.into(),
         port: 80,
         ..wire::ServicePort::default()
     };
+
     let mut export = wire::Export {
         service: Some(service),
         kind: wire::ExportKind::ClusterSetIp.into(),
@@ -270,6 +293,7 @@ fn export(name: &str, scope: Scope, bytes: usize) -> wire::Export {
         }],
         ..wire::Export::default()
     };
+
     let filler = bytes.saturating_sub(export.encoded_len());
     export.annotations = HashMap::from([("filler".to_owned(), "x".repeat(filler))])
         .into_iter()

@@ -54,12 +54,14 @@ pub(super) async fn run<W: Write>(writers: &mut Vec<W>, time: Duration) -> anyho
             })
         })
         .collect();
+
     let mut samples = Vec::new();
     for task in tasks {
         let (writer, durations) = task.await.context("a writer panicked")??;
         writers.push(writer);
         samples.extend(durations);
     }
+
     Ok(Load {
         samples: samples.into_iter().collect(),
         time: start.elapsed(),

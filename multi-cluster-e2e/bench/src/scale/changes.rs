@@ -34,11 +34,13 @@ impl Changes {
         made.get(from..).unwrap_or_default().to_vec()
     }
 
-    /// Makes all changes, in turn for each cluster and service. Returns their number and the time they took.
+    /// Makes all changes, in turn for each cluster and service. Returns their number and the time
+    /// they took.
     pub(super) async fn make(&self, fleet: &Fleet, options: &Options) -> (u64, Duration) {
         let start = tokio::time::Instant::now();
         let count = u64::from(options.changes) * options.seconds;
         let interval = Duration::from_secs(1) / options.changes;
+
         for (number, (exporter, service, round)) in turns(options)
             .take(usize::try_from(count).unwrap_or(0))
             .enumerate()
@@ -48,6 +50,7 @@ impl Changes {
                 .await;
             self.make_one(fleet, options, exporter, service, round);
         }
+
         (count, start.elapsed())
     }
 
@@ -65,10 +68,12 @@ impl Changes {
         let Some(service) = member.services.get(service) else {
             return;
         };
+
         let ready = ready(options.endpoints, round);
         let Ok(localities) = localities(&member.id, options.endpoints, ready) else {
             return;
         };
+
         let list = endpoint_list(&member.id, service, options.endpoints, ready).ok();
         let change = Change {
             exporter,
@@ -76,6 +81,7 @@ impl Changes {
             ready,
             made_at: Instant::now(),
         };
+
         // Recorded first, because an observer may receive it at once.
         self.made
             .lock()
@@ -89,7 +95,8 @@ impl Changes {
 
 /// Cluster, service and round of each change.
 fn turns(options: &Options) -> impl Iterator<Item = (usize, usize, u32)> {
-    let (clusters, services) = (options.clusters, options.services);
+    let clusters = options.clusters;
+    let services = options.services;
     (0u32..).flat_map(move |round| {
         (0..services)
             .flat_map(move |service| (0..clusters).map(move |cluster| (cluster, service, round)))
@@ -132,6 +139,7 @@ mod tests {
             scope: None,
             calls: 0,
         };
+
         let first: Vec<_> = turns(&options).take(6).collect();
         assert_eq!(
             first,

@@ -34,6 +34,7 @@ impl Fleet {
         let ids: Vec<ClusterId> = (0..options.clusters)
             .map(|number| format!("c{number:04}").parse())
             .collect::<Result<_, _>>()?;
+
         let mut members = Vec::new();
         for number in 0..ids.len() {
             members.push(Member::join(lab, &ids, number, options).await?);
@@ -41,6 +42,7 @@ impl Fleet {
                 eprintln!("  {} clusters have joined", number + 1);
             }
         }
+
         let services = options.services * (options.importers() + 1);
         Ok(Self {
             members,
@@ -58,6 +60,7 @@ impl Fleet {
             let watcher = watcher.clone();
             clients.spawn(async move { client.run(watcher).await.map_err(Into::into) });
         }
+
         self.running = Some((clients, trigger));
         Ok(())
     }
@@ -84,10 +87,13 @@ impl Fleet {
                     .wait_for(|view| self.is_synced(view))
                     .await?;
             }
+
             Ok(())
         };
+
         let count = |view: &FederationView| view.exports.len() + view.vips.len();
         let total = self.members.len() * self.services * 2;
+
         wait_with_progress("exports and VIPs received", total, synced, || {
             self.progress(
                 |member| count(&member.view()),
@@ -111,12 +117,14 @@ impl Fleet {
         let is_done = |status: &PublishStatus| {
             status.synced.is_some() && status.exports.values().all(is_committed)
         };
+
         let done = async {
             for member in &self.members {
                 member.handle()?.publish.clone().wait_for(is_done).await?;
             }
             Ok(())
         };
+
         let committed = |status: &PublishStatus| {
             status
                 .exports
@@ -124,11 +132,13 @@ impl Fleet {
                 .filter(|state| is_committed(state))
                 .count()
         };
+
         let total = self
             .members
             .iter()
             .map(|member| member.services.len())
             .sum();
+
         wait_with_progress("services committed", total, done, || {
             self.progress(
                 |member| committed(&member.publish_status()),
@@ -150,14 +160,15 @@ impl Fleet {
             .iter()
             .find(|member| is_incomplete(member))
             .map(Member::describe);
+
         Progress {
             count,
             slowest: slowest.unwrap_or_default(),
         }
     }
 
-    /// Kills the leader and changes a service of each cluster. Returns the times until the first and the last of these
-    /// changes are committed.
+    /// Kills the leader and changes a service of each cluster. Returns the times until the first
+    /// and the last of these changes are committed.
     pub(super) async fn kill_leader(&self, lab: &Lab) -> anyhow::Result<(Duration, Duration)> {
         let leader = lab
             .operator()?
@@ -165,6 +176,7 @@ impl Fleet {
             .await?
             .leader_id
             .context("there is no leader")?;
+
         let servers = &lab.topology().servers;
         let leader = servers
             .iter()
@@ -172,16 +184,19 @@ impl Fleet {
             .context("the leader is not in the lab")?;
         let killed = Instant::now();
         lab.stop(&leader.name(), true).await?;
+
         let mut waits = JoinSet::new();
         for member in &self.members {
             let Some(service) = member.services.first() else {
                 continue;
             };
+
             let mut publish = member.handle()?.publish.clone();
             let before = publish.borrow().exports.get(service).cloned();
             member.change(service, |export| {
                 export.labels = BTreeMap::from([("leader".to_owned(), "killed".to_owned())])
             });
+
             let service = service.clone();
             waits.spawn(async move {
                 let committed = |status: &PublishStatus| {
@@ -192,6 +207,7 @@ impl Fleet {
                 anyhow::Ok(killed.elapsed())
             });
         }
+
         let total = waits.len();
         let times = std::sync::Mutex::new(Vec::new());
         let lock = || {
@@ -199,6 +215,7 @@ impl Fleet {
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
         };
+
         let done = async {
             while let Some(time) = waits.join_next().await {
                 let time = time.context("a task panicked")??;
@@ -206,18 +223,22 @@ impl Fleet {
             }
             Ok(())
         };
+
         let is_incomplete =
             |member: &Member| !member.publish_status().exports.values().all(is_committed);
+
         wait_with_progress("changes committed", total, done, || Progress {
             count: lock().len(),
             ..self.progress(|_| 0, is_incomplete)
         })
         .await?;
+
         let first = lock()
             .iter()
             .min()
             .copied()
             .context("no cluster has a service")?;
+
         let last = lock().iter().max().copied();
         Ok((first, last.unwrap_or(first)))
     }

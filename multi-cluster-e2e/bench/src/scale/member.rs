@@ -63,12 +63,14 @@ impl Member {
             .await?
             .token
             .parse()?;
+
         let addresses = lab
             .topology()
             .api_addresses()
             .iter()
             .map(ToString::to_string)
             .collect();
+
         let servers = Servers::new(addresses)?;
         let joined = join(
             &servers,
@@ -77,6 +79,7 @@ impl Member {
             &Timing::default(),
         )
         .await?;
+
         let (bundles, _) = BundleSet::from_bundles([&joined.bundle]);
         let scope = scope(ids, number, options);
         let services: Vec<ServiceId> = (0..options.services)
@@ -86,6 +89,7 @@ impl Member {
             let export = export(&id, service, scope.clone(), options.endpoints)?;
             Ok((service.clone(), Arc::new(export)))
         });
+
         let publication = Publication {
             registration: Registration {
                 cluster: id.clone(),
@@ -102,17 +106,18 @@ impl Member {
             bundle: None,
             exports: exports.collect::<anyhow::Result<_>>()?,
         };
+
         let membership = Membership {
             servers,
             identity: SharedIdentity::new(joined.identity),
             bundles: SharedBundles::new(bundles),
             clusterset: joined.clusterset,
         };
-        let (publication, applied) = (
-            watch::Sender::new(Arc::new(publication)),
-            watch::Sender::new(Revision(0)),
-        );
+
+        let publication = watch::Sender::new(Arc::new(publication));
+        let applied = watch::Sender::new(Revision(0));
         let called = called(ids, number, options)?;
+
         Ok(Self {
             id,
             services,
@@ -131,6 +136,7 @@ impl Member {
             bundles,
             clusterset,
         } = &self.membership;
+
         let config = AgentConfig {
             servers: servers.clone(),
             identity: identity.clone(),
@@ -142,16 +148,19 @@ impl Member {
             failover_inputs: watch::channel(Arc::default()).1,
             timing: Timing::default(),
         };
+
         let (client, handle) = AgentClient::new(
             config,
             self.publication.subscribe(),
             AppliedRevisions::without_proxies(self.applied.subscribe()),
         )?;
+
         self.handle = Some(handle);
         let (sender, reports) = mpsc::channel(1);
         if !self.called.services.is_empty() {
             tokio::spawn(self.called.clone().report(sender));
         }
+
         Ok(client.with_measurements(reports))
     }
 
@@ -181,7 +190,9 @@ impl Member {
         let Some(handle) = &self.handle else {
             return format!("{} is not running", self.id);
         };
-        let (view, publish) = (self.view(), self.publish_status());
+
+        let view = self.view();
+        let publish = self.publish_status();
         let mut text = format!("{} has {} services", self.id, view.exports.len());
         let committed = |state: &&ItemState| matches!(state, ItemState::Committed { .. });
         let refused = |state: &ItemState| match state {
@@ -189,11 +200,13 @@ impl Member {
             ItemState::Pending | ItemState::Committed { .. } => None,
         };
         let own = publish.exports.values();
+
         text += &format!(
             ", {} of its {} exports are committed",
             own.clone().filter(committed).count(),
             own.len()
         );
+
         let problems = [
             ("registration", refused(&publish.registration)),
             ("an export", own.clone().find_map(refused)),
@@ -201,11 +214,13 @@ impl Member {
             ("watch", handle.watch.borrow().problem.clone()),
             ("report", handle.lease.borrow().problem.clone()),
         ];
+
         for (what, problem) in problems {
             text += &problem
                 .map(|problem| format!("; {what}: {problem}"))
                 .unwrap_or_default();
         }
+
         text
     }
 
@@ -238,6 +253,7 @@ fn called(ids: &[ClusterId], number: usize, options: &Options) -> anyhow::Result
         .flat_map(|(other, id)| {
             (0..options.services).map(move |service| Ok((service_id(other, service)?, id.clone())))
         });
+
     let services = called.take(options.calls).collect::<anyhow::Result<_>>()?;
     Ok(CalledServices {
         services,
@@ -291,6 +307,7 @@ pub(super) fn endpoint_list(
         ("pod-template-hash", "7cf88c4cc"),
         ("isthmus.dev/sidecar", "true"),
     ];
+
     let class = Arc::new(EndpointClass {
         identity: Some(
             format!("spiffe://{cluster}.lab/ns/{NAMESPACE}/sa/{}", service.name).parse()?,
@@ -300,12 +317,14 @@ pub(super) fn endpoint_list(
             .into(),
         ports: [testing::port(80).port].into(),
     });
+
     let endpoint = |number: u32| {
         let state = if number < ready {
             EndpointState::Ready
         } else {
             EndpointState::NotReady
         };
+
         let zone = Some(format!("{cluster}-{}", number % ZONES).parse()?);
         Ok((
             EndpointId(!u64::from(number)),
@@ -317,6 +336,7 @@ pub(super) fn endpoint_list(
             },
         ))
     };
+
     (0..endpoints).map(endpoint).collect()
 }
 
@@ -327,6 +347,7 @@ pub(super) fn localities(
     ready: u32,
 ) -> anyhow::Result<Vec<Locality>> {
     ensure!(ready <= endpoints, "more ready endpoints than endpoints");
+
     let share = |number: u32, zone: u32| number / ZONES + u32::from(zone < number % ZONES);
     (0..ZONES.min(endpoints))
         .map(|zone| {
@@ -360,6 +381,7 @@ mod tests {
     #[test]
     fn scope_contains_the_next_clusters_in_the_ring() {
         let ids: Vec<ClusterId> = ["a", "b", "c"].map(|id| id.parse().unwrap()).to_vec();
+
         let options = |scope| Options {
             clusters: 3,
             services: 1,
@@ -369,7 +391,9 @@ mod tests {
             scope,
             calls: 0,
         };
+
         assert_eq!(scope(&ids, 2, &options(None)), ExportScope::All);
+
         let clusters = |names: [&str; 2]| {
             ExportScope::Clusters(names.iter().map(|id| id.parse().unwrap()).collect())
         };

@@ -17,8 +17,8 @@ use crate::samples::Samples;
 
 /// Maximum time to wait for the last changes.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum number of missing changes that are checked in one view, oldest first. This bounds the cost of the
-/// measurement. Changes that have arrived behind them are detected later.
+/// Maximum number of missing changes that are checked in one view, oldest first. This bounds the
+/// cost of the measurement. Changes that have arrived behind them are detected later.
 const MAX_MISSING: usize = 64;
 
 /// Watches the views of importing clusters.
@@ -57,9 +57,11 @@ impl Observers {
             .iter()
             .map(|member| member.id.clone())
             .collect();
+
         let count = OBSERVERS.min(fleet.members.len());
         let finished = watch::Sender::new(false);
         let mut tasks = JoinSet::new();
+
         for (number, member) in fleet.members.iter().enumerate() {
             let selected = number * count / ids.len() != (number + 1) * count / ids.len();
             if let (true, Ok(AgentHandle { view, .. })) = (selected, member.handle()) {
@@ -73,21 +75,27 @@ impl Observers {
                     times: Vec::new(),
                     missing: 0,
                 };
+
                 tasks.spawn(observer.run(view.clone(), finished.subscribe()));
             }
         }
+
         Self { tasks, finished }
     }
 
-    /// Waits until all changes have arrived, or for [`TIMEOUT`]. Call this when no more changes are made.
+    /// Waits until all changes have arrived, or for [`TIMEOUT`]. Call this when no more changes are
+    /// made.
     pub(super) async fn finish(mut self) -> anyhow::Result<Observed> {
         self.finished.send_replace(true);
-        let (mut times, mut missing) = (Vec::new(), 0);
+        let mut times = Vec::new();
+
+        let mut missing = 0;
         while let Some(observer) = self.tasks.join_next().await {
             let observer = observer.context("an observer panicked")?;
             missing += observer.missing;
             times.extend(observer.times);
         }
+
         Ok(Observed {
             samples: times.into_iter().collect(),
             missing,
@@ -108,17 +116,20 @@ impl Observer {
             if *finished.borrow() && self.waiting.is_empty() {
                 return self;
             }
+
             let wait_until = match deadline {
                 None if *finished.borrow() => *deadline.insert(Instant::now() + TIMEOUT),
                 None => Instant::now() + TIMEOUT,
                 Some(deadline) => deadline,
             };
+
             let next = async {
                 tokio::select! {
                     changed = view.changed() => changed.is_ok(),
                     changed = finished.changed(), if deadline.is_none() => changed.is_ok(),
                 }
             };
+
             let waited = timeout(wait_until.saturating_duration_since(Instant::now()), next).await;
             if waited == Ok(false) || (waited.is_err() && deadline.is_some()) {
                 return self.give_up();
@@ -134,7 +145,9 @@ impl Observer {
                 self.waiting.push(change);
             }
         }
+
         let mut arrived: Vec<(usize, ServiceId)> = Vec::new();
+
         let mut missing = 0;
         for (index, change) in self.waiting.iter().enumerate() {
             if self.contains(view, change) {
@@ -146,8 +159,10 @@ impl Observer {
                 }
             }
         }
+
         // If a later change of a service has arrived, the earlier ones have too.
         let times = &mut self.times;
+
         let mut index = 0;
         self.waiting.retain(|change| {
             let has_arrived = arrived

@@ -34,7 +34,9 @@ pub(super) async fn wait_with_progress(
 ) -> anyhow::Result<()> {
     let report = async {
         let start = Instant::now();
-        let (mut last_change, mut before) = (start, None);
+        let mut last_change = start;
+        let mut before = None;
+
         loop {
             sleep(INTERVAL).await;
             let Progress { count, slowest } = progress();
@@ -42,18 +44,24 @@ pub(super) async fn wait_with_progress(
                 "  {count} of {total} {what} after {} s",
                 start.elapsed().as_secs()
             );
+
             if before != Some(count) {
-                (last_change, before) = (Instant::now(), Some(count));
+                last_change = Instant::now();
+                before = Some(count);
             }
-            let (stalled, duration) = (last_change.elapsed(), start.elapsed());
+
+            let stalled = last_change.elapsed();
+            let duration = start.elapsed();
             if stalled > STALL_TIMEOUT || duration > TIMEOUT {
-                let (stalled, duration) = (stalled.as_secs(), duration.as_secs());
+                let stalled = stalled.as_secs();
+                let duration = duration.as_secs();
                 bail!(
                     "{count} of {total} {what} after {duration} s, without progress for {stalled} s: {slowest}"
                 );
             }
         }
     };
+
     tokio::select! {
         result = done => result,
         timeout = report => timeout,
@@ -70,6 +78,7 @@ mod tests {
             count: 3,
             slowest: "c0001 has nothing".to_owned(),
         };
+
         let error = wait_with_progress("items", 5, std::future::pending(), progress)
             .await
             .unwrap_err()
@@ -86,6 +95,7 @@ mod tests {
             sleep(STALL_TIMEOUT * 3).await;
             Ok(())
         };
+
         let start = Instant::now();
         let progress = || Progress {
             count: usize::try_from(start.elapsed().as_secs()).unwrap(),

@@ -38,6 +38,7 @@ impl ServerUsage {
                 pid.with_context(|| format!("{} is not running", server.name()))?,
             );
         }
+
         let used: Arc<Mutex<BTreeMap<String, Usage>>> = Arc::default();
         let task = tokio::spawn(record(Arc::clone(lab), pids.clone(), Arc::clone(&used)));
         Ok(Self { pids, used, task })
@@ -79,16 +80,20 @@ async fn record(
     let mut ticks = tokio::time::interval(INTERVAL);
     for tick in (0..DISK_INTERVAL).cycle() {
         ticks.tick().await;
+
         for server in &lab.topology().servers {
-            let (name, read_disk) = (server.name(), tick == 0);
+            let name = server.name();
+            let read_disk = tick == 0;
             let Some(kib) = pids.get(&name).and_then(|pid| resident_kib(*pid)) else {
                 continue;
             };
+
             let disk = if read_disk {
                 lab.observer().metric(server.http, DISK, "").await.ok()
             } else {
                 None
             };
+
             let mut used = used.lock().unwrap_or_else(PoisonError::into_inner);
             used.entry(name).or_default().add(kib, disk);
         }

@@ -17,7 +17,8 @@ const CALLS: u32 = 50;
 #[derive(Debug, Clone)]
 pub(super) struct CalledServices {
     pub(super) services: Vec<(ServiceId, ClusterId)>,
-    /// Position of the calling cluster, from 0 to 1. Its reports are at another time than those of the others.
+    /// Position of the calling cluster, from 0 to 1. Its reports are at another time than those of
+    /// the others.
     pub(super) position: f64,
 }
 
@@ -42,6 +43,7 @@ impl CalledServices {
                 (0..CALLS).for_each(|call| {
                     latencies.record(300 + (seed * 31 + call * call * 7) % 20_000, 1)
                 });
+
                 let calls = TrafficStats {
                     connections: 1,
                     requests: CALLS,
@@ -50,12 +52,14 @@ impl CalledServices {
                 };
                 ((service.clone(), Some(cluster.clone())), calls)
             });
+
         let sample = LinkSample {
             reachable: true,
             round_trip_micros: Some([1_000 + seed, 1_200, 1_500]),
             probes: seed.into(),
             ..LinkSample::default()
         };
+
         Measurements {
             links: self
                 .services

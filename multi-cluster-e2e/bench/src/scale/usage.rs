@@ -21,8 +21,8 @@ impl Usage {
         self.resident_kib.iter().max().copied().unwrap_or_default()
     }
 
-    /// Mean memory usage in the last quarter of the time, divided by that in the second one. The first quarter includes
-    /// the initial growth.
+    /// Mean memory usage in the last quarter of the time, divided by that in the second one. The
+    /// first quarter includes the initial growth.
     pub(super) fn growth(&self) -> f64 {
         let quarter = self.resident_kib.len() / 4;
         let mean = |from: usize, to: usize| {
@@ -43,6 +43,7 @@ mod tests {
         for kib in [1, 1, 10, 10, 99, 99, 15, 15] {
             usage.add(kib, None);
         }
+
         usage.add(15, Some(7.0));
         usage.add(15, Some(6.0));
         assert_eq!((usage.max_resident_kib(), usage.max_disk_bytes), (99, 7.0));

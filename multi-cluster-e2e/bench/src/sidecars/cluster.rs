@@ -45,22 +45,27 @@ impl MeshCluster {
         api.install_crds(&crds::ours()?).await?;
         let objects = api.objects().await?;
         objects.create_namespace(NAMESPACE).await?;
+
         let spec = LabSpec {
             clusters: vec!["south".parse()?],
             ports: PortChoice::Random,
             ..LabSpec::default()
         };
+
         let lab = Lab::temporary(spec).await?;
         let mut ports = Ports::new(PortChoice::Random);
         let ip = lab.cluster("south")?.agent_http.ip();
-        let (control, webhook) = (ports.pick(ip, 0)?, ports.pick(ip, 0)?);
+        let control = ports.pick(ip, 0)?;
+        let webhook = ports.pick(ip, 0)?;
         let options = format!(
             "[control]\nlisten = '{control}'\n\
              [sidecars]\nproxy_image = 'envoy'\ncapture_image = 'isthmus'\nwebhook = '{webhook}'\n{more}"
         );
+
         let agent = agent::launch(&lab, &mut ports, "east", &api, &options).await?;
         lab.wait_ready(&agent.agent_name(), agent.agent_http)
             .await?;
+
         Ok(Self {
             lab,
             api,
@@ -112,6 +117,7 @@ impl MeshCluster {
             });
             async move { self.objects.apply(rule).await.map(drop) }
         };
+
         stream::iter(services.iter().map(create))
             .buffer_unordered(CONCURRENCY)
             .try_collect()
@@ -128,13 +134,15 @@ impl MeshCluster {
             .map(drop)
     }
 
-    /// Creates an AuthorizationPolicy for the pods of each service. The measured pods have other labels.
+    /// Creates an AuthorizationPolicy for the pods of each service. The measured pods have other
+    /// labels.
     pub(super) async fn create_policies(&self, services: &[Service]) -> anyhow::Result<()> {
         let create = |service: &Service| {
             let spec = json!({"selector": {"matchLabels": {"app": service.name}}, "rules": [{}]});
             let policy = policy(&service.name, &spec);
             async move { self.objects.apply(policy).await.map(drop) }
         };
+
         stream::iter(services.iter().map(create))
             .buffer_unordered(CONCURRENCY)
             .try_collect()
@@ -150,7 +158,8 @@ impl MeshCluster {
             .map(drop)
     }
 
-    /// Creates running pods with a sidecar, each with the address of a service's first endpoint as long as there are services.
+    /// Creates running pods with a sidecar, each with the address of a service's first endpoint as
+    /// long as there are services.
     pub(super) async fn create_pods(
         &self,
         services: &[Service],
@@ -160,6 +169,7 @@ impl MeshCluster {
             "apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": NAMESPACE},
         });
         self.objects.apply(account).await?;
+
         let create = |number: usize| async move {
             let name = format!("p{number}");
             let pod = json!({
@@ -167,11 +177,14 @@ impl MeshCluster {
                 "metadata": {"name": name, "namespace": NAMESPACE, "labels": {"isthmus.dev/sidecar": "true"}},
                 "spec": {"serviceAccountName": ACCOUNT, "containers": [{"name": "app", "image": "app"}]},
             });
+
             self.objects.apply(pod).await?;
+
             let endpoints = services.get(number).map(Service::endpoints);
             let address = endpoints
                 .as_ref()
                 .and_then(|all| all.pointer("/0/addresses/0")?.as_str());
+
             let address = address.map_or_else(
                 || format!("10.255.{}.{}", number / 256, number % 256),
                 str::to_owned,
@@ -180,12 +193,14 @@ impl MeshCluster {
             self.objects
                 .set_status(Kind::POD, NAMESPACE, &name, &status)
                 .await?;
+
             let token = self
                 .objects
                 .create_pod_token(NAMESPACE, ACCOUNT, &name, "isthmus-agent")
                 .await?;
             anyhow::Ok(Pod { address, token })
         };
+
         stream::iter((0..count).map(create))
             .buffered(CONCURRENCY)
             .try_collect()
@@ -203,6 +218,7 @@ impl MeshCluster {
                 .objects
                 .get(Kind::SERVICE, NAMESPACE, &service.name)
                 .await?;
+
             let found = found.context("the Service does not exist")?;
             let address = found.pointer("/spec/clusterIP").and_then(Value::as_str);
             addresses.push(format!(
@@ -210,6 +226,7 @@ impl MeshCluster {
                 address.context("the Service has no address")?
             ));
         }
+
         Ok(Arc::new(addresses))
     }
 
@@ -222,6 +239,7 @@ impl MeshCluster {
             .objects
             .wait_until(Kind::CONFIG_MAP, name, SETUP_TIMEOUT, pem)
             .await?;
+
         let domain = domain_in_pem(&pem)?.context("the CA certificate has no trust domain")?;
         let (bundles, _) = BundleSet::from_bundles([&bundle_from_pem(&domain, &pem)?]);
         let authorize = Arc::new(AllowOnly(infra::cluster_agent_id(&domain)));
@@ -229,12 +247,16 @@ impl MeshCluster {
             bundles: SharedBundles::new(bundles),
             authorize,
         };
+
         let tls = client_config(ClientTls {
             identity: None,
             server,
             alpn: vec![b"h2".to_vec()],
         })?;
-        let (address, name) = (address.to_string(), "isthmus-agent".try_into()?);
+
+        let address = address.to_string();
+        let name = "isthmus-agent".try_into()?;
+
         Ok(Arc::new(move || {
             connect_tls(
                 address.clone(),

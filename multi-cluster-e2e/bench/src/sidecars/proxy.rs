@@ -105,11 +105,13 @@ impl Proxy {
             initial_resource_versions: self.versions.get(&kind).cloned().unwrap_or_default(),
             ..DeltaDiscoveryRequest::default()
         };
+
         let listeners = subscribe(ResourceType::Listener, &[]);
         requests.send(DeltaDiscoveryRequest {
             node: Some(self.node()),
             ..listeners
         })?;
+
         requests.send(subscribe(ResourceType::Cluster, &self.called))?;
         requests.send(subscribe(ResourceType::Endpoint, &self.called))?;
         requests.send(subscribe(ResourceType::VirtualHost, &[]))?;
@@ -117,20 +119,26 @@ impl Proxy {
             ResourceType::Extension,
             &["access_allow".to_owned()],
         ))?;
-        // The agent responds in order, and each stream gets a new certificate. So this response is the last one.
+
+        // The agent responds in order, and each stream gets a new certificate. So this response is
+        // the last one.
         requests.send(subscribe(ResourceType::Secret, &["default".to_owned()]))?;
+
         let mut request = Request::new(UnboundedReceiverStream::new(receiver));
         request
             .metadata_mut()
             .insert("isthmus-token", self.pod.token.parse()?);
+
         let mut client = AggregatedDiscoveryServiceClient::new(channel);
         let mut responses = client
             .delta_aggregated_resources(request)
             .await?
             .into_inner();
+
         while let Some(response) = responses.message().await? {
             let kind = ResourceType::from_type_url(&response.type_url).context("unknown type")?;
             requests.send(acknowledge(&response))?;
+
             let at = Instant::now();
             let applied = |part| {
                 self.applied.send(Applied {
@@ -139,6 +147,7 @@ impl Proxy {
                     at,
                 })
             };
+
             match kind {
                 ResourceType::Secret => applied(Part::Everything)?,
                 ResourceType::Endpoint => applied(Part::Endpoint)?,
@@ -147,6 +156,7 @@ impl Proxy {
                 ResourceType::Extension => applied(Part::Policy)?,
                 _ => {}
             }
+
             let versions = self.versions.entry(kind).or_default();
             versions.extend(
                 response
@@ -155,6 +165,7 @@ impl Proxy {
                     .map(|resource| (resource.name, resource.version)),
             );
         }
+
         Ok(())
     }
 
@@ -162,12 +173,14 @@ impl Proxy {
         let text = |text: &str| Value {
             kind: Some(Kind::StringValue(text.to_owned())),
         };
+
         let of = |fields: Vec<(&str, Value)>| Struct {
             fields: fields
                 .into_iter()
                 .map(|(name, value)| (name.to_owned(), value))
                 .collect(),
         };
+
         let settings = of(vec![("pod_ips", text(&self.pod.address))]);
         let metadata = of(vec![(
             "isthmus",
@@ -175,6 +188,7 @@ impl Proxy {
                 kind: Some(Kind::StructValue(settings)),
             },
         )]);
+
         Node {
             id: format!("p{}", self.number),
             metadata: Some(metadata),

@@ -1,7 +1,9 @@
-//! What two replicas of an agent need for many sidecars, and what one needs when the other is killed.
+//! What two replicas of an agent need for many sidecars, and what one needs when the other is
+//! killed.
 //!
-//! Each replica has half of the sidecars. Then the leader is killed. `recovery` ends when its sidecars have their complete configuration
-//! from the other replica, which has reviewed none of their tokens before.
+//! Each replica has half of the sidecars. Then the leader is killed. `recovery` ends when its
+//! sidecars have their complete configuration from the other replica, which has reviewed none of
+//! their tokens before.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -38,6 +40,7 @@ pub async fn measure(sidecars: usize, services: usize) -> anyhow::Result<Vec<Ben
         "--sidecars must be at least 2, and --services at least 1"
     );
     raise_file_limit();
+
     let cluster =
         MeshCluster::start("[replicas]\nname = 'first'\nlisten = '127.0.0.1:0'\n").await?;
     let measured = interruptible(run(&cluster, sidecars, services)).await;
@@ -58,16 +61,15 @@ async fn run(
     cluster.create_rules(&services).await?;
     let called = cluster.addresses(services.iter().take(CALLED)).await?;
     let leader = cluster.agent.agent_name();
-    let (to_leader, to_follower) = (
-        cluster.connector(cluster.control).await?,
-        cluster.connector(add_replica(cluster).await?).await?,
-    );
+    let to_leader = cluster.connector(cluster.control).await?;
+    let to_follower = cluster.connector(add_replica(cluster).await?).await?;
     let (applied, mut changes) = Changes::new(sidecars);
     let is_killed = Arc::new(AtomicBool::new(false));
     let to_leader = until(Arc::clone(&is_killed), to_leader, Arc::clone(&to_follower));
     eprintln!("connecting the sidecars");
     let before = cluster.cpu(&leader)? + cluster.cpu(FOLLOWER)?;
-    let (mut pods, mut tasks) = (pods.into_iter(), Vec::new());
+    let mut pods = pods.into_iter();
+    let mut tasks = Vec::new();
     for first in (0..sidecars).step_by(BATCH) {
         for (number, pod) in (first..first + BATCH).zip(&mut pods) {
             let connect = Arc::clone(if number < sidecars / 2 {
@@ -78,6 +80,7 @@ async fn run(
             tasks
                 .push(Proxy::new(number, pod, Arc::clone(&called), applied.clone()).start(connect));
         }
+
         changes
             .wait_for(first..tasks.len(), Part::Everything, Instant::now())
             .await?;
@@ -113,7 +116,8 @@ async fn run(
 
     eprintln!("killing the leader");
     changes.settle().await;
-    let (start, before) = (Instant::now(), cluster.cpu(FOLLOWER)?);
+    let start = Instant::now();
+    let before = cluster.cpu(FOLLOWER)?;
     is_killed.store(true, Ordering::Relaxed);
     cluster.lab.stop(&leader, true).await?;
     let recovery = changes
@@ -135,7 +139,8 @@ async fn run(
     Ok(results)
 }
 
-/// Returns the median time until all sidecars have a change, in milliseconds, and the CPU time of `agent` for each.
+/// Returns the median time until all sidecars have a change, in milliseconds, and the CPU time of
+/// `agent` for each.
 async fn change_endpoints(
     cluster: &MeshCluster,
     called: &mut [Service],
@@ -143,7 +148,9 @@ async fn change_endpoints(
     agent: &str,
 ) -> anyhow::Result<(f64, Duration)> {
     changes.settle().await;
-    let (before, mut times) = (cluster.cpu(agent)?, Samples::default());
+    let before = cluster.cpu(agent)?;
+
+    let mut times = Samples::default();
     for index in (0..called.len()).cycle().take(CHANGES as usize) {
         changes.settle().await;
         let service = called.get_mut(index).context("no services")?;
@@ -152,6 +159,7 @@ async fn change_endpoints(
         cluster.update_endpoints(service).await?;
         times.add(changes.wait(Part::Endpoint, start).await?);
     }
+
     Ok((
         times.percentile_ms(50),
         (cluster.cpu(agent)? - before) / CHANGES,
@@ -171,15 +179,15 @@ fn until(flag: Arc<AtomicBool>, first: Connect, second: Connect) -> Connect {
 
 /// Starts the second replica, and returns its address for sidecars.
 async fn add_replica(cluster: &MeshCluster) -> anyhow::Result<SocketAddr> {
-    let (lab, mut ports) = (&cluster.lab, Ports::new(PortChoice::Random));
-    let (control, http) = (
-        ports.pick(cluster.control.ip(), 0)?,
-        ports.pick(cluster.control.ip(), 0)?,
-    );
+    let lab = &cluster.lab;
+    let mut ports = Ports::new(PortChoice::Random);
+    let control = ports.pick(cluster.control.ip(), 0)?;
+    let http = ports.pick(cluster.control.ip(), 0)?;
     let directory = lab.layout().cluster("east");
     let mut config: toml::Value =
         toml::from_str(&std::fs::read_to_string(directory.join("agent.toml"))?)?;
     let any = "127.0.0.1:0".to_owned();
+
     for (key, value) in [
         (
             &["data_dir"][..],
@@ -196,13 +204,16 @@ async fn add_replica(cluster: &MeshCluster) -> anyhow::Result<SocketAddr> {
             .try_fold(&mut config, |table, name| table.get_mut(name))
             .context("a key is missing")? = value.into();
     }
+
     let path = directory.join("agent-2.toml");
     write_secret(&path, &toml::to_string(&config)?)?;
+
     lab.launch(
         FOLLOWER,
         lab.binaries().program("isthmus-agent")?,
         vec!["--config".into(), path.into()],
     )?;
+
     lab.wait_ready(FOLLOWER, http).await?;
     Ok(control)
 }

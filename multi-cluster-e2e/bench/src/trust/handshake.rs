@@ -55,9 +55,11 @@ fn isthmus_configs(ca: &DomainCa) -> anyhow::Result<(Arc<ClientConfig>, Arc<Serv
         &id,
         Lifetime::starting_at(SystemTime::now(), DAY),
     )?;
+
     let identity = SharedIdentity::new(Identity::new(chain, &key)?);
     let bundle = Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 0);
     let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
+
     let client = client_config(ClientTls {
         identity: Some(identity.clone()),
         server: ServerAuth::Bundles {
@@ -66,6 +68,7 @@ fn isthmus_configs(ca: &DomainCa) -> anyhow::Result<(Arc<ClientConfig>, Arc<Serv
         },
         alpn: Vec::new(),
     })?;
+
     let authorize = Arc::new(AllowAll);
     let server = server_config(ServerTls {
         identity,
@@ -85,6 +88,7 @@ fn rustls_configs(ca: &DomainCa) -> anyhow::Result<(Arc<ClientConfig>, Arc<Serve
     let key = || PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
     let mut roots = RootCertStore::empty();
     roots.add(ca.certificate().clone())?;
+
     let roots = Arc::new(roots);
     let versions = [&rustls::version::TLS13, &rustls::version::TLS12];
     let verifier =
@@ -94,6 +98,7 @@ fn rustls_configs(ca: &DomainCa) -> anyhow::Result<(Arc<ClientConfig>, Arc<Serve
         .with_webpki_verifier(verifier)
         .with_client_auth_cert(chain.clone(), key())?;
     client.resumption = Resumption::disabled();
+
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build()?;
     let mut server = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&versions)?
@@ -107,26 +112,32 @@ fn handshake(client: &Arc<ClientConfig>, server: &Arc<ServerConfig>) -> anyhow::
     let mut client = ClientConnection::new(Arc::clone(client), ServerName::try_from(NAME)?)?;
     let mut server = ServerConnection::new(Arc::clone(server))?;
     let mut wire = Vec::new();
+
     for _round in 0..4 {
         while client.wants_write() {
             client.write_tls(&mut wire)?;
         }
+
         let mut received = wire.as_slice();
         while !received.is_empty() {
             server.read_tls(&mut received)?;
             server.process_new_packets()?;
         }
+
         wire.clear();
         while server.wants_write() {
             server.write_tls(&mut wire)?;
         }
+
         let mut received = wire.as_slice();
         while !received.is_empty() {
             client.read_tls(&mut received)?;
             client.process_new_packets()?;
         }
+
         wire.clear();
     }
+
     ensure!(
         !client.is_handshaking() && !server.is_handshaking(),
         "the handshake is not complete"

@@ -30,10 +30,9 @@ impl Issuers {
         )?;
         let signer = Issuer::from_ca_cert_der(ca.certificate(), KeyPair::from_pem(&ca.key_pem())?)?;
         let key = PrivateKey::generate()?;
-        let (request, public) = (
-            verify_csr(&key.csr()?.0)?,
-            KeyPair::from_pem(&key.to_pem())?,
-        );
+        let request = verify_csr(&key.csr()?.0)?;
+        let public = KeyPair::from_pem(&key.to_pem())?;
+
         Ok(Self {
             ca,
             signer,
@@ -57,6 +56,7 @@ impl Issuers {
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = vec![SanType::URI(ID.try_into()?)];
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,

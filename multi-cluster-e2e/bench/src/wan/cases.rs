@@ -73,6 +73,7 @@ impl Case {
         let case = format!("{}/{path}", self.name());
         let latency =
             || BenchResult::lower_is_better("wan", &case, "p50", "ms", ours.value, ours.samples);
+
         let (result, target) = match self {
             Self::Download | Self::Upload | Self::Downloads | Self::Uploads => (
                 BenchResult::higher_is_better(
@@ -88,6 +89,7 @@ impl Case {
             Self::Mixed | Self::Pages => (latency(), 1.2),
             Self::Connect | Self::Sparse => (latency(), 1.1),
         };
+
         result
             .compared_with("direct", direct.value)
             .with_target_ratio(target)
@@ -103,6 +105,7 @@ impl Case {
         let received = server.count_new_uploads();
         let download = async || Client::connect(address).await?.download(&received).await;
         let upload = async || Client::connect(address).await?.upload().await;
+
         match self {
             Self::Download => beside(1, download, run.throughput(&received)).await,
             Self::Upload => beside(1, upload, run.throughput(&received)).await,
@@ -156,10 +159,8 @@ struct Run {
 
 impl Run {
     fn new(address: SocketAddr, options: &Options) -> Self {
-        let (warm_up, time) = (
-            options.round_trip * WARM_UP_ROUND_TRIPS,
-            Duration::from_secs(options.seconds),
-        );
+        let warm_up = options.round_trip * WARM_UP_ROUND_TRIPS;
+        let time = Duration::from_secs(options.seconds);
         Self {
             address,
             warm_up,
@@ -169,8 +170,10 @@ impl Run {
 
     async fn throughput(&self, received_bytes: &AtomicU64) -> anyhow::Result<Measurement> {
         sleep(self.warm_up).await;
-        let (started, before) = (Instant::now(), received_bytes.load(Ordering::Relaxed));
+        let started = Instant::now();
+        let before = received_bytes.load(Ordering::Relaxed);
         sleep(self.time).await;
+
         let megabits = (received_bytes.load(Ordering::Relaxed) - before) as f64 * 8e-6;
         Ok(Measurement {
             value: megabits / started.elapsed().as_secs_f64(),
@@ -184,7 +187,9 @@ impl Run {
             // Different pauses keep the clients from sending in step.
             let pause = Duration::from_millis(20) * number / connections;
             sleep(pause * 10).await;
+
             let mut client = Client::connect(self.address).await?;
+
             let mut latencies = Vec::new();
             while latencies.is_empty() || start.elapsed() < self.time {
                 let is_warm = Instant::now() >= start;
@@ -194,13 +199,17 @@ impl Run {
                 }
                 sleep(pause).await;
             }
+
             anyhow::Ok(latencies)
         });
+
         Ok(median(try_join_all(clients).await?.concat()))
     }
 
     async fn new_connections(&self) -> anyhow::Result<Measurement> {
-        let (start, mut latencies) = (Instant::now(), Vec::new());
+        let start = Instant::now();
+
+        let mut latencies = Vec::new();
         while start.elapsed() < self.time {
             let started = Instant::now();
             Client::connect(self.address)
@@ -209,6 +218,7 @@ impl Run {
                 .await?;
             latencies.push(started.elapsed());
         }
+
         Ok(median(latencies))
     }
 
@@ -216,11 +226,14 @@ impl Run {
     async fn sparse_requests(&self) -> anyhow::Result<Measurement> {
         let mut client = Client::connect(self.address).await?;
         client.get(SMALL_BYTES).await?;
-        let (start, mut latencies) = (Instant::now(), Vec::new());
+
+        let start = Instant::now();
+        let mut latencies = Vec::new();
         while start.elapsed() < self.time * 2 {
             sleep(SPARSE_INTERVAL).await;
             latencies.push(client.get(SMALL_BYTES).await?);
         }
+
         Ok(median(latencies))
     }
 }

@@ -1,7 +1,8 @@
 //! Memory, CPU and the restart of one relay gateway, with many idle clusters behind NAT.
 //!
-//! Each cluster is a real gateway with a fixed configuration instead of an agent, on loopback. It keeps a reverse session, and probes
-//! the relay and, through the relay, one other cluster. The relay probes each cluster.
+//! Each cluster is a real gateway with a fixed configuration instead of an agent, on loopback. It
+//! keeps a reverse session, and probes the relay and, through the relay, one other cluster. The
+//! relay probes each cluster.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -27,11 +28,14 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Compares each number of clusters with linear growth from the first number.
 pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
-    let (mut results, mut first) = (Vec::new(), None);
+    let mut results = Vec::new();
+
+    let mut first = None;
     for &count in &options.clusters {
         let (usage, restart) = relay_usage(count, Duration::from_secs(options.seconds)).await?;
         let [memory, cpu] = usage;
         eprintln!("  {count} clusters: {memory:.1} MB, {cpu:.1} % CPU");
+
         let (first_count, first_usage) = *first.get_or_insert((count, usage));
         for (((metric, unit), value), base) in [("rss", "MB"), ("cpu", "%")]
             .into_iter()
@@ -46,6 +50,7 @@ pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult
                 value,
                 1,
             );
+
             let linear = base * f64::from(count) / f64::from(first_count);
             results.push(if count > first_count {
                 result
@@ -55,6 +60,7 @@ pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult
                 result
             });
         }
+
         results.push(BenchResult::lower_is_better(
             "wan",
             format!("fleet/{count}"),
@@ -64,23 +70,27 @@ pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult
             1,
         ));
     }
+
     Ok(results)
 }
 
-/// Resident memory in MB, and CPU in percent of one core; and the time until a new process reaches all clusters.
+/// Resident memory in MB, and CPU in percent of one core; and the time until a new process reaches
+/// all clusters.
 async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<([f64; 2], Duration)> {
-    let (directory, mut ports) = (tempfile::tempdir()?, Ports::new(PortChoice::Random));
+    let directory = tempfile::tempdir()?;
+    let mut ports = Ports::new(PortChoice::Random);
     let mut pick = || ports.pick(Ipv4Addr::LOCALHOST.into(), 0);
-    let (public, internal, http) = (pick()?, pick()?, pick()?);
-    let (relay_ca, mut clusters) = (new_ca(RELAY)?, Vec::new());
+    let public = pick()?;
+    let internal = pick()?;
+    let http = pick()?;
+    let relay_ca = new_ca(RELAY)?;
+    let mut clusters = Vec::new();
     for number in 0..count {
         let name = format!("c{number}");
         clusters.push((name.parse::<ClusterId>()?, new_ca(&name)?));
     }
-    let (relay_config, configs) = (
-        relay_config(&relay_ca, &clusters, internal)?,
-        cluster_configs(&relay_ca, &clusters, public)?,
-    );
+    let relay_config = relay_config(&relay_ca, &clusters, internal)?;
+    let configs = cluster_configs(&relay_ca, &clusters, public)?;
 
     let settings =
         format!("listen = '{public}'\ninternal_listen = '{internal}'\nhttp_listen = '{http}'");
@@ -91,7 +101,8 @@ async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<([f64; 2], Du
         &relay_config,
     )
     .await?;
-    let (observer, mut gateways) = (Observer::new()?, Vec::new());
+    let observer = Observer::new()?;
+    let mut gateways = Vec::new();
     for ((id, ca), config) in clusters.into_iter().zip(&configs) {
         let settings = format!("listen = '{}'\nhttp_listen = '{}'", pick()?, pick()?);
         gateways.push(
@@ -107,7 +118,8 @@ async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<([f64; 2], Du
     // The retries of the start end.
     sleep(time).await;
 
-    let (start, before) = (Instant::now(), cpu_time(relay.pid())?);
+    let start = Instant::now();
+    let before = cpu_time(relay.pid())?;
     sleep(time).await;
     let cpu = cpu_time(relay.pid())?
         .saturating_sub(before)
@@ -125,7 +137,8 @@ async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<([f64; 2], Du
         ))
     };
     wait_until("the relay to end", CONNECT_TIMEOUT, closed).await?;
-    let (start, _relay) = (Instant::now(), run_gateway(&directory.path().join(RELAY))?);
+    let start = Instant::now();
+    let _relay = run_gateway(&directory.path().join(RELAY))?;
     wait_until("the new relay to reach all clusters", CONNECT_TIMEOUT, poll).await?;
     Ok(([memory / 1e6, cpu * 100.0], start.elapsed()))
 }
@@ -138,6 +151,7 @@ fn relay_config(
     let trusted = clusters.iter().map(|(id, ca)| (id.as_str(), ca));
     let mut config = config(&[(RELAY, ca)].into_iter().chain(trusted).collect::<Vec<_>>())?;
     config.paths.internal_addresses.insert(internal);
+
     for (id, _) in clusters {
         config.peers.insert(id.clone(), [internal].into());
         config
@@ -145,6 +159,7 @@ fn relay_config(
             .reverse_from
             .extend([ReverseCluster::entry(id.clone(), true)]);
     }
+
     Ok(config)
 }
 
@@ -157,6 +172,7 @@ fn cluster_configs(
     let relay: ClusterId = RELAY.parse()?;
     let shifted = |by| clusters.iter().cycle().skip(by);
     let mut configs = Vec::new();
+
     for ((own, next), previous) in clusters
         .iter()
         .zip(shifted(1))
@@ -168,6 +184,7 @@ fn cluster_configs(
         config.peers = [&relay, &next.0]
             .map(|id| (id.clone(), [public].into()))
             .into();
+
         config
             .paths
             .reverse_to
@@ -178,6 +195,7 @@ fn cluster_configs(
             .insert(next.0.clone(), [(public, relay.clone())].into());
         configs.push(config);
     }
+
     Ok(configs)
 }
 
@@ -192,6 +210,7 @@ async fn expect_all_reachable(
         .get("links")
         .and_then(|links| links.as_array())
         .context("the relay has no links")?;
+
     let reachable = links
         .iter()
         .filter(|link| link.get("answers").is_some_and(|answers| answers == true))

@@ -34,12 +34,14 @@ impl Server {
         let listener = TcpListener::bind((ip, 0)).await?;
         let address = listener.local_addr()?;
         let (uploaded_bytes, counter) = watch::channel(Arc::default());
+
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 connections.spawn(serve(stream, counter.clone()));
             }
         });
+
         Ok(Self {
             address,
             uploaded_bytes,
@@ -47,7 +49,8 @@ impl Server {
         })
     }
 
-    /// Counts the received bytes of uploads that start from now on. Ends earlier ones, whose rest in a proxy would still load the link.
+    /// Counts the received bytes of uploads that start from now on. Ends earlier ones, whose rest
+    /// in a proxy would still load the link.
     pub(super) fn count_new_uploads(&self) -> Arc<AtomicU64> {
         let counter = Arc::default();
         self.uploaded_bytes.send_replace(Arc::clone(&counter));
@@ -67,6 +70,7 @@ async fn serve(
             .nth(2)
             .context("the request has no path")?
             .parse()?;
+
         if request.starts_with("POST") {
             let counter = Arc::clone(&uploaded_bytes.borrow_and_update());
             return tokio::select! {
@@ -74,6 +78,7 @@ async fn serve(
                 _ = uploaded_bytes.changed() => Ok(()),
             };
         }
+
         connection.write("HTTP/1.1 200 OK", bytes).await?;
     }
 }
@@ -87,7 +92,8 @@ impl Client {
 
     /// Returns the time until the last byte of the response.
     pub(super) async fn get(&mut self, bytes: u64) -> anyhow::Result<Duration> {
-        let (started, received) = (Instant::now(), AtomicU64::new(0));
+        let started = Instant::now();
+        let received = AtomicU64::new(0);
         tokio::time::timeout(REQUEST_TIMEOUT, self.fetch(bytes, &received))
             .await
             .context("a request timed out")??;
@@ -159,17 +165,21 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends a body of zeros. A small message is a single write, and so takes no more packets than necessary.
+    /// Sends a body of zeros. A small message is a single write, and so takes no more packets than
+    /// necessary.
     async fn write(&mut self, head: &str, body_bytes: u64) -> anyhow::Result<()> {
-        let (bytes, block) = (usize::try_from(body_bytes)?, &[0; BLOCK_BYTES]);
+        let bytes = usize::try_from(body_bytes)?;
+        let block = &[0; BLOCK_BYTES];
         let head = format!("{head}\r\ncontent-length: {bytes}\r\n\r\n");
         let (remainder, _) = block.split_at(bytes % BLOCK_BYTES);
         self.stream
             .write_all(&[head.as_bytes(), remainder].concat())
             .await?;
+
         for _ in 0..bytes / BLOCK_BYTES {
             self.stream.write_all(block).await?;
         }
+
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Speed and recovery through a relay, and into a cluster behind NAT.
 //!
-//! West exports the server, and south is the relay, halfway to east. Direct TCP takes the link to north, which is as distant as west.
+//! West exports the server, and south is the relay, halfway to east. Direct TCP takes the link to
+//! north, which is as distant as west.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -38,7 +39,8 @@ const STABLE_ATTEMPTS: usize = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum RelayCase {
-    /// The direct link is cut: time until the relay takes over, its latency and throughput, and its restart.
+    /// The direct link is cut: time until the relay takes over, its latency and throughput, and its
+    /// restart.
     Cut,
     /// The exporter is behind NAT: throughput, and recovery after the NAT loses its state.
     Nat,
@@ -56,6 +58,7 @@ pub(super) async fn measure(
         bandwidth: Some(options.bandwidth),
         ..Quality::default()
     });
+
     let spec = LabSpec {
         clusters: vec![
             "east".parse()?,
@@ -67,13 +70,16 @@ pub(super) async fn measure(
             .parse()?,
         ..LabSpec::default()
     };
+
     let mut results = Vec::new();
+
     for case in if cases.is_empty() {
         RelayCase::value_variants()
     } else {
         cases
     } {
         eprintln!("{}", format!("{case:?}").to_lowercase());
+
         results.extend(match case {
             RelayCase::Cut => {
                 let spec = LabSpec {
@@ -91,6 +97,7 @@ pub(super) async fn measure(
                     real_nat: true,
                     ..spec.clone()
                 };
+
                 in_lab(spec, async |lab, server, paths| {
                     nat(lab, server, paths, options).await
                 })
@@ -99,6 +106,7 @@ pub(super) async fn measure(
             RelayCase::Fleet => interruptible(fleet::measure(options)).await?,
         });
     }
+
     Ok(results)
 }
 
@@ -192,15 +200,18 @@ async fn recovery(address: SocketAddr) -> anyhow::Result<Duration> {
         .await??;
         anyhow::Ok(start.elapsed())
     };
+
     let mut attempts = stream::iter(0..MAX_ATTEMPTS)
         .map(&attempt)
         .buffered(MAX_ATTEMPTS as usize);
     let mut responses = Vec::new();
+
     while responses.len() < STABLE_ATTEMPTS {
         match attempts.next().await.context("the path did not recover")? {
             Ok(time) => responses.push(time),
             Err(_) => responses.clear(),
         }
     }
+
     responses.into_iter().min().context("no attempt succeeded")
 }

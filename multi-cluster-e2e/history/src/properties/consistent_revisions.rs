@@ -11,20 +11,24 @@ pub fn violations(
     writes: &[Write],
     observations: &[Observation<'_>],
 ) -> Vec<Violation> {
-    // Compare one that saw a value with all others. Those that saw nothing cannot contradict each other.
+    // Compare one that saw a value with all others. Those that saw nothing cannot contradict each
+    // other.
     let Some((one, position)) = observations
         .iter()
         .find_map(|observation| Some((observation, observation.position?)))
     else {
         return Vec::new();
     };
+
     let Some(write) = writes.get(position) else {
         return Vec::new();
     };
+
     let agrees = |other: &Observation<'_>| match other.position {
         Some(other) => other == position,
         None => !Writes::shows(slot, write, other.viewer),
     };
+
     observations
         .iter()
         .filter(|other| !agrees(other))
@@ -61,11 +65,13 @@ mod tests {
             saw("east", 1, "a"),
             progress("east", 7),
         ]);
+
         events.extend(
             second
                 .into_iter()
                 .flat_map(|event| [saw_vip("north", "a", 1), event]),
         );
+
         events.push(progress("north", 7));
         events
     }
@@ -86,6 +92,7 @@ mod tests {
                     .to_owned()
             )
         );
+
         assert!(
             violations_of(two_observations(put(1, "a"), None)).contains(
                 &"at revision 7 watcher east saw write 1 in demo/a of west, and watcher north saw nothing"

@@ -1,5 +1,5 @@
-//! After all faults have ended, every watcher reaches the latest acknowledged revision. Without this check, a lost
-//! write could go unnoticed because no watcher got that far.
+//! After all faults have ended, every watcher reaches the latest acknowledged revision. Without
+//! this check, a lost write could go unnoticed because no watcher got that far.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +14,7 @@ pub fn violations(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut latest = Revision(0);
     let mut seen: BTreeMap<&WatcherName, Revision> = BTreeMap::new();
+
     for event in &history.events {
         match event {
             Event::Acknowledged {
@@ -28,7 +29,8 @@ pub fn violations(history: &History) -> Vec<Violation> {
                 for watcher in watchers {
                     let at = seen.get(watcher).copied().unwrap_or_default();
                     if at < latest {
-                        let (watcher, acknowledged) = (watcher.clone(), latest);
+                        let watcher = watcher.clone();
+                        let acknowledged = latest;
                         violations.push(Violation::WatcherBehind {
                             watcher,
                             at,
@@ -40,6 +42,7 @@ pub fn violations(history: &History) -> Vec<Violation> {
             _ => {}
         }
     }
+
     violations
 }
 
@@ -62,10 +65,12 @@ mod tests {
             ack(1, 5),
             settled(&["east", "north"]),
         ];
+
         let found: Vec<_> = violations(&History { events })
             .iter()
             .map(ToString::to_string)
             .collect();
+
         assert_eq!(
             found,
             [

@@ -1,9 +1,11 @@
-//! A slot never goes back: at each revision, watchers see the last write acknowledged by then or a later one.
+//! A slot never goes back: at each revision, watchers see the last write acknowledged by then or a
+//! later one.
 //!
-//! The writes of a slot have positions: 0 is the empty slot at the start, n the state after the nth write. The
-//! position never decreases with the revision, and each acknowledgement or observation gives a lower bound. An empty
-//! slot can mean the start, a removal, or a value outside of the watcher's scope; the check assumes the earliest
-//! possible position, so that correct behavior is never reported.
+//! The writes of a slot have positions: 0 is the empty slot at the start, n the state after the nth
+//! write. The position never decreases with the revision, and each acknowledgement or observation
+//! gives a lower bound. An empty slot can mean the start, a removal, or a value outside of the
+//! watcher's scope; the check assumes the earliest possible position, so that correct behavior is
+//! never reported.
 
 use federation_model::Revision;
 
@@ -16,11 +18,9 @@ use crate::writes::{Write, Writes};
 /// What a watcher saw in the slot at one revision.
 #[derive(Debug, Clone, Copy)]
 pub struct Observation<'a> {
-    /// The revision.
     pub revision: Revision,
     /// The index of the event.
     pub at: usize,
-    /// The watcher.
     pub watcher: &'a WatcherName,
     /// Its identity.
     pub viewer: &'a Viewer,
@@ -35,7 +35,6 @@ pub struct Observation<'a> {
 /// The lower bound of a slot's position.
 #[derive(Debug, Clone, Copy)]
 struct LowerBound {
-    /// The position.
     position: usize,
     revision: Revision,
     acknowledged: bool,
@@ -44,6 +43,7 @@ struct LowerBound {
 /// Checks all slots.
 pub fn violations(writes: &Writes, observations: &Observations) -> Vec<Violation> {
     let bounds = Bounds::of(writes);
+
     let mut violations = Vec::new();
     for (slot, of_slot) in &writes.by_slot {
         let mut check = SlotCheck {
@@ -56,12 +56,14 @@ pub fn violations(writes: &Writes, observations: &Observations) -> Vec<Violation
             },
             violations: Vec::new(),
         };
+
         check.run(
             &acknowledgements(of_slot, &bounds),
             &observations_of(writes, slot, observations),
         );
         violations.append(&mut check.violations);
     }
+
     violations
 }
 
@@ -71,11 +73,13 @@ fn acknowledgements(writes: &[Write], bounds: &Bounds) -> Vec<(Revision, usize)>
         let (at, revision) = write.acknowledged?;
         revision.or_else(|| bounds.after(at))
     };
+
     let mut all: Vec<_> = writes
         .iter()
         .enumerate()
         .filter_map(|(index, write)| Some((by(write)?, index + 1)))
         .collect();
+
     all.sort_unstable();
     all
 }
@@ -99,8 +103,10 @@ fn observations_of<'a>(
                 .filter(|(of, _)| of == slot)
                 .map(|(_, at)| *at),
         };
+
         observed.extend(watcher.of(slot).map(observation));
     }
+
     observed.sort_by_key(|observation| observation.revision);
     observed
 }
@@ -120,6 +126,7 @@ impl SlotCheck<'_> {
             let Some(revision) = group.first().map(|observation| observation.revision) else {
                 continue;
             };
+
             while let Some((by, position)) = acknowledged.next_if(|(by, _)| *by <= revision) {
                 self.raise(LowerBound {
                     position: *position,
@@ -127,15 +134,18 @@ impl SlotCheck<'_> {
                     acknowledged: true,
                 });
             }
+
             self.violations.extend(consistent_revisions::violations(
                 self.slot,
                 self.writes,
                 group,
             ));
+
             let mut reached = 0;
             for observation in group {
                 reached = reached.max(self.check(observation).unwrap_or_default());
             }
+
             self.raise(LowerBound {
                 position: reached,
                 revision,
@@ -161,9 +171,11 @@ impl SlotCheck<'_> {
             // Reported by `scopes`.
             (Some(_), None) => return None,
         };
+
         if let Some(position) = position.filter(|position| *position >= self.lower_bound.position) {
             return Some(position);
         }
+
         self.report_too_old(observation);
         None
     }
@@ -177,6 +189,7 @@ impl SlotCheck<'_> {
             else {
                 return true;
             };
+
             let could_be = !write.refused
                 && write.proposed_at < observation.at
                 && write.after < observation.revision;
@@ -188,12 +201,12 @@ impl SlotCheck<'_> {
         let Some(write) = self.writes.get(index) else {
             return;
         };
-        let (id, slot, watcher, revision) = (
-            write.id,
-            self.slot.clone(),
-            observation.watcher.clone(),
-            observation.revision,
-        );
+
+        let id = write.id;
+        let slot = self.slot.clone();
+        let watcher = observation.watcher.clone();
+        let revision = observation.revision;
+
         if write.refused {
             self.violations.push(Violation::RejectedWriteSeen {
                 write: id,
@@ -226,14 +239,17 @@ impl SlotCheck<'_> {
         else {
             return;
         };
-        let (slot, watcher, saw, server) = (
-            self.slot.clone(),
-            observation.watcher.clone(),
-            Seen::from(observation.saw),
-            observation.server.to_owned(),
-        );
+
+        let slot = self.slot.clone();
+        let watcher = observation.watcher.clone();
+        let saw = Seen::from(observation.saw);
+        let server = observation.server.to_owned();
+
         self.violations.push(if acknowledged {
-            let (acknowledged, by, revision) = (id, revision, observation.revision);
+            let acknowledged = id;
+            let by = revision;
+            let revision = observation.revision;
+
             Violation::LostWrite {
                 acknowledged,
                 slot,
@@ -244,7 +260,10 @@ impl SlotCheck<'_> {
                 server,
             }
         } else {
-            let (earlier, earlier_revision, revision) = (id, revision, observation.revision);
+            let earlier = id;
+            let earlier_revision = revision;
+            let revision = observation.revision;
+
             Violation::RevertedSlot {
                 slot,
                 earlier,
@@ -258,8 +277,8 @@ impl SlotCheck<'_> {
     }
 }
 
-/// Upper bounds for acknowledgements without a revision. A write proposed after one of them has a later revision, so
-/// the smallest such revision is the bound.
+/// Upper bounds for acknowledgements without a revision. A write proposed after one of them has a
+/// later revision, so the smallest such revision is the bound.
 struct Bounds {
     /// The index of each proposal, and the smallest revision of it and all later ones.
     smallest: Vec<(usize, Revision)>,
@@ -272,11 +291,13 @@ impl Bounds {
             .filter_map(|write| Some((write.proposed_at, write.acknowledged?.1?)))
             .collect();
         smallest.sort_unstable();
+
         let mut least = Revision(u64::MAX);
         for (_, revision) in smallest.iter_mut().rev() {
             least = least.min(*revision);
             *revision = least;
         }
+
         Self { smallest }
     }
 

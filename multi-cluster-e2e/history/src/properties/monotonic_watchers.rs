@@ -20,6 +20,7 @@ pub fn violations(observations: &Observations) -> Vec<Violation> {
                 }),
         );
     }
+
     violations
 }
 
@@ -59,6 +60,7 @@ mod tests {
             progress("east", 12),
         ];
         assert_eq!(violations_of(by_progress), expected);
+
         let by_snapshot = vec![
             connect("east", 1),
             progress("east", 17),

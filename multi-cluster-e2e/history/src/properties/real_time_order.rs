@@ -1,5 +1,5 @@
-//! A write proposed after another one was acknowledged gets a later revision (real-time order), for any clients and
-//! servers.
+//! A write proposed after another one was acknowledged gets a later revision (real-time order), for
+//! any clients and servers.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +14,7 @@ pub fn violations(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut latest = Revision(0);
     let mut proposed_after: BTreeMap<WriteId, Revision> = BTreeMap::new();
+
     for event in &history.events {
         match event {
             Event::Proposed { write, .. } => {
@@ -33,11 +34,13 @@ pub fn violations(history: &History) -> Vec<Violation> {
                         revision: *revision,
                     });
                 }
+
                 latest = latest.max(*revision);
             }
             _ => {}
         }
     }
+
     violations
 }
 
@@ -70,6 +73,7 @@ mod tests {
                 "write 2 was proposed after revision 5 had been acknowledged, and was acknowledged at revision {revision}"
             )
         };
+
         assert_eq!(
             violations_of(vec![put(1, "a"), ack(1, 5), put(2, "b"), ack(2, 4)]),
             [expected(4)]

@@ -12,6 +12,7 @@ pub fn violations(writes: &Writes, observations: &Observations) -> Vec<Violation
         let WatchedItem::Export { slot, write: id } = &received.item else {
             continue;
         };
+
         let unknown_value = |saw| Violation::UnknownValue {
             watcher: received.watcher.clone(),
             saw,
@@ -21,6 +22,7 @@ pub fn violations(writes: &Writes, observations: &Observations) -> Vec<Violation
             violations.push(unknown_value(Seen::Unknown));
             continue;
         };
+
         match writes.get(*id) {
             Some((written, write)) if written == slot && write.proposed_at < received.at => {
                 if !write.kind.shows(&slot.cluster, &received.viewer) {
@@ -35,6 +37,7 @@ pub fn violations(writes: &Writes, observations: &Observations) -> Vec<Violation
             _ => violations.push(unknown_value(Seen::Write(*id))),
         }
     }
+
     violations
 }
 
@@ -47,7 +50,8 @@ mod tests {
 
     fn violations_of(events: Vec<Event>) -> Vec<String> {
         let history = History { events };
-        let (writes, observations) = (Writes::of(&history).0, Observations::of(&history).0);
+        let writes = Writes::of(&history).0;
+        let observations = Observations::of(&history).0;
         violations(&writes, &observations)
             .iter()
             .map(ToString::to_string)
@@ -57,6 +61,7 @@ mod tests {
     #[test]
     fn exporter_scope_and_operators_can_see_an_export() {
         assert!(violations_of(correct_history().events).is_empty());
+
         for viewer in ["east", "west", "operator"] {
             assert!(
                 violations_of(vec![
@@ -91,6 +96,7 @@ mod tests {
             violations_of(vec![connect("east", 1), saw("east", 1, "a")]),
             unknown_value
         );
+
         assert_eq!(
             violations_of(vec![connect("east", 1), saw("east", 1, "a"), put(1, "a")]),
             unknown_value
@@ -99,20 +105,24 @@ mod tests {
             violations_of(vec![put(1, "b"), connect("east", 1), saw("east", 1, "a")]),
             unknown_value
         );
+
         let item = WatchedItem::Export {
             slot: slot("a"),
             write: None,
         };
+
         let event = Event::Upserted {
             watcher: WatcherName("east".to_owned()),
             item,
         };
+
         assert_eq!(
             violations_of(vec![connect("east", 1), event]),
             [
                 "watcher east received an unknown value in demo/a of west, which was not written there before"
             ]
         );
+
         assert_eq!(
             violations_of(vec![
                 remove(1, "a"),

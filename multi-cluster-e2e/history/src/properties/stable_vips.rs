@@ -1,5 +1,5 @@
-//! The VIP of a service never changes and belongs to no other service. Watchers see it together with an export of the
-//! service.
+//! The VIP of a service never changes and belongs to no other service. Watchers see it together
+//! with an export of the service.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,17 @@ use crate::violation::Violation;
 pub fn violations(observations: &Observations) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut assigned: BTreeMap<&ServiceId, Vip> = BTreeMap::new();
+
     // By single address: sharing one of the two is a violation as well.
     let mut owners: BTreeMap<std::net::IpAddr, &ServiceId> = BTreeMap::new();
+
     for received in &observations.received {
         let WatchedItem::Vip { service, vip } = &received.item else {
             continue;
         };
+
         let watcher = || received.watcher.clone();
+
         match assigned.get(service) {
             Some(from) if from == vip => continue,
             Some(from) => violations.push(Violation::VipMoved {
@@ -32,6 +36,7 @@ pub fn violations(observations: &Observations) -> Vec<Violation> {
                 assigned.insert(service, *vip);
             }
         }
+
         for address in vip.addresses() {
             let owner = *owners.entry(address).or_insert(service);
             if owner != service {
@@ -45,6 +50,7 @@ pub fn violations(observations: &Observations) -> Vec<Violation> {
             }
         }
     }
+
     for watcher in &observations.watchers {
         for point in &watcher.points {
             violations.extend(
@@ -60,6 +66,7 @@ pub fn violations(observations: &Observations) -> Vec<Violation> {
             );
         }
     }
+
     violations
 }
 
@@ -118,6 +125,7 @@ mod tests {
             violations_of(vec![saw_vip("east", "a", 1), progress("east", 4)]),
             [expected]
         );
+
         assert!(
             violations_of(vec![
                 saw_vip("east", "a", 1),

@@ -89,6 +89,7 @@ async fn frozen_api_server_answers_after_thaw() -> anyhow::Result<()> {
     let api = ApiServer::start(Options::default()).await?;
     let objects = api.objects().await?;
     api.freeze()?;
+
     let mut request =
         tokio::spawn(async move { objects.get(Kind::NAMESPACE, "", "default").await });
     assert!(
@@ -97,8 +98,10 @@ async fn frozen_api_server_answers_after_thaw() -> anyhow::Result<()> {
             .is_err(),
         "it answered"
     );
+
     api.thaw()?;
     assert!(request.await??.is_some());
+
     api.stop().await;
     Ok(())
 }
@@ -109,6 +112,7 @@ async fn serves_our_crds_and_deletes_owned_objects() -> anyhow::Result<()> {
     api.install_crds(&crds::ours()?).await?;
     let objects = api.objects().await?;
     objects.create_namespace("demo").await?;
+
     let owner = objects
         .apply(json!({
             "apiVersion": "multicluster.x-k8s.io/v1beta1", "kind": "ServiceImport",
@@ -116,16 +120,19 @@ async fn serves_our_crds_and_deletes_owned_objects() -> anyhow::Result<()> {
             "spec": {"type": "ClusterSetIP", "ports": [{"port": 80, "protocol": "TCP"}]},
         }))
         .await?;
+
     let mut owned = config_map("demo", "owned", "1");
     owned["metadata"]["ownerReferences"] = json!([{
         "apiVersion": owner["apiVersion"], "kind": owner["kind"],
         "name": owner["metadata"]["name"], "uid": owner["metadata"]["uid"],
     }]);
+
     objects.apply(owned).await?;
     objects.delete(Kind::SERVICE_IMPORT, "demo", "echo").await?;
     objects
         .wait_deleted(Kind::CONFIG_MAP, ("demo", "owned"), TIMEOUT)
         .await?;
+
     objects.delete(Kind::NAMESPACE, "", "demo").await?;
     objects
         .wait_deleted(Kind::NAMESPACE, ("", "demo"), TIMEOUT)
@@ -138,16 +145,20 @@ async fn serves_our_crds_and_deletes_owned_objects() -> anyhow::Result<()> {
 async fn drop_leaves_no_process_or_file() -> anyhow::Result<()> {
     let api = ApiServer::start(Options::default()).await?;
     let kubeconfig = api.kubeconfig(ADMIN)?;
+
     // A frozen process ignores SIGTERM.
     api.freeze()?;
     let processes = api.processes();
     drop(api);
+
     for (name, status) in processes {
         let Status::Running { pid, started } = status else {
             anyhow::bail!("{name} did not run")
         };
         assert!(!is_alive(pid, started), "{name} still runs");
     }
+
     assert!(!kubeconfig.exists());
+
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! `isthmus install --dry-run` on the Nodes, system objects and emulated admission rules in `platforms/`. These are written from
-//! the sources that they name; none was captured at a provider.
+//! `isthmus install --dry-run` on the Nodes, system objects and emulated admission rules in
+//! `platforms/`. These are written from the sources that they name; none was captured at a
+//! provider.
 #![allow(
     clippy::indexing_slicing,
     reason = "a test knows the objects that it made itself"
@@ -15,7 +16,8 @@ use self::cluster::{Cluster, Run};
 const MESH: &str = "--set=sidecars.enabled=true,ambient.enabled=true";
 const ON_OPENSHIFT: &str = "--system-namespace=openshift-mesh --set=sidecars.enabled=true";
 
-/// A command on the objects of `files`. Its output has each of the `texts`, except those that start with `!`.
+/// A command on the objects of `files`. Its output has each of the `texts`, except those that start
+/// with `!`.
 struct Case {
     files: &'static [&'static str],
     arguments: &'static str,
@@ -86,25 +88,32 @@ fn mismatch(case: &Case, run: &Run) -> Option<String> {
     let has = |text: &str| run.messages.contains(text) || run.manifests.contains(text);
     let is_wrong = |text: &&&str| text.strip_prefix('!').map_or_else(|| !has(text), has);
     let wrong: Vec<_> = case.texts.iter().filter(is_wrong).collect();
-    (run.succeeded != case.succeeds || !wrong.is_empty()).then(|| {
-        format!(
+
+    if run.succeeded != case.succeeds || !wrong.is_empty() {
+        Some(format!(
             "{:?} {}: wrong: {wrong:?}\n{}",
             case.files, case.arguments, run.messages
-        )
-    })
+        ))
+    } else {
+        None
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn install_suits_each_platform_and_changes_nothing() -> anyhow::Result<()> {
     let mut cluster = Cluster::start().await?;
-    let (mut mismatches, mut loaded) = (Vec::new(), [].as_slice());
+    let mut mismatches = Vec::new();
+    let mut loaded = [].as_slice();
+
     for case in CASES {
         if case.files != loaded {
             cluster.load(case.files).await?;
             loaded = case.files;
         }
+
         let mark = cluster.api.audit_mark()?;
         mismatches.extend(mismatch(case, &cluster.install(case.arguments)?));
+
         for write in cluster
             .api
             .audit_writes(&mark)?
@@ -118,6 +127,7 @@ async fn install_suits_each_platform_and_changes_nothing() -> anyhow::Result<()>
             );
         }
     }
+
     ensure!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     role_of_the_agent_decides_on_openshift(&cluster).await?;
     cluster.api.stop().await;
@@ -130,6 +140,7 @@ async fn role_of_the_agent_decides_on_openshift(cluster: &Cluster) -> anyhow::Re
         let run = cluster.install(case.arguments)?;
         mismatch(&case, &run).map_or(Ok(run), |mismatch| Err(anyhow::anyhow!(mismatch)))
     };
+
     let run = expect(passes(
         &[],
         ON_OPENSHIFT,
@@ -139,21 +150,26 @@ async fn role_of_the_agent_decides_on_openshift(cluster: &Cluster) -> anyhow::Re
             "permissions of your groups",
         ],
     ))?;
+
     let objects: Vec<Value> = serde_saphyr::from_multiple(&run.manifests)?;
     let is_role =
         |it: &&Value| it["kind"] == "ClusterRole" && it["metadata"]["name"] == "isthmus-agent";
+
     let rules = objects
         .iter()
         .find(is_role)
         .map(|role| role["rules"].to_string())
         .unwrap_or_default();
+
     let rbac = |kind: &str| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": {"name": "copy"}});
-    let (mut role, mut binding) = (rbac("ClusterRole"), rbac("ClusterRoleBinding"));
+    let mut role = rbac("ClusterRole");
+    let mut binding = rbac("ClusterRoleBinding");
     binding["roleRef"] =
         json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "copy"});
     binding["subjects"] =
         json!([{"kind": "ServiceAccount", "name": "isthmus-agent", "namespace": "openshift-mesh"}]);
     cluster.objects.apply(binding).await?;
+
     for (rules, case) in [
         (
             rules.replace("endpointslices/restricted", "other"),
@@ -169,5 +185,6 @@ async fn role_of_the_agent_decides_on_openshift(cluster: &Cluster) -> anyhow::Re
         cluster.objects.apply(role.clone()).await?;
         expect(case)?;
     }
+
     Ok(())
 }

@@ -23,11 +23,13 @@ fn code_and_output(output: &Output) -> (Option<i32>, String) {
     )
 }
 
-/// Creates a directory for `PATH` with the programs that the scripts need, but without Go and Docker.
+/// Creates a directory for `PATH` with the programs that the scripts need, but without Go and
+/// Docker.
 fn bare_path(dir: &Path) -> anyhow::Result<PathBuf> {
     let path = dir.join("bin");
     std::fs::create_dir(&path)?;
     let path_variable = std::env::var_os("PATH").context("no PATH")?;
+
     for name in [
         "sh",
         "awk",
@@ -52,6 +54,7 @@ fn bare_path(dir: &Path) -> anyhow::Result<PathBuf> {
             path.join(name),
         )?;
     }
+
     Ok(path)
 }
 
@@ -62,12 +65,14 @@ fn missing_go_error_names_version_and_download() -> anyhow::Result<()> {
         .env("PATH", bare_path(dir.path())?)
         .env("ISTHMUS_CACHE", dir.path().join("cache"))
         .output()?;
+
     let (code, text) = code_and_output(&output);
     assert_eq!(code, Some(69), "{text}");
     assert!(
         text.contains("install Go 1.") && text.contains("https://go.dev/dl"),
         "{text}"
     );
+
     Ok(())
 }
 
@@ -75,30 +80,36 @@ fn missing_go_error_names_version_and_download() -> anyhow::Result<()> {
 fn second_run_reuses_the_build() -> anyhow::Result<()> {
     let built = Binaries::find()?.program("etcd");
     let dir = tempfile::tempdir()?;
+
     // Without Go the script can only succeed if it builds nothing.
     let output = script("kubernetes.sh")
         .env("PATH", bare_path(dir.path())?)
         .output()?;
+
     let (code, text) = code_and_output(&output);
     assert_eq!(code, Some(0), "{text}");
     assert_eq!(
         Path::new(text.trim()),
         built.parent().context("no directory")?
     );
+
     Ok(())
 }
 
 #[test]
 fn unreachable_engine_error_names_its_address() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
-    let (host, cache) = ("unix:///nowhere/docker.sock", dir.path().join("cache"));
+    let host = "unix:///nowhere/docker.sock";
+    let cache = dir.path().join("cache");
     let output = script("engine.sh")
         .env("DOCKER_HOST", host)
         .env("ISTHMUS_CACHE", cache)
         .output()?;
+
     let (code, text) = code_and_output(&output);
     assert_eq!(code, Some(69), "{text}");
     assert!(text.contains(host), "{text}");
+
     Ok(())
 }
 
@@ -127,5 +138,6 @@ fn invalid_arguments_are_rejected() -> anyhow::Result<()> {
         let (code, text) = code_and_output(&script(name).args(&args).output()?);
         assert_eq!(code, Some(64), "{name} {args:?}: {text}");
     }
+
     Ok(())
 }

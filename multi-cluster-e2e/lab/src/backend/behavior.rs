@@ -38,6 +38,7 @@ impl Behavior {
     pub(super) fn apply(self, router: Router) -> anyhow::Result<Router> {
         // The image has no CA certificates.
         let client = Client::builder().no_proxy().tls_certs_only([]).build()?;
+
         let workers = self
             .workers
             .zip(self.service_time_ms)
@@ -48,6 +49,7 @@ impl Behavior {
                     Instant::now(),
                 ))
             });
+
         Ok(router.layer(from_fn_with_state((self, client, workers), handle)))
     }
 }
@@ -60,18 +62,21 @@ async fn handle(
     if rand::random_range(0..100) < behavior.fail_percent {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     }
+
     if let Some(workers) = workers {
         let Some(end) = workers.admit(Instant::now()) else {
             return StatusCode::SERVICE_UNAVAILABLE.into_response();
         };
         tokio::time::sleep_until(end).await;
     }
+
     if let Some(url) = behavior.upstream {
         let headers = request.headers().iter().filter(|(name, _)| {
             TRACE_HEADERS
                 .iter()
                 .any(|prefix| name.as_str().starts_with(prefix))
         });
+
         let upstream = headers.fold(client.get(url), |upstream, (name, value)| {
             upstream.header(name, value)
         });
@@ -80,5 +85,6 @@ async fn handle(
             return (StatusCode::BAD_GATEWAY, error.to_string()).into_response();
         }
     }
+
     next.run(request).await
 }

@@ -1,4 +1,5 @@
-//! Gives a backend a capacity: a fixed number of workers, a fixed service time, and a bounded queue.
+//! Gives a backend a capacity: a fixed number of workers, a fixed service time, and a bounded
+//! queue.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU16;
@@ -10,7 +11,8 @@ use tokio::time::Instant;
 /// Longest time that a request waits for a worker.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 
-/// A schedule instead of a semaphore, so that late timers on a busy machine do not lower the capacity.
+/// A schedule instead of a semaphore, so that late timers on a busy machine do not lower the
+/// capacity.
 #[derive(Debug)]
 pub(super) struct Workers {
     service_time: Duration,
@@ -33,6 +35,7 @@ impl Workers {
         if start > now + MAX_WAIT {
             return None;
         }
+
         let end = start + self.service_time;
         idle_at.pop_front();
         idle_at.push_back(end);
@@ -53,6 +56,7 @@ mod tests {
                 .admit(start + Duration::from_millis(at))
                 .map(|end| (end - start).as_millis())
         };
+
         assert_eq!([0; 6].map(admit), [200, 200, 400, 400, 600, 600].map(Some));
         assert_eq!(
             [0, 99, 100, 5_000].map(admit),

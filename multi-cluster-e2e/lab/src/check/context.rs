@@ -79,8 +79,8 @@ impl CheckContext {
         Ok(answer.cluster)
     }
 
-    /// Sends requests until `cluster` answers. Returns their number and the time since `started`. Fails if any
-    /// request fails, because moving traffic must not lose requests.
+    /// Sends requests until `cluster` answers. Returns their number and the time since `started`.
+    /// Fails if any request fails, because moving traffic must not lose requests.
     pub(super) async fn wait_until_answered_by(
         &self,
         service: &str,
@@ -95,6 +95,7 @@ impl CheckContext {
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
+
         anyhow::bail!(
             "{cluster} answered none of {calls} requests within {} ms",
             CHANGE_TIMEOUT.as_millis()
@@ -128,6 +129,7 @@ impl CheckContext {
                 Condition::NotMet(answer.brief())
             })
         };
+
         Ok(wait_until(
             &format!("{name} to return NXDOMAIN in {EAST}"),
             CHANGE_TIMEOUT,
@@ -139,7 +141,8 @@ impl CheckContext {
 
     /// Loads the CA of a cluster with its private key, which only the cluster's owner has.
     pub(super) fn ca_of(&self, cluster: &str) -> anyhow::Result<DomainCa> {
-        let (topology, layout) = (self.lab.topology(), self.lab.layout());
+        let topology = self.lab.topology();
+        let layout = self.lab.layout();
         let (cert, key) = match topology.trust {
             Trust::Shared => {
                 let ca = layout.cluster_ca(cluster);
@@ -150,6 +153,7 @@ impl CheckContext {
                 (data.join("ca.pem"), data.join("ca.key"))
             }
         };
+
         let read = |path: &Path| {
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
         };
@@ -183,9 +187,9 @@ impl CheckContext {
     }
 }
 
-/// The parts of a refusal that must not depend on the service name: server identity, result, TLS record types, and
-/// the length of the last record, which is the alert. Lengths of handshake records vary, because an ECDSA signature
-/// has 70 to 72 bytes.
+/// The parts of a refusal that must not depend on the service name: server identity, result, TLS
+/// record types, and the length of the last record, which is the alert. Lengths of handshake
+/// records vary, because an ECDSA signature has 70 to 72 bytes.
 pub(super) fn visible_refusal(outcome: &CallOutcome) -> impl PartialEq + std::fmt::Debug + use<> {
     let kinds: Vec<u8> = outcome.records.iter().map(|(kind, _)| *kind).collect();
     (

@@ -47,6 +47,7 @@ impl Connection {
             .await
             .with_context(|| format!("cannot connect to {to}"))?;
         stream.set_nodelay(true)?;
+
         let (sender, connection) = handshake(TokioIo::new(stream)).await?;
         Ok(Self {
             sender,
@@ -54,8 +55,8 @@ impl Connection {
         })
     }
 
-    /// Sends a GET request and returns the response body. A status other than 200, or no response within `timeout`,
-    /// is an error.
+    /// Sends a GET request and returns the response body. A status other than 200, or no response
+    /// within `timeout`, is an error.
     pub async fn get(&mut self, host: &str, timeout: Duration) -> anyhow::Result<Bytes> {
         let request = Request::get("/").header("host", host).body(Empty::new())?;
         let response = async {
@@ -68,6 +69,7 @@ impl Connection {
             }
             Ok(body)
         };
+
         tokio::time::timeout(timeout, response)
             .await
             .context("the request timed out")?

@@ -26,7 +26,6 @@ pub struct DnsAnswer {
     pub micros: u128,
 }
 
-/// A DNS record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct DnsRecord {
     /// The owner name.
@@ -69,7 +68,8 @@ impl DnsAnswer {
     }
 }
 
-/// Queries `server` for the records of type `kind` at `name`. The name is absolute, with or without a final dot.
+/// Queries `server` for the records of type `kind` at `name`. The name is absolute, with or without
+/// a final dot.
 pub async fn query(server: SocketAddr, name: &str, kind: &str) -> anyhow::Result<DnsAnswer> {
     let kind: RecordType = kind
         .to_ascii_uppercase()
@@ -90,12 +90,14 @@ pub async fn query(server: SocketAddr, name: &str, kind: &str) -> anyhow::Result
         else {
             continue;
         };
+
         let mut answer = answer?;
         if answer.metadata.truncation {
             answer = tokio::time::timeout(ATTEMPT_TIMEOUT, over_tcp(server, &bytes))
                 .await
                 .with_context(|| format!("the DNS server {server} does not answer over TCP"))??;
         }
+
         return Ok(to_dns_answer(&answer, started.elapsed()));
     }
     bail!("the DNS server {server} does not answer over UDP")
@@ -105,6 +107,7 @@ async fn over_udp(server: SocketAddr, query: &[u8], id: u16) -> anyhow::Result<M
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     socket.connect(server).await?;
     socket.send(query).await?;
+
     let mut buffer = vec![0; 4096];
     loop {
         let length = socket
@@ -113,6 +116,7 @@ async fn over_udp(server: SocketAddr, query: &[u8], id: u16) -> anyhow::Result<M
             .with_context(|| format!("no DNS server listens on {server}"))?;
         let answer = Message::from_vec(buffer.get(..length).unwrap_or_default())
             .context("the answer is not a DNS message")?;
+
         // Skips answers to earlier attempts.
         if answer.metadata.id == id {
             return Ok(answer);
@@ -124,6 +128,7 @@ async fn over_tcp(server: SocketAddr, query: &[u8]) -> anyhow::Result<Message> {
     let mut stream = TcpStream::connect(server).await?;
     stream.write_u16(u16::try_from(query.len())?).await?;
     stream.write_all(query).await?;
+
     let mut answer = vec![0; usize::from(stream.read_u16().await?)];
     stream.read_exact(&mut answer).await?;
     ensure!(
@@ -145,6 +150,7 @@ fn to_dns_answer(answer: &Message, took: Duration) -> DnsAnswer {
             _ => None,
         },
     });
+
     DnsAnswer {
         status: status(answer.metadata.response_code),
         records: records.collect(),

@@ -1,5 +1,5 @@
-//! HTTP requests as a pod of a cluster sends them: it resolves the name with the cluster's DNS server and connects to
-//! the result.
+//! HTTP requests as a pod of a cluster sends them: it resolves the name with the cluster's DNS
+//! server and connects to the result.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -40,6 +40,7 @@ impl HttpResponse {
                 self.body.trim()
             );
         }
+
         serde_json::from_str(&self.body)
             .with_context(|| format!("the response is not from a sample backend: {}", self.body))
     }
@@ -56,6 +57,7 @@ pub async fn get(cluster: &LabCluster, url: &str) -> anyhow::Result<HttpResponse
     let port = url
         .port_or_known_default()
         .context("the URL contains no port")?;
+
     let answer = dns::query(cluster.dns, &host, "A").await?;
     let Some(ip) = answer.addresses().first().copied() else {
         bail!(
@@ -64,6 +66,7 @@ pub async fn get(cluster: &LabCluster, url: &str) -> anyhow::Result<HttpResponse
             answer.brief()
         );
     };
+
     send(url, &host, SocketAddr::new(ip, port), None, started).await
 }
 
@@ -76,6 +79,7 @@ pub async fn get_through_envoy(cluster: &LabCluster, url: &str) -> anyhow::Resul
             cluster.id
         );
     };
+
     let mut url = parse(url)?;
     let host = url
         .host_str()
@@ -85,10 +89,12 @@ pub async fn get_through_envoy(cluster: &LabCluster, url: &str) -> anyhow::Resul
         Some(port) => format!("{host}:{port}"),
         None => host.clone(),
     };
+
     let outbound = envoy.outbound;
     if url.set_port(Some(outbound.port())).is_err() {
         bail!("{url} cannot be requested through a proxy");
     }
+
     send(url, &host, outbound, Some(authority), started).await
 }
 
@@ -100,7 +106,8 @@ async fn send(
     authority: Option<String>,
     started: Instant,
 ) -> anyhow::Result<HttpResponse> {
-    // Only http:// URLs get here, and reading the system's root certificates takes longer than a request.
+    // Only http:// URLs get here, and reading the system's root certificates takes longer than a
+    // request.
     let client = reqwest::Client::builder()
         .no_proxy()
         .tls_certs_only([])
@@ -108,10 +115,12 @@ async fn send(
         .timeout(REQUEST_TIMEOUT)
         .resolve(host, dial)
         .build()?;
+
     let mut request = client.get(url.clone());
     if let Some(authority) = authority {
         request = request.header("host", authority);
     }
+
     let response = request
         .send()
         .await
@@ -120,15 +129,18 @@ async fn send(
     let text = |value: &reqwest::header::HeaderValue| {
         String::from_utf8_lossy(value.as_bytes()).into_owned()
     };
+
     let headers = response
         .headers()
         .iter()
         .map(|(name, value)| (name.to_string(), text(value)))
         .collect();
+
     let body = response
         .text()
         .await
         .with_context(|| format!("the response for {url} from {dial} was interrupted"))?;
+
     Ok(HttpResponse {
         dialed: dial,
         status,

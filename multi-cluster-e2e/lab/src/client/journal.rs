@@ -1,4 +1,5 @@
-//! A load generator that records every request: its duration, its failed attempts, and the cluster that answered.
+//! A load generator that records every request: its duration, its failed attempts, and the cluster
+//! that answered.
 
 mod open_loop;
 
@@ -59,27 +60,33 @@ pub struct RequestJournal {
 }
 
 impl RequestJournal {
-    /// Opens all connections, checks each with one request that is not recorded, and starts the load.
+    /// Opens all connections, checks each with one request that is not recorded, and starts the
+    /// load.
     pub async fn start(spec: RequestJournalSpec) -> anyhow::Result<Self> {
-        let (entries, stop) = (Arc::default(), CancellationToken::new());
+        let entries = Arc::default();
+        let stop = CancellationToken::new();
         let mut clients = JoinSet::new();
         let pause = Duration::from_secs(1) * spec.clients / spec.rate.max(1);
+
         for number in 0..spec.clients {
             let mut connection = Connection::open(spec.dial).await?;
             connection
                 .get(&spec.host, spec.timeout)
                 .await
                 .context("the first request failed")?;
+
             let client = Client {
                 spec: spec.clone(),
                 number,
                 connection: Some(connection),
                 used: 1,
             };
+
             // Spreads the requests of all clients evenly.
             let first = pause * number / spec.clients;
             clients.spawn(client.run(first, pause, Arc::clone(&entries), stop.clone()));
         }
+
         Ok(Self {
             entries,
             stop,
@@ -137,11 +144,13 @@ impl Client {
     ) {
         let mut ticks = interval_at(tokio::time::Instant::now() + first, pause);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
                 _ = ticks.tick() => {}
             }
+
             let entry = self.request().await;
             entries
                 .lock()
@@ -151,20 +160,25 @@ impl Client {
     }
 
     async fn request(&mut self) -> RequestRecord {
-        let (started, mut failures, mut last_error) = (Instant::now(), 0, None);
+        let started = Instant::now();
+        let mut failures = 0;
+        let mut last_error = None;
+
         let answered_by = loop {
             match self.attempt().await {
                 Ok(cluster) => break Some(cluster),
                 Err(error) => {
                     // A failed connection is not used again.
                     self.connection = None;
-                    (failures, last_error) = (failures + 1, Some(format!("{error:#}")));
+                    failures += 1;
+                    last_error = Some(format!("{error:#}"));
                     if failures >= self.spec.attempts {
                         break None;
                     }
                 }
             }
         };
+
         RequestRecord {
             client: self.number,
             started,
@@ -180,7 +194,9 @@ impl Client {
             .spec
             .requests_per_connection
             .is_some_and(|limit| self.used >= limit);
-        // A connection that closed between two requests is replaced, and does not count as a failure.
+
+        // A connection that closed between two requests is replaced, and does not count as a
+        // failure.
         let open = match self
             .connection
             .take()
@@ -192,6 +208,7 @@ impl Client {
                 Connection::open(self.spec.dial).await?
             }
         };
+
         self.used += 1;
         let body = self
             .connection

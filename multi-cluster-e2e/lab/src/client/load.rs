@@ -1,4 +1,5 @@
-//! A load generator with persistent connections, which counts failed requests and closed connections.
+//! A load generator with persistent connections, which counts failed requests and closed
+//! connections.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -54,26 +55,28 @@ pub struct Load {
 impl Load {
     /// Opens all connections, checks each with one request, and starts the load.
     pub async fn start(spec: LoadSpec) -> anyhow::Result<Self> {
-        let (result, stop) = (
-            Arc::new(Mutex::new(LoadResult::default())),
-            CancellationToken::new(),
-        );
+        let result = Arc::new(Mutex::new(LoadResult::default()));
+        let stop = CancellationToken::new();
         let mut clients = JoinSet::new();
         let pause = Duration::from_secs(1) * spec.connections / spec.rate.max(1);
+
         for number in 0..spec.connections {
             let mut connection = connect(&spec).await.context("the first request failed")?;
             get(&mut connection, &spec)
                 .await
                 .context("the first request failed")?;
+
             let client = Client {
                 spec: spec.clone(),
                 result: Arc::clone(&result),
                 pause,
             };
+
             // Spreads the requests of all connections evenly.
             let first = pause * number / spec.connections;
             clients.spawn(client.run(connection, first, stop.clone()));
         }
+
         Ok(Self {
             result,
             stop,
@@ -108,6 +111,7 @@ impl Client {
         let mut connection = Some(connection);
         let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + first, self.pause);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -121,6 +125,7 @@ impl Client {
                 }
                 _ = ticks.tick() => {}
             }
+
             let response = match &mut connection {
                 Some(open) => get(open, &self.spec).await,
                 None => match connect(&self.spec).await {
@@ -132,6 +137,7 @@ impl Client {
                     Err(error) => Err(error),
                 },
             };
+
             self.update(|result| match &response {
                 Ok(()) => result.answered += 1,
                 Err(error) => {

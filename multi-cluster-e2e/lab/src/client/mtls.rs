@@ -1,5 +1,5 @@
-//! An mTLS client that connects to an east-west gateway directly, as another cluster's gateway does. It reports the
-//! response or the TLS alert, and the TLS records that it received.
+//! An mTLS client that connects to an east-west gateway directly, as another cluster's gateway
+//! does. It reports the response or the TLS alert, and the TLS records that it received.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -28,7 +28,8 @@ use tokio_rustls::TlsConnector;
 
 /// Timeout of one request.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of bytes of the response that are read, and of received TLS bytes that are recorded.
+/// Maximum number of bytes of the response that are read, and of received TLS bytes that are
+/// recorded.
 const MAX_BYTES: usize = 64 * 1024;
 
 /// The client's certificate and the trust bundles with which it verifies gateways.
@@ -73,7 +74,8 @@ impl fmt::Display for Refusal {
 }
 
 impl MtlsClient {
-    /// Creates a client with a gateway certificate from a cluster's agent, and the trust bundles of that cluster.
+    /// Creates a client with a gateway certificate from a cluster's agent, and the trust bundles of
+    /// that cluster.
     pub async fn as_gateway(agent_socket: &Path) -> anyhow::Result<Self> {
         let channel = federation_kit::grpc::connect_unix(agent_socket);
         let mut agent = GatewayControlClient::new(channel)
@@ -83,12 +85,14 @@ impl MtlsClient {
             .issue(IssueRequest { csr: key.csr()?.0 })
             .await
             .context("the agent did not issue a certificate")?;
+
         let chain = issued
             .into_inner()
             .chain
             .into_iter()
             .map(CertificateDer::from)
             .collect();
+
         let identity = Identity::new(chain, &key)?;
         let watch = WatchRequest {
             gateway: "isthmus-lab".to_owned(),
@@ -98,15 +102,18 @@ impl MtlsClient {
             keeps_connections: true,
             knows_paths: true,
         };
+
         let mut configs = agent
             .watch(watch)
             .await
             .context("the agent did not accept the configuration watch")?
             .into_inner();
+
         let config = configs
             .message()
             .await?
             .context("the agent ended the configuration watch")?;
+
         let config = GatewayConfig::try_from(config)?;
         let (bundles, _) = BundleSet::from_bundles(config.trust.bundles.values());
         Ok(Self {
@@ -155,7 +162,8 @@ impl MtlsClient {
     }
 }
 
-/// The SNI with which a gateway forwards a connection to `port`, such as `demo/echo:8080`, in `cluster`.
+/// The SNI with which a gateway forwards a connection to `port`, such as `demo/echo:8080`, in
+/// `cluster`.
 pub fn forwarded_sni(cluster: &ClusterId, port: &str) -> anyhow::Result<String> {
     Ok(port
         .parse::<ServicePortId>()?
@@ -173,19 +181,23 @@ pub async fn call_with(
     let tcp = TcpStream::connect(gateway)
         .await
         .with_context(|| format!("cannot connect to the gateway {gateway}"))?;
+
     // Without TCP_NODELAY, the peer's delayed acknowledgements would add to the measured time.
     tcp.set_nodelay(true)?;
+
     let received = Arc::new(Mutex::new(Vec::new()));
     let tap = Tap {
         inner: tcp,
         received: Arc::clone(&received),
     };
+
     let exchange = exchange(TlsConnector::from(config), name, tap);
     let (handshake, answer) = tokio::time::timeout(CALL_TIMEOUT, exchange)
         .await
         .context("the gateway did not answer in time")?;
     let records = records(&received.lock().unwrap_or_else(PoisonError::into_inner));
     let Handshake { server, resumed } = handshake;
+
     Ok(CallOutcome {
         server,
         resumed,
@@ -210,6 +222,7 @@ async fn exchange(
         Ok(stream) => stream,
         Err(error) => return (Handshake::default(), Err(refusal(&error))),
     };
+
     let session = stream.get_ref().1;
     let server = Handshake {
         server: session
@@ -217,14 +230,16 @@ async fn exchange(
             .and_then(|chain| peer_id(chain).ok()),
         resumed: session.handshake_kind() == Some(HandshakeKind::Resumed),
     };
-    // In TLS 1.3 the client's handshake completes before the server has verified its certificate, so a rejection
-    // arrives when the response is read.
+
+    // In TLS 1.3 the client's handshake completes before the server has verified its certificate,
+    // so a rejection arrives when the response is read.
     if let Err(error) = stream
         .write_all(b"GET / HTTP/1.1\r\nhost: lab\r\nconnection: close\r\n\r\n")
         .await
     {
         return (server, Err(refusal(&error)));
     }
+
     let mut answer = Vec::new();
     let mut limited = (&mut stream).take(MAX_BYTES as u64);
     let answer = match limited.read_to_end(&mut answer).await {

@@ -22,14 +22,12 @@ const READY_TIMEOUT: Duration = Duration::from_secs(30);
 pub enum Proxy {
     /// The east-west gateway, for pods without a sidecar.
     Gateway,
-    /// An Envoy.
     Envoy,
 }
 
 /// A client of one service.
 #[derive(Debug, Clone)]
 pub struct ServiceClient {
-    /// Its proxy.
     pub proxy: Proxy,
     /// The address to connect to.
     pub dial: SocketAddr,
@@ -49,6 +47,7 @@ impl Proxy {
         service: &str,
     ) -> anyhow::Result<ServiceClient> {
         let name = format!("{service}.{NAMESPACE}.svc.clusterset.local");
+
         let envoy = &lab.cluster(from)?.envoy;
         let attempt = || async {
             let vip = lab
@@ -57,11 +56,13 @@ impl Proxy {
                 .addresses()
                 .first()
                 .copied();
+
             let vip = vip.context("the service has no address")?;
             let dial = match self {
                 Self::Gateway => (vip, SERVICE_PORT).into(),
                 Self::Envoy => envoy.as_ref().context("the lab has no Envoys")?.outbound,
             };
+
             let client = ServiceClient {
                 proxy: self,
                 dial,
@@ -69,6 +70,7 @@ impl Proxy {
             };
             client.call().await.map(|_| client)
         };
+
         let what = format!("{service} to respond to {from} through the {self}");
         let poll = || async { Ok(Condition::from_result(attempt().await)) };
         Ok(wait_until(&what, READY_TIMEOUT, poll).await?.0)

@@ -29,9 +29,11 @@ pub(crate) async fn run(backend: Backend) -> anyhow::Result<ExitCode> {
         pod,
         behavior,
     } = backend;
+
     let stop = async {
         shutdown.await;
     };
+
     serve(
         listen,
         Pod {
@@ -43,5 +45,6 @@ pub(crate) async fn run(backend: Backend) -> anyhow::Result<ExitCode> {
         stop,
     )
     .await?;
+
     Ok(ExitCode::SUCCESS)
 }

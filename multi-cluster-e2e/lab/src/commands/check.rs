@@ -27,6 +27,7 @@ pub(crate) async fn run(check: &Check) -> anyhow::Result<ExitCode> {
         require_envoy: check.require_envoy,
         trust: check.trust,
     };
+
     let passed = tokio::select! {
         passed = check::run(&options, &progress, |result| check.output.print_step(result)) => passed?,
         _ = shutdown => {
@@ -38,6 +39,7 @@ pub(crate) async fn run(check: &Check) -> anyhow::Result<ExitCode> {
         progress("all steps passed");
         return Ok(ExitCode::SUCCESS);
     }
+
     progress(
         "a step failed, so the remaining steps were skipped; to investigate, start a lab with `isthmus-lab up`",
     );

@@ -21,6 +21,7 @@ pub(crate) fn run(completions: &Completions) -> anyhow::Result<ExitCode> {
         "isthmus-lab",
         &mut script,
     );
+
     print(String::from_utf8_lossy(&script).trim_end())?;
     Ok(ExitCode::SUCCESS)
 }

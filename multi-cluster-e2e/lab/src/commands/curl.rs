@@ -32,10 +32,12 @@ pub(crate) async fn run(curl: &Curl) -> anyhow::Result<ExitCode> {
     } else {
         http::get(cluster, &curl.url).await?
     };
+
     match curl.output {
         Output::Json => print(&serde_json::to_string(&response)?)?,
         Output::Table => {
-            let (whole, tenths) = (response.micros / 1000, response.micros % 1000 / 100);
+            let whole = response.micros / 1000;
+            let tenths = response.micros % 1000 / 100;
             progress(&format!(
                 "HTTP {} from {} in {whole}.{tenths} ms",
                 response.status, response.dialed
@@ -43,6 +45,7 @@ pub(crate) async fn run(curl: &Curl) -> anyhow::Result<ExitCode> {
             print(&response.body)?;
         }
     }
+
     Ok(if (200..300).contains(&response.status) {
         ExitCode::SUCCESS
     } else {

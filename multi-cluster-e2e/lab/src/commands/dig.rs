@@ -29,6 +29,7 @@ pub(crate) async fn run(dig: &Dig) -> anyhow::Result<ExitCode> {
     let state = LabState::read(&dig.lab.dir)?;
     let server = state.topology.cluster(&dig.cluster)?.dns;
     let answer = dns::query(server, &dig.name, &dig.record_type).await?;
+
     match dig.output {
         Output::Json => print(&serde_json::to_string(&answer)?)?,
         Output::Table => {
@@ -40,9 +41,11 @@ pub(crate) async fn run(dig: &Dig) -> anyhow::Result<ExitCode> {
                     record.name, record.ttl, record.kind, record.data
                 )?;
             }
+
             print(&text)?;
         }
     }
+
     Ok(if answer.status == "NOERROR" {
         ExitCode::SUCCESS
     } else {

@@ -34,6 +34,7 @@ pub(crate) async fn run(check: &KindCheck) -> anyhow::Result<ExitCode> {
         progress("all steps passed");
         return Ok(ExitCode::SUCCESS);
     }
+
     let kubeconfig = check.state.join("config");
     progress(&format!(
         "a step failed, so the remaining steps were skipped; to investigate: kubectl --kubeconfig {} --context kind-east \

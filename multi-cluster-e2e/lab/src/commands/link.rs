@@ -12,8 +12,8 @@ use super::{LabDir, Output, print};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Link {
-    /// One end: a cluster, `servers` for the federation servers, or with real packets a server such as server-1.
-    /// Without ends, all links are shown.
+    /// One end: a cluster, `servers` for the federation servers, or with real packets a server such
+    /// as server-1. Without ends, all links are shown.
     #[arg(requires = "other")]
     one: Option<String>,
     /// The other end.
@@ -27,10 +27,12 @@ pub(crate) struct Link {
     /// Drop SYNs, so that new connections wait while open ones work. Needs real packets.
     #[arg(long, group = "whole", requires = "one")]
     drop_syn: bool,
-    /// List the open TCP connections with packets in the last minute, with a row for each direction. Needs real packets.
+    /// List the open TCP connections with packets in the last minute, with a row for each
+    /// direction. Needs real packets.
     #[arg(long, group = "whole", requires = "one")]
     connections: bool,
-    /// Silently drop all further packets of the open connections with this port, and list the others. Needs real packets.
+    /// Silently drop all further packets of the open connections with this port, and list the
+    /// others. Needs real packets.
     #[arg(long, value_name = "PORT", group = "whole", requires = "one")]
     kill: Option<u16>,
     /// Reset open connections and refuse new ones.
@@ -53,7 +55,8 @@ pub(crate) struct Link {
         requires = "one"
     )]
     loss: Option<Loss>,
-    /// Set the bandwidth, such as 20mbit: of the link with real packets, of each connection with proxies.
+    /// Set the bandwidth, such as 20mbit: of the link with real packets, of each connection with
+    /// proxies.
     #[arg(long, value_name = "RATE", conflicts_with = "whole", requires = "one")]
     bandwidth: Option<Bandwidth>,
     /// Output format.
@@ -71,6 +74,7 @@ impl Link {
         let (Some(one), Some(other)) = (&self.one, &self.other) else {
             return Request::Links;
         };
+
         let between = [one.clone(), other.clone()];
         match self.kill {
             Some(port) => Request::KillConnection { between, port },
@@ -108,6 +112,7 @@ pub(crate) async fn run(link: &Link) -> anyhow::Result<ExitCode> {
         Some(socket) => control::send_to_socket(socket, &request).await?,
         None => control::send(&link.lab.dir, &request).await?,
     };
+
     let text = match (link.output, request) {
         (Output::Json, _) => json,
         (Output::Table, Request::Links | Request::Link { .. }) => {
@@ -115,6 +120,7 @@ pub(crate) async fn run(link: &Link) -> anyhow::Result<ExitCode> {
         }
         (Output::Table, _) => connection_table(serde_json::from_str(&json)?),
     };
+
     print(text.trim_end())?;
     Ok(ExitCode::SUCCESS)
 }
@@ -124,6 +130,7 @@ fn connection_table(flows: Vec<FlowState>) -> String {
         "{:<12}  {:<5}  {:<12}  {:<5}  {}\n",
         "FROM", "PORT", "TO", "PORT", "BYTES"
     );
+
     for FlowState {
         from,
         from_port,
@@ -134,6 +141,7 @@ fn connection_table(flows: Vec<FlowState>) -> String {
     {
         out += &format!("{from:<12}  {from_port:<5}  {to:<12}  {to_port:<5}  {bytes}\n");
     }
+
     out
 }
 
@@ -142,6 +150,7 @@ fn link_table(links: Vec<LinkState>) -> String {
         "{:<24}  {:<5}  {}\n",
         "LINK", "STATE", "ROUND TRIP, +JITTER, LOSS, BANDWIDTH"
     );
+
     for LinkState {
         between,
         status,
@@ -156,11 +165,13 @@ fn link_table(links: Vec<LinkState>) -> String {
             LinkStatus::Reset => "reset",
             LinkStatus::DropSyn => "nosyn",
         };
+
         let cuts: String = cut_from
             .iter()
             .map(|end| format!(" (drops traffic from {end})"))
             .collect();
         out += &format!("{:<24}  {status:<5}  {quality}{cuts}\n", between.join(" "));
     }
+
     out
 }

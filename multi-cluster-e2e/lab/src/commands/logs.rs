@@ -40,13 +40,16 @@ pub(crate) async fn run(logs: &Logs) -> anyhow::Result<ExitCode> {
             known.join(", ")
         );
     };
+
     let path = &process.log;
     let mut file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
+
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
     let mut written = write_out(last_lines(&bytes, logs.lines));
+
     // A write error means that the reader has closed the pipe (`| head`).
     while written.is_ok() && logs.follow {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -54,6 +57,7 @@ pub(crate) async fn run(logs: &Logs) -> anyhow::Result<ExitCode> {
         file.read_to_end(&mut bytes)?;
         written = write_out(&bytes);
     }
+
     Ok(ExitCode::SUCCESS)
 }
 
@@ -71,6 +75,7 @@ fn last_lines(bytes: &[u8], count: usize) -> &[u8] {
         .rev()
         .filter(|(_, byte)| **byte == b'\n')
         .map(|(at, _)| at + 1);
+
     match count.checked_sub(1) {
         None => &[],
         Some(skipped) => bytes

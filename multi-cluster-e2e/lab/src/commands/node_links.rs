@@ -1,4 +1,5 @@
-//! `node-links` (hidden): the links of a kind lab, on one of its nodes. `deploy/kind/wan.sh` starts it on each node.
+//! `node-links` (hidden): the links of a kind lab, on one of its nodes. `deploy/kind/wan.sh` starts
+//! it on each node.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -40,20 +41,24 @@ fn parse_node(text: &str) -> anyhow::Result<(ClusterId, IpAddr)> {
 /// Runs until a signal arrives or another process takes over.
 pub(crate) async fn run(links: &NodeLinks) -> anyhow::Result<ExitCode> {
     let shutdown = federation_kit::signal::shutdown()?;
+
     // Fails if this process is the first.
     let _ = control::send_to_socket(&links.socket, &Request::Down).await;
     let _ = std::fs::remove_file(&links.socket);
     let wan = Wan::open_on_node(&links.wan, &links.cluster, &links.interface, &links.node)?;
     let control = ControlServer::bind(&links.socket)?;
     print(READY)?;
+
     let down_request = tokio::select! {
         request = control.run_links(&wan) => Some(request),
         _ = shutdown => None,
     };
     drop(wan);
     remove_all(&links.socket)?;
+
     if let Some(request) = down_request {
         request.confirm().await;
     }
+
     Ok(ExitCode::SUCCESS)
 }

@@ -8,7 +8,8 @@ use super::{LabDir, progress};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Stop {
-    /// The process name shown by `isthmus-lab status`, such as server-1, east-agent, west-gateway or west-echo-1.
+    /// The process name shown by `isthmus-lab status`, such as server-1, east-agent, west-gateway
+    /// or west-echo-1.
     name: String,
     /// Kill the process immediately (SIGKILL) instead of a graceful shutdown (SIGTERM).
     #[arg(long)]

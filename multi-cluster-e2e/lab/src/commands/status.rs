@@ -21,6 +21,7 @@ pub(crate) async fn run(status: &Status) -> anyhow::Result<ExitCode> {
     let dir = &status.lab.dir;
     let running = control::is_running(dir).await;
     let state = LabState::read(dir)?;
+
     match status.output {
         Output::Json => print(&serde_json::to_string(
             &serde_json::json!({ "running": running, "lab": state }),
@@ -33,6 +34,7 @@ pub(crate) async fn run(status: &Status) -> anyhow::Result<ExitCode> {
             ))?;
         }
     }
+
     Ok(if running {
         ExitCode::SUCCESS
     } else {

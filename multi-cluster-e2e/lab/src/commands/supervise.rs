@@ -1,5 +1,5 @@
-//! `supervise` (hidden): the background process of `up --detach`. It writes progress to standard output until the lab
-//! is up, and nothing afterwards, because the reader has exited by then.
+//! `supervise` (hidden): the background process of `up --detach`. It writes progress to standard
+//! output until the lab is up, and nothing afterwards, because the reader has exited by then.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -22,15 +22,18 @@ pub(crate) async fn run(options: LabOptions) -> anyhow::Result<ExitCode> {
             }
         }
     };
+
     let ready = |_: &_| {
         write_line(READY);
         detached.store(true, Ordering::Relaxed);
         Ok(())
     };
+
     let result = up::run_lab(&options, &progress, ready).await;
     if let Err(error) = &result {
         progress(&format!("{error:#}"));
     }
+
     result
 }
 

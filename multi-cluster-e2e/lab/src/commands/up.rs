@@ -14,6 +14,7 @@ use multi_cluster_e2e_lab::lab::{Lab, Progress};
 use multi_cluster_e2e_lab::layout::{Keep, Layout};
 use multi_cluster_e2e_lab::overview;
 use multi_cluster_e2e_lab::plan::LabSpec;
+use multi_cluster_e2e_lab::ports::PortChoice;
 use multi_cluster_e2e_lab::state::LabState;
 use multi_cluster_e2e_lab::topology::Trust;
 use multi_cluster_e2e_lab::wan::{LinkMode, WanSpec, check_nat_support};
@@ -39,8 +40,8 @@ pub(crate) struct Up {
 /// What the lab consists of.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct LabOptions {
-    /// Directory of the lab; its YAML and logs are kept when the lab ends. Without this option, the lab uses .lab and
-    /// removes it at the end.
+    /// Directory of the lab; its YAML and logs are kept when the lab ends. Without this option, the
+    /// lab uses .lab and removes it at the end.
     #[arg(long, value_name = "DIR", env = "ISTHMUS_LAB_DIR")]
     dir: Option<PathBuf>,
     /// Number of federation servers: 1, 3, 5 or 7.
@@ -55,10 +56,11 @@ pub(crate) struct LabOptions {
     /// Whether each cluster creates its own CA, or all CAs are issued by one root.
     #[arg(long, value_enum, default_value_t)]
     trust: Trust,
-    /// Simulate network links between clusters, or between a cluster and `servers`: round-trip time, and optionally
-    /// jitter, packet loss and bandwidth, as in east-west=80ms,+10ms,1%,20mbit,east-south=30ms. Other links have no
-    /// delay. `isthmus-lab link` changes links while the lab runs. With real packets, servers have links too:
-    /// server-1-server-2, server-3-servers (to all others), or servers-servers (all).
+    /// Simulate network links between clusters, or between a cluster and `servers`: round-trip
+    /// time, and optionally jitter, packet loss and bandwidth, as in
+    /// east-west=80ms,+10ms,1%,20mbit,east-south=30ms. Other links have no delay.
+    /// `isthmus-lab link` changes links while the lab runs. With real packets, servers have links
+    /// too: server-1-server-2, server-3-servers (to all others), or servers-servers (all).
     #[arg(long, value_name = "A-B=DELAY,LOSS%")]
     wan: Vec<WanSpec>,
     /// How the links are simulated [default: packets if possible, otherwise proxy]
@@ -70,6 +72,10 @@ pub(crate) struct LabOptions {
     /// Clusters that relay for all others.
     #[arg(long, value_name = "CLUSTER", value_delimiter = ',')]
     relay: Vec<ClusterId>,
+    /// Listen on random ports of a private loopback address, so that several labs can start at the
+    /// same time.
+    #[arg(long)]
+    random_ports: bool,
 }
 
 impl LabOptions {
@@ -87,21 +93,33 @@ impl LabOptions {
             "--clusters".into(),
             clusters.join(","),
         ];
-        arguments.extend(self.envoy.then(|| "--envoy".to_owned()));
+
+        if self.envoy {
+            arguments.push("--envoy".to_owned());
+        }
+
+        if self.random_ports {
+            arguments.push("--random-ports".to_owned());
+        }
+
         if self.trust == Trust::Shared {
             arguments.extend(["--trust".to_owned(), "shared".to_owned()]);
         }
+
         arguments.extend(
             self.wan
                 .iter()
                 .flat_map(|wan| ["--wan".to_owned(), wan.to_string()]),
         );
+
         if let Some(mode) = self.links.and_then(|mode| mode.to_possible_value()) {
             arguments.extend(["--links".to_owned(), mode.get_name().to_owned()]);
         }
+
         for (option, ids) in [("--nat", &self.nat), ("--relay", &self.relay)] {
             arguments.extend(ids.iter().map(|id| format!("{option}={id}")));
         }
+
         arguments
     }
 
@@ -109,6 +127,7 @@ impl LabOptions {
         if self.wan.is_empty() && self.nat.is_empty() {
             return LinkMode::Proxy;
         }
+
         let mode = self.links.unwrap_or_else(LinkMode::detect);
         progress(match mode {
             LinkMode::Proxy if self.wan.is_empty() => return mode,
@@ -124,16 +143,19 @@ impl LabOptions {
         if self.nat.is_empty() {
             return false;
         }
+
         let support = match links {
             LinkMode::Proxy => Err(anyhow!("it needs links with real packets, and so root")),
             LinkMode::Packets | LinkMode::Emulator => check_nat_support(),
         };
+
         let names = self
             .nat
             .iter()
             .map(ClusterId::as_str)
             .collect::<Vec<_>>()
             .join(", ");
+
         progress(&match &support {
             Ok(()) => format!("putting {names} behind real NAT"),
             Err(error) => {
@@ -155,9 +177,11 @@ pub(crate) async fn run(up: Up) -> anyhow::Result<ExitCode> {
             "a lab already runs in {dir}: stop it with `isthmus-lab down --dir {dir}`, or choose another --dir"
         );
     }
+
     if up.detach {
         return detach(&up);
     }
+
     run_lab(&up.options, &progress, |state| {
         print_overview(state, up.output)
     })
@@ -172,13 +196,16 @@ pub(crate) async fn run_lab(
 ) -> anyhow::Result<ExitCode> {
     let shutdown = federation_kit::signal::shutdown()?;
     tokio::pin!(shutdown);
+
     let keep = if options.dir.is_some() {
         Keep::Yes
     } else {
         Keep::No
     };
+
     let layout = Layout::create(&options.dir(), keep)?;
     let links = options.choose_link_mode(progress);
+
     let spec = LabSpec {
         servers: options.servers,
         clusters: options.clusters.clone(),
@@ -189,27 +216,38 @@ pub(crate) async fn run_lab(
         nat: options.nat.clone(),
         real_nat: options.choose_real_nat(links, progress),
         relays: options.relay.clone(),
+        ports: if options.random_ports {
+            PortChoice::Random
+        } else {
+            PortChoice::Defaults
+        },
         ..LabSpec::default()
     };
+
     let lab: Arc<Lab> = tokio::select! {
         lab = Lab::up(&spec, layout.clone(), progress) => lab?,
         _ = &mut shutdown => {
-            // The reaper stops the processes that already run, because its pipe closes when this process exits.
+            // The reaper stops the processes that already run, because its pipe closes when this
+            // process exits.
             progress("interrupted; stopping all processes");
             return Ok(ExitCode::from(130));
         }
     };
+
     let control = ControlServer::bind(&layout.control_socket())?;
     on_ready(&lab.state())?;
+
     let down_request = tokio::select! {
         request = control.run(&lab) => Some(request),
         _ = &mut shutdown => None,
     };
     progress("stopping all processes");
     lab.down().await?;
+
     if let Some(request) = down_request {
         request.confirm().await;
     }
+
     progress("the lab has ended");
     Ok(ExitCode::SUCCESS)
 }
@@ -228,18 +266,22 @@ fn detach(up: &Up) -> anyhow::Result<ExitCode> {
     if let Some(dir) = &up.options.dir {
         command.arg("--dir").arg(dir);
     }
+
     let mut child = command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        // Not inherited: a program that reads our standard error to its end would wait for the whole life of the lab.
+        // Not inherited: a program that reads our standard error to its end would wait for the
+        // whole life of the lab.
         .stderr(Stdio::null())
         .process_group(0)
         .spawn()
         .context("cannot start the background process of the lab")?;
+
     let output = child
         .stdout
         .take()
         .context("the background process has no output pipe")?;
+
     for line in BufReader::new(output).lines() {
         let line = line?;
         if line == READY {
@@ -248,5 +290,6 @@ fn detach(up: &Up) -> anyhow::Result<ExitCode> {
         }
         progress(&line);
     }
+
     bail!("the lab did not start; the last message above says why")
 }

@@ -36,10 +36,12 @@ async fn exchange(mut stream: UnixStream, request: &Request) -> anyhow::Result<S
     let mut line = serde_json::to_vec(request)?;
     line.push(b'\n');
     stream.write_all(&line).await?;
+
     let mut reply = String::new();
     BufReader::new(stream.take(MAX_LINE))
         .read_line(&mut reply)
         .await?;
+
     match serde_json::from_str(&reply).context("the lab closed the connection without a reply")? {
         Reply::Done(message) => Ok(message),
         Reply::Failed(error) => bail!("{error}"),

@@ -11,7 +11,8 @@ use super::{MAX_LINE, Reply, Request};
 use crate::lab::Lab;
 use crate::wan::Wan;
 
-/// Serves the commands of one lab. It handles one connection at a time, because commands change processes.
+/// Serves the commands of one lab. It handles one connection at a time, because commands change
+/// processes.
 #[derive(Debug)]
 pub struct ControlServer {
     listener: UnixListener,
@@ -72,6 +73,7 @@ async fn serve(
     BufReader::new((&mut stream).take(MAX_LINE))
         .read_line(&mut line)
         .await?;
+
     let reply = match serde_json::from_str(&line) {
         Ok(Request::Down) => return Ok(Some(PendingDown(stream))),
         Ok(request) => handle(request)
@@ -79,6 +81,7 @@ async fn serve(
             .map_or_else(|error| Reply::Failed(format!("{error:#}")), Reply::Done),
         Err(error) => Reply::Failed(format!("the lab cannot parse the request: {error}")),
     };
+
     send(&mut stream, &reply).await?;
     Ok(None)
 }

@@ -52,6 +52,7 @@ fn long_directory_gets_short_socket_paths() {
         "{}",
         socket.display()
     );
+
     for path in layout.removed_at_end() {
         remove_all(&path).unwrap();
     }

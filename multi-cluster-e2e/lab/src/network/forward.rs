@@ -21,8 +21,8 @@ enum Chunk {
     Reset,
 }
 
-/// Forwards bytes until the sender closes, and then closes the receiver. `early` holds bytes that were read before.
-/// An error means that one side is gone, so the whole connection can be closed.
+/// Forwards bytes until the sender closes, and then closes the receiver. `early` holds bytes that
+/// were read before. An error means that one side is gone, so the whole connection can be closed.
 pub(super) async fn forward(
     early: Vec<u8>,
     from: ReadHalf<'_>,
@@ -34,7 +34,9 @@ pub(super) async fn forward(
         read_all(early, from, in_flight, traffic.clone()).await;
         std::future::pending().await
     };
-    // Only the writer ends the select, so that chunks in flight are still delivered after the last read.
+
+    // Only the writer ends the select, so that chunks in flight are still delivered after the last
+    // read.
     tokio::select! {
         written = write_all(to, arriving, traffic.clone()) => written,
         never = reading => never,
@@ -47,12 +49,15 @@ async fn read_all(
     in_flight: mpsc::Sender<(Instant, Chunk)>,
     traffic: watch::Receiver<Traffic>,
 ) {
-    let (started, mut schedule) = (Instant::now(), Schedule::default());
+    let started = Instant::now();
+    let mut schedule = Schedule::default();
+
     let mut chunk = if early.is_empty() {
         read(&mut from).await
     } else {
         Chunk::Bytes(early)
     };
+
     loop {
         let (bytes, last) = match &chunk {
             Chunk::Bytes(bytes) => (bytes.len(), false),
@@ -60,10 +65,12 @@ async fn read_all(
         };
         let quality = quality(*traffic.borrow());
         let arrival = schedule.arrival(started.elapsed(), bytes, &quality, rand::random);
+
         // Sending fails if the writer has ended.
         if in_flight.send((started + arrival, chunk)).await.is_err() || last {
             return;
         }
+
         chunk = read(&mut from).await;
     }
 }
@@ -86,6 +93,7 @@ async fn write_all(
         if arrival > Instant::now() {
             sleep_until(arrival).await;
         }
+
         wait_not_held(&mut traffic).await;
         match chunk {
             Chunk::Bytes(bytes) => to.write_all(&bytes).await?,
@@ -93,6 +101,7 @@ async fn write_all(
             Chunk::Reset => return Err(io::ErrorKind::ConnectionReset.into()),
         }
     }
+
     Ok(())
 }
 

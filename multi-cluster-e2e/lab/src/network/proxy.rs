@@ -15,7 +15,8 @@ use super::schedule::connect_time;
 use super::{ClientLookup, SharedDirections, Traffic};
 use crate::process::socket_owner::SocketOwner;
 
-/// Maximum number of bytes that a client may send before its connection is open, such as a TLS ClientHello.
+/// Maximum number of bytes that a client may send before its connection is open, such as a TLS
+/// ClientHello.
 const MAX_EARLY_BYTES: usize = 64 * 1024;
 
 pub(super) struct Proxy<E> {
@@ -37,11 +38,13 @@ impl<E: Ord + Clone> Proxy<E> {
                 accepted = listener.accept() => accepted,
                 Some(_) = connections.join_next() => continue,
             };
+
             // Out of file descriptors: a later accept may succeed.
             let Ok((client, from)) = accepted else {
                 tokio::task::yield_now().await;
                 continue;
             };
+
             let local = client.local_addr().unwrap_or(self.target);
             let both = match (self.client_lookup)(from, local) {
                 SocketOwner::Process(end) => [
@@ -51,6 +54,7 @@ impl<E: Ord + Clone> Proxy<E> {
                 SocketOwner::OtherProcess => [perfect(), perfect()],
                 SocketOwner::Closed => continue,
             };
+
             connections.spawn(serve(both, client, self.target));
         }
     }
@@ -68,6 +72,7 @@ async fn serve(both: Both, mut client: TcpStream, target: SocketAddr) {
         () = wait_refused(request) => Err(io::ErrorKind::ConnectionRefused.into()),
         () = wait_refused(response) => Err(io::ErrorKind::ConnectionRefused.into()),
     };
+
     if result.is_err() {
         reset_on_close(&client);
     }
@@ -79,15 +84,19 @@ async fn connect_and_forward(
     target: SocketAddr,
 ) -> io::Result<()> {
     let mut early = Vec::new();
-    // The client's kernel has completed the handshake with this proxy, so the client may already send. If it closes
-    // during the simulated handshake, the server never sees a connection.
+
+    // The client's kernel has completed the handshake with this proxy, so the client may already
+    // send. If it closes during the simulated handshake, the server never sees a connection.
     tokio::select! {
         () = wait_connected([request.clone(), response.clone()]) => {}
         () = read_until_closed(client, &mut early) => return Ok(()),
     }
+
     let mut server = TcpStream::connect(target).await?;
+
     // The proxy must not add the delay of Nagle's algorithm.
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
+
     let result = {
         let (client_read, client_write) = client.split();
         let (server_read, server_write) = server.split();
@@ -96,9 +105,11 @@ async fn connect_and_forward(
             forward(Vec::new(), server_read, client_write, response)
         )
     };
+
     if result.is_err() {
         reset_on_close(&server);
     }
+
     result.map(drop)
 }
 

@@ -36,6 +36,7 @@ impl Schedule {
             .map_or(Duration::ZERO, |bandwidth| bandwidth.transfer_time(bytes));
         self.free = self.free.max(now) + transfer_time;
         let late = quality.jitter.mul_f64(random()) + loss_delay(bytes, quality, &mut random);
+
         // TCP delivers in order: a packet that overtakes another one waits for it.
         self.last_arrival = self
             .last_arrival
@@ -54,13 +55,14 @@ pub(super) fn connect_time(quality: &Quality, mut random: impl FnMut() -> f64) -
         )
 }
 
-/// The delay that packet loss adds. Lost packets of one chunk are retransmitted together, so the longest delay
-/// counts.
+/// The delay that packet loss adds. Lost packets of one chunk are retransmitted together, so the
+/// longest delay counts.
 fn loss_delay(bytes: usize, quality: &Quality, random: &mut impl FnMut() -> f64) -> Duration {
     let packets = bytes.div_ceil(PACKET_BYTES);
     let timeout = MIN_TIMEOUT + quality.round_trip;
     let packet = |number: usize| {
-        // Three packets that arrive after a lost one trigger a fast retransmit (RFC 5681 section 3.2).
+        // Three packets that arrive after a lost one trigger a fast retransmit (RFC 5681 section
+        // 3.2).
         let waits = if packets - number > 3 {
             (quality.round_trip, timeout)
         } else {
@@ -68,11 +70,12 @@ fn loss_delay(bytes: usize, quality: &Quality, random: &mut impl FnMut() -> f64)
         };
         retransmission_delay(waits, quality, random)
     };
+
     (0..packets).map(packet).max().unwrap_or_default()
 }
 
-/// The time until a packet gets through. It is retransmitted after the first wait, then after the next one, which
-/// doubles each time.
+/// The time until a packet gets through. It is retransmitted after the first wait, then after the
+/// next one, which doubles each time.
 fn retransmission_delay(
     (mut wait, mut next): (Duration, Duration),
     quality: &Quality,
@@ -105,11 +108,13 @@ mod tests {
     fn delay_is_half_a_round_trip_and_order_is_kept() {
         let quality: Quality = "80ms,+10ms".parse().unwrap();
         let mut schedule = Schedule::default();
+
         // The second chunk has less jitter, and waits for the first.
         assert_eq!(
             schedule.arrival(ms(0), 100, &quality, sequence(&[1.0])),
             ms(50)
         );
+
         assert_eq!(
             schedule.arrival(ms(1), 100, &quality, sequence(&[0.0])),
             ms(50)
@@ -131,6 +136,7 @@ mod tests {
                 ms(arrives)
             );
         }
+
         assert_eq!(
             schedule.arrival(ms(100), 10_000, &quality, sequence(&[])),
             ms(110)
@@ -148,7 +154,9 @@ mod tests {
                 sequence(&[&[0.0], random].concat()),
             )
         };
+
         assert_eq!(arrives(100, &[0.5]), ms(50));
+
         // A single packet: a timeout of 300 ms, and twice that if it is lost again.
         assert_eq!(arrives(100, &[0.0, 0.5]), ms(50 + 300));
         assert_eq!(arrives(100, &[0.0, 0.0, 0.5]), ms(50 + 300 + 600));
@@ -156,6 +164,7 @@ mod tests {
             arrives(100, &[0.0, 0.0, 0.0, 0.5]),
             ms(50 + 300 + 600 + 1_200)
         );
+
         // With packets behind it: a fast retransmit after one round trip.
         assert_eq!(arrives(10 * PACKET_BYTES, &[0.0, 0.5]), ms(50 + 100));
         assert_eq!(

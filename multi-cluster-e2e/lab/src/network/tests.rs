@@ -23,6 +23,7 @@ fn client_is(owner: SocketOwner<End>) -> ClientLookup<End> {
 async fn start_echo(network: &Network<End>, owner: SocketOwner<End>) -> SocketAddr {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap();
+
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
@@ -31,6 +32,7 @@ async fn start_echo(network: &Network<End>, owner: SocketOwner<End>) -> SocketAd
             });
         }
     });
+
     let any = (Ipv4Addr::LOCALHOST, 0).into();
     network
         .start_proxy(any, End::Server, target, client_is(owner))
@@ -42,7 +44,12 @@ async fn read_byte(stream: &mut TcpStream) -> Option<u8> {
     let read = tokio::time::timeout(TIMEOUT, stream.read(&mut byte))
         .await
         .unwrap();
-    (read.unwrap_or(0) == 1).then_some(byte[0])
+
+    if read.unwrap_or(0) == 1 {
+        Some(byte[0])
+    } else {
+        None
+    }
 }
 
 /// Sends a byte and waits for its echo.
@@ -60,9 +67,12 @@ async fn held_bytes_arrive_after_heal() {
     let network = Network::default();
     let proxy = start_echo(&network, SocketOwner::Process(End::Client)).await;
     let mut client = TcpStream::connect(proxy).await.unwrap();
+
     for (from, to) in [(End::Client, End::Server), (End::Server, End::Client)] {
         assert!(echoes(&mut client).await);
+
         network.set(&from, &to, Traffic::Held);
+
         // A new connection is neither refused nor served.
         let mut late = TcpStream::connect(proxy).await.unwrap();
         for stream in [&mut client, &mut late] {
@@ -73,6 +83,7 @@ async fn held_bytes_arrive_after_heal() {
                 tokio::time::timeout(Duration::from_millis(50), stream.read(&mut byte)).await;
             assert!(early.is_err(), "{early:?}");
         }
+
         network.heal();
         assert_eq!(
             (read_byte(&mut client).await, read_byte(&mut late).await),
@@ -87,10 +98,13 @@ async fn refused_direction_resets_open_connections_and_refuses_new_ones() {
     let proxy = start_echo(&network, SocketOwner::Process(End::Client)).await;
     let mut client = TcpStream::connect(proxy).await.unwrap();
     assert!(echoes(&mut client).await);
+
     network.set(&End::Server, &End::Client, Traffic::Refused);
     assert_eq!(read_byte(&mut client).await, None);
+
     let mut again = TcpStream::connect(proxy).await.unwrap();
     assert!(!echoes(&mut again).await);
+
     network.heal();
     let mut healed = TcpStream::connect(proxy).await.unwrap();
     assert!(echoes(&mut healed).await);
@@ -123,6 +137,7 @@ async fn slow_link_delivers_all_bytes_and_then_the_close() {
     set(&network, Traffic::Open("20ms,+3ms,1%".parse().unwrap()));
     let client = TcpStream::connect(proxy).await.unwrap();
     let (mut read, mut write) = client.into_split();
+
     // More than fits in flight.
     let sent: Vec<u8> = (0..8 * 1024 * 1024_u32).map(|n| (n % 251) as u8).collect();
     let expected = sent.clone();
@@ -130,11 +145,13 @@ async fn slow_link_delivers_all_bytes_and_then_the_close() {
         write.write_all(&sent).await.unwrap();
         write.shutdown().await.unwrap();
     });
+
     let mut got = Vec::new();
     tokio::time::timeout(TIMEOUT, read.read_to_end(&mut got))
         .await
         .unwrap()
         .unwrap();
     assert!(got == expected, "bytes were lost or changed");
+
     sending.await.unwrap();
 }

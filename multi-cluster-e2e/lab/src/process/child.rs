@@ -14,7 +14,8 @@ use tokio::sync::{mpsc, watch};
 
 use super::proc_stat::ProcStat;
 
-/// Not inherited: a cluster without an inbound address would send the lab's traffic to the machine's HTTP proxy.
+/// Not inherited: a cluster without an inbound address would send the lab's traffic to the
+/// machine's HTTP proxy.
 const PROXY_VARIABLES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"];
 
 /// What to run.
@@ -22,7 +23,6 @@ const PROXY_VARIABLES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "n
 pub struct ProcessSpec {
     /// The process name, unique in the lab.
     pub name: String,
-    /// The program.
     pub program: PathBuf,
     /// Its arguments.
     pub args: Vec<OsString>,
@@ -36,7 +36,6 @@ pub struct ProcessSpec {
 pub enum Status {
     /// The process runs.
     Running {
-        /// Its pid.
         pid: u32,
         /// Start time, in ticks since boot.
         started: u64,
@@ -60,7 +59,8 @@ impl Status {
     }
 }
 
-/// A started process. Signals go through the task that owns the child, so that they cannot reach a reused pid.
+/// A started process. Signals go through the task that owns the child, so that they cannot reach a
+/// reused pid.
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) pid: u32,
@@ -79,10 +79,12 @@ impl Running {
             .append(true)
             .open(&spec.log)
             .with_context(|| format!("cannot open the log {}", spec.log.display()))?;
+
         let mut command = Command::new(&spec.program);
         for variable in PROXY_VARIABLES {
             command.env_remove(variable);
         }
+
         let child = command
             .args(&spec.args)
             .stdin(Stdio::null())
@@ -91,12 +93,14 @@ impl Running {
             .process_group(0)
             .spawn()
             .with_context(|| format!("cannot start {}", spec.program.display()))?;
+
         let pid = child
             .id()
             .context("the process ended before it had an id")?;
         let started = ProcStat::read(pid).map_or(0, |stat| stat.started);
         let (status_sender, status) = watch::channel(Status::Running { pid, started });
         let (signals, signal_receiver) = mpsc::channel(4);
+
         Ok((
             Self {
                 pid,

@@ -22,13 +22,14 @@ impl ProcStat {
         Self::parse(&std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
     }
 
-    /// The second field is the program's name in parentheses, which may contain any character, so the fields are
-    /// counted from the last parenthesis.
+    /// The second field is the program's name in parentheses, which may contain any character, so
+    /// the fields are counted from the last parenthesis.
     fn parse(stat: &str) -> Option<Self> {
         let (_, rest) = stat.rsplit_once(") ")?;
         let fields: Vec<&str> = rest.split(' ').collect();
         let number = |field: usize| fields.get(field - 3)?.trim().parse::<u64>().ok();
         let ticks = number(14)?.saturating_add(number(15)?);
+
         Some(Self {
             started: number(22)?,
             cpu: Duration::from_millis(ticks.saturating_mul(1000 / TICKS_PER_SECOND)),

@@ -1,8 +1,8 @@
 //! A helper process that cleans up when the lab is killed.
 //!
-//! It reads commands from a pipe: which processes and directories belong to the lab. If the pipe closes without
-//! `dismiss`, the lab is dead, and the reaper kills the processes and removes the directories. It compares start
-//! times, so it never kills a process that reuses a pid.
+//! It reads commands from a pipe: which processes and directories belong to the lab. If the pipe
+//! closes without `dismiss`, the lab is dead, and the reaper kills the processes and removes the
+//! directories. It compares start times, so it never kills a process that reuses a pid.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Write};
@@ -41,6 +41,7 @@ impl Reaper {
             .process_group(0)
             .spawn()
             .with_context(|| format!("cannot start {} reaper", program.display()))?;
+
         let pipe = child.stdin.take().context("the reaper has no pipe")?;
         Ok(Self {
             running: Some((child, pipe)),
@@ -78,8 +79,8 @@ impl Reaper {
 }
 
 impl Drop for Reaper {
-    /// Waits while the reaper cleans up, which takes milliseconds, so that a failed test or an interrupted start
-    /// leaves nothing behind.
+    /// Waits while the reaper cleans up, which takes milliseconds, so that a failed test or an
+    /// interrupted start leaves nothing behind.
     fn drop(&mut self) {
         if let Some((mut child, pipe)) = self.running.take() {
             drop(pipe);
@@ -114,8 +115,10 @@ impl Leftovers {
                 .insert(PathBuf::from(std::ffi::OsStr::from_bytes(path)));
             return;
         }
+
         let text = String::from_utf8_lossy(line);
         let parts: Vec<&str> = text.split(' ').collect();
+
         match parts.as_slice() {
             ["watch", pid, started] => {
                 if let (Ok(pid), Ok(started)) = (pid.parse(), started.parse()) {
@@ -139,11 +142,14 @@ impl Leftovers {
                 let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
             }
         }
-        // A dying process may still write files, so directories are removed after all processes have ended.
+
+        // A dying process may still write files, so directories are removed after all processes
+        // have ended.
         let started_at = Instant::now();
         while self.running().next().is_some() && started_at.elapsed() < KILL_TIMEOUT {
             std::thread::park_timeout(POLL_INTERVAL);
         }
+
         for path in &self.paths {
             // There is no process left that could report an error.
             let _ = remove_all(path);

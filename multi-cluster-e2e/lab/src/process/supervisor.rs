@@ -17,8 +17,8 @@ const GRACE_PERIOD: Duration = Duration::from_secs(8);
 /// A thread that waits for the disk stops only afterwards.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts and stops the lab's processes. The reaper knows each of them too, and kills those that are left if the
-/// lab's own process dies.
+/// Starts and stops the lab's processes. The reaper knows each of them too, and kills those that
+/// are left if the lab's own process dies.
 #[derive(Debug)]
 pub struct Supervisor {
     inner: Mutex<Inner>,
@@ -56,8 +56,10 @@ impl Supervisor {
         if inner.processes.contains_key(&name) {
             bail!("a process named {name} already exists");
         }
+
         let running = inner.spawn(&spec)?;
         let pid = running.pid;
+
         inner.processes.insert(
             name,
             Managed {
@@ -75,9 +77,11 @@ impl Supervisor {
         if let Some(pid) = managed.status().pid() {
             bail!("{name} already runs with pid {pid}");
         }
+
         let spec = managed.spec.clone();
         let running = inner.spawn(&spec)?;
         let pid = running.pid;
+
         inner.processes.insert(
             name.to_owned(),
             Managed {
@@ -88,8 +92,8 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// Stops a process and returns when it has ended. Sends SIGTERM and, after a grace period, SIGKILL; with `hard`,
-    /// SIGKILL at once. Does nothing if the process does not run.
+    /// Stops a process and returns when it has ended. Sends SIGTERM and, after a grace period,
+    /// SIGKILL; with `hard`, SIGKILL at once. Does nothing if the process does not run.
     pub async fn stop(&self, name: &str, hard: bool) -> anyhow::Result<()> {
         let running = {
             let mut inner = self.lock();
@@ -98,6 +102,7 @@ impl Supervisor {
         let Some(mut running) = running else {
             return Ok(());
         };
+
         running
             .signal(if hard {
                 Signal::SIGKILL
@@ -105,6 +110,7 @@ impl Supervisor {
                 Signal::SIGTERM
             })
             .await;
+
         let ended = |status: &Status| !matches!(status, Status::Running { .. });
         if tokio::time::timeout(GRACE_PERIOD, running.status.wait_for(ended))
             .await
@@ -114,11 +120,13 @@ impl Supervisor {
             // The task that owns the process ends with it, so this always completes.
             let _ = running.status.wait_for(ended).await;
         }
+
         self.lock().reaper.forget(running.pid);
         Ok(())
     }
 
-    /// Freezes a process with SIGSTOP, and returns when all its threads have stopped. Does nothing if it does not run.
+    /// Freezes a process with SIGSTOP, and returns when all its threads have stopped. Does nothing
+    /// if it does not run.
     pub async fn pause(&self, name: &str) -> anyhow::Result<()> {
         let pid = self
             .lock()
@@ -126,12 +134,14 @@ impl Supervisor {
             .running
             .as_ref()
             .map(|running| running.pid);
+
         self.signal(name, Signal::SIGSTOP).await?;
         let stopped = async {
             while pid.is_some_and(has_active_thread) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
+
         tokio::time::timeout(PAUSE_TIMEOUT, stopped)
             .await
             .with_context(|| format!("{name} does not freeze"))
@@ -149,10 +159,12 @@ impl Supervisor {
             .running
             .as_ref()
             .map(Running::signal_sender);
+
         if let Some(sender) = sender {
             // The channel is closed once the process has ended.
             let _ = sender.send(signal).await;
         }
+
         Ok(())
     }
 
@@ -212,6 +224,7 @@ impl Inner {
                 known.join(", ")
             );
         }
+
         self.processes
             .get_mut(name)
             .context("the process has just been found")
@@ -232,6 +245,7 @@ fn has_active_thread(pid: u32) -> bool {
         .into_iter()
         .flatten()
         .flatten();
+
     threads
         .filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok())
         .any(|stat| {

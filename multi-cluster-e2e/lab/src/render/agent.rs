@@ -102,8 +102,9 @@ struct Gateway {
     weight: u32,
 }
 
-/// Renders the agent configuration of one cluster. Each cluster has its own region and network, so that clusters
-/// reach each other only through gateways. Only IPv4 is used, because IPv6 has no loopback block for each cluster.
+/// Renders the agent configuration of one cluster. Each cluster has its own region and network, so
+/// that clusters reach each other only through gateways. Only IPv4 is used, because IPv6 has no
+/// loopback block for each cluster.
 pub fn agent_toml(
     layout: &Layout,
     topology: &Topology,
@@ -116,11 +117,13 @@ pub fn agent_toml(
         cert: ca.join("cert-chain.pem"),
         key: ca.join("ca-key.pem"),
     };
+
     let gateway = Gateway {
         address: cluster.advertised_address(),
         zone: cluster.zone(),
         weight: 1,
     };
+
     Ok(toml::to_string(&AgentConfig {
         cluster: id,
         clusterset: topology.clusterset.as_str(),
@@ -180,7 +183,8 @@ pub fn agent_toml(
     })?)
 }
 
-/// The name servers of this machine, from `/etc/resolv.conf`. Agents forward names outside the clusterset to them.
+/// The name servers of this machine, from `/etc/resolv.conf`. Agents forward names outside the
+/// clusterset to them.
 pub fn system_name_servers() -> Vec<SocketAddr> {
     name_servers(&std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default())
 }

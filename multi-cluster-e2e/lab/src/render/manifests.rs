@@ -46,6 +46,7 @@ impl ServiceManifest {
             address: backend.address,
             ready: true,
         });
+
         Self {
             name: sample.name.to_owned(),
             headless: sample.headless,
@@ -102,38 +103,47 @@ impl ServiceManifest {
         let Self { name, zone, .. } = self;
         let mut yaml =
             String::from("# Edit and save this file: the agent applies changes at once.\n");
+
         let cluster_ip = if self.headless {
             "  clusterIP: None\n"
         } else {
             ""
         };
+
         // The pods of a lab are processes with their own ports, so the target port is theirs.
         let target = self
             .pods
             .first()
             .map_or(SERVICE_PORT, |pod| pod.address.port());
+
         yaml += &format!(
             "apiVersion: v1\nkind: Service\nmetadata:\n  name: {name}\n  namespace: {NAMESPACE}\nspec:\n{cluster_ip}  \
                  selector:\n    app: {name}\n  ports:\n    - name: http\n      protocol: TCP\n      appProtocol: http\n      \
                  port: {SERVICE_PORT}\n      targetPort: {target}\n---\n"
         );
+
         yaml += &format!(
             "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata:\n  name: {name}-lab\n  namespace: {NAMESPACE}\n  \
                  labels:\n    kubernetes.io/service-name: {name}\naddressType: IPv4\nports:\n  - name: http\n    protocol: TCP\n    \
                  port: {target}\n"
         );
+
         yaml.push_str(if self.pods.is_empty() {
             "endpoints: []\n"
         } else {
             "endpoints:\n"
         });
+
         for pod in &self.pods {
-            let (ip, ready, host) = (pod.address.ip(), pod.ready, &pod.name);
+            let ip = pod.address.ip();
+            let ready = pod.ready;
+            let host = &pod.name;
             let zone = self.pod_zones.get(host).unwrap_or(zone);
             yaml += &format!(
                 "  - addresses: [\"{ip}\"]\n    hostname: {host}\n    zone: {zone}\n    conditions:\n      ready: {ready}\n"
             );
         }
+
         self.put_service_export(&mut yaml);
         yaml
     }
@@ -146,15 +156,18 @@ impl ServiceManifest {
                 Some(("isthmus.dev/scope".to_owned(), cluster.to_string()))
             }
         };
+
         let name = &self.name;
         *yaml += &format!(
             "---\napiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata:\n  name: {name}\n  \
              namespace: {NAMESPACE}\n"
         );
+
         let annotations: Vec<_> = scope.iter().chain(&self.annotations).collect();
         if !annotations.is_empty() {
             yaml.push_str("  annotations:\n");
         }
+
         for (key, value) in annotations {
             *yaml += &format!("    {key}: \"{value}\"\n");
         }
@@ -166,7 +179,8 @@ pub fn namespace_yaml() -> String {
     format!("apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n")
 }
 
-/// `failover.yaml`: a recovered cluster gets its traffic back within seconds instead of half a minute.
+/// `failover.yaml`: a recovered cluster gets its traffic back within seconds instead of half a
+/// minute.
 pub fn failover_yaml() -> String {
     format!(
         "apiVersion: isthmus.dev/v1alpha1\nkind: FailoverPolicy\nmetadata:\n  name: lab\n  namespace: {NAMESPACE}\nspec:\n  \
@@ -201,6 +215,7 @@ pub fn sample_files(
         .iter()
         .map(|sample| ServiceManifest::of_sample(cluster, sample));
     let files = services.map(|service| (service.file_name(), service.to_yaml()));
+
     common_files()
         .into_iter()
         .chain(files)
@@ -208,17 +223,20 @@ pub fn sample_files(
         .collect()
 }
 
-/// With Envoys: a canary and a fault injection in the first cluster, and an authorization policy in the second.
+/// With Envoys: a canary and a fault injection in the first cluster, and an authorization policy in
+/// the second.
 fn mesh_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec<(String, String)> {
     let (Some(envoy), [first, second, ..]) = (&cluster.envoy, clusters) else {
         return Vec::new();
     };
+
     let Some(address) = envoy.inbound else {
         let routes = include_str!("routes.yaml")
             .replace("FIRST", first.as_str())
             .replace("SECOND", second.as_str());
         return Vec::from_iter((index == 0).then(|| ("routes.yaml".to_owned(), routes)));
     };
+
     let mut service = ServiceManifest::exported(
         cluster,
         GUARDED,
@@ -228,6 +246,7 @@ fn mesh_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec
             ready: true,
         },
     );
+
     service.annotations = vec![("isthmus.dev/mtls".to_owned(), "EndToEnd".to_owned())];
     vec![
         (service.file_name(), service.to_yaml()),

@@ -15,8 +15,8 @@ rule_files: [alerts/*.yaml]
 scrape_configs:
 ";
 
-/// Renders the file. Dashboards and alerts need the label `cluster`; servers do not have it, because they belong to
-/// no cluster.
+/// Renders the file. Dashboards and alerts need the label `cluster`; servers do not have it,
+/// because they belong to no cluster.
 pub fn prometheus_yml(topology: &Topology) -> String {
     let mut yaml = HEAD.to_owned();
     let servers = topology
@@ -24,10 +24,12 @@ pub fn prometheus_yml(topology: &Topology) -> String {
         .iter()
         .map(|server| (server.name(), None, server.http));
     job(&mut yaml, "isthmus-server", "/metrics", servers);
+
     let clusters = || topology.clusters.iter();
     let agents =
         clusters().map(|cluster| (cluster.agent_name(), Some(&cluster.id), cluster.agent_http));
     job(&mut yaml, "isthmus-agent", "/metrics", agents);
+
     let gateways = clusters().map(|cluster| {
         (
             cluster.gateway_name(),
@@ -35,6 +37,7 @@ pub fn prometheus_yml(topology: &Topology) -> String {
             cluster.gateway_http,
         )
     });
+
     job(&mut yaml, "isthmus-gateway", "/metrics", gateways);
     let envoys = clusters().filter_map(|cluster| {
         let envoy = cluster.envoy.as_ref()?;
@@ -54,6 +57,7 @@ fn job<'a>(
     if targets.peek().is_none() {
         return;
     }
+
     *yaml += &format!("  - job_name: {name}\n    metrics_path: {path}\n    static_configs:\n");
     for (instance, cluster, address) in targets {
         let cluster = cluster

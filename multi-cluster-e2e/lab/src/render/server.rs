@@ -52,6 +52,7 @@ pub fn server_toml(
         api: s.advertised_address(),
         raft: s.advertised_raft_address(),
     };
+
     let members = topology.servers.iter().map(member).collect();
     Ok(toml::to_string(&ServerConfig {
         id: server.id,

@@ -67,22 +67,23 @@ fn daemon_configurations_have_the_expected_keys() {
 #[test]
 fn cluster_behind_nat_has_no_gateway_address_and_names_the_relay() {
     let (_dir, layout, _) = three_clusters();
-    let (nat, relays) = (
-        vec!["west".parse().unwrap()],
-        vec!["south".parse().unwrap()],
-    );
+    let nat = vec!["west".parse().unwrap()];
+    let relays = vec!["south".parse().unwrap()];
+
     let spec = LabSpec {
         nat,
         relays,
         ports: PortChoice::Random,
         ..LabSpec::default()
     };
+
     let (topology, _blocks) = plan(&spec, &layout, None).unwrap();
     let expected = [
         (true, false, vec!["south"]),
         (false, false, vec!["south"]),
         (true, true, vec![]),
     ];
+
     for (cluster, (inbound, relay, relays)) in topology.clusters.iter().zip(expected) {
         let agent = super::agent::agent_toml(&layout, &topology, cluster, Vec::new()).unwrap();
         let gateway = super::gateway::gateway_toml(&layout, cluster).unwrap();
@@ -92,6 +93,7 @@ fn cluster_behind_nat_has_no_gateway_address_and_names_the_relay() {
         assert_eq!(connectivity["inbound"].as_bool(), Some(inbound));
         assert_eq!(connectivity["relay"].as_bool(), Some(relay));
         assert_eq!(connectivity["relays"], toml::Value::from(relays));
+
         assert_eq!(
             connectivity["internal_gateways"][0],
             gateway["internal_listen"]
@@ -105,16 +107,19 @@ fn prometheus_scrapes_every_daemon_with_its_cluster() {
     struct File {
         scrape_configs: Vec<Job>,
     }
+
     #[derive(serde::Deserialize)]
     struct Job {
         job_name: String,
         static_configs: Vec<Target>,
     }
+
     #[derive(serde::Deserialize)]
     struct Target {
         targets: Vec<String>,
         labels: std::collections::BTreeMap<String, String>,
     }
+
     let (_dir, _layout, topology) = three_clusters();
     let file: File = serde_saphyr::from_str(&super::prometheus::prometheus_yml(&topology)).unwrap();
     let jobs: Vec<_> = file
@@ -122,6 +127,7 @@ fn prometheus_scrapes_every_daemon_with_its_cluster() {
         .iter()
         .map(|job| (job.job_name.as_str(), job.static_configs.len()))
         .collect();
+
     assert_eq!(
         jobs,
         [
@@ -130,6 +136,7 @@ fn prometheus_scrapes_every_daemon_with_its_cluster() {
             ("isthmus-gateway", 3)
         ]
     );
+
     let gateway = &file.scrape_configs[2].static_configs[1];
     assert_eq!(
         gateway.targets,
@@ -146,12 +153,14 @@ fn sample_files_export_the_services_that_checks_need() {
     let (_dir, _layout, topology) = three_clusters();
     let ids: Vec<_> = topology.clusters.iter().map(|c| c.id.clone()).collect();
     let files = |index: usize| sample_files(&topology.clusters[index], index, &ids);
+
     let names = |index: usize| {
         files(index)
             .into_iter()
             .map(|(name, _)| name)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(names(0), ["namespace.yaml", "failover.yaml", "whoami.yaml"]);
     assert_eq!(
         names(1),
@@ -165,6 +174,7 @@ fn sample_files_export_the_services_that_checks_need() {
             "reports.yaml"
         ]
     );
+
     let text = |index: usize, file: &str| {
         files(index)
             .into_iter()
@@ -172,6 +182,7 @@ fn sample_files_export_the_services_that_checks_need() {
             .unwrap()
             .1
     };
+
     assert!(text(1, "echo.yaml").contains("kind: ServiceExport"));
     assert!(!text(1, "private.yaml").contains("kind: ServiceExport"));
     assert!(text(1, "peers.yaml").contains("clusterIP: None"));
@@ -182,18 +193,22 @@ fn sample_files_export_the_services_that_checks_need() {
 fn yaml_contains_readiness_and_export() {
     let (_dir, _layout, topology) = three_clusters();
     let west = &topology.clusters[1];
+
     let pod = super::manifests::PodEntry {
         name: "late-1".to_owned(),
         address: "127.0.0.1:9".parse().unwrap(),
         ready: true,
     };
+
     let ready = ServiceManifest::exported(west, "late", pod);
     assert!(ready.to_yaml().contains("ready: true"));
+
     let hidden = ready
         .clone()
         .not_ready()
         .exported_to(ExportTo::NoCluster)
         .to_yaml();
+
     assert!(hidden.contains("ready: false") && !hidden.contains("ServiceExport"));
     assert_eq!(
         PathBuf::from(ready.file_name()).extension().unwrap(),

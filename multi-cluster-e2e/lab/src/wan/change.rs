@@ -48,7 +48,6 @@ pub struct QualityChange {
     pub jitter: Option<Duration>,
     /// The packet loss.
     pub loss: Option<Loss>,
-    /// The bandwidth.
     pub bandwidth: Option<Bandwidth>,
 }
 
@@ -119,10 +118,9 @@ impl Link {
 
     pub(super) fn state(&self, ends: &[Site; 2]) -> LinkState {
         let name = |site: &Site| site.as_str().to_owned();
-        let (between, cut_from) = (
-            ends.each_ref().map(name),
-            self.cut_from.iter().map(name).collect(),
-        );
+        let between = ends.each_ref().map(name);
+        let cut_from = self.cut_from.iter().map(name).collect();
+
         LinkState {
             between,
             status: self.status,
@@ -143,6 +141,7 @@ mod tests {
             link.change(&change, Site::Servers);
             (link.status, link.quality.to_string())
         };
+
         let slower = QualityChange {
             delay: Some(Duration::from_millis(200)),
             ..QualityChange::default()
@@ -151,6 +150,7 @@ mod tests {
             after(LinkChange::Status(LinkStatus::Down)),
             (LinkStatus::Down, "80ms,1%".to_owned())
         );
+
         assert_eq!(
             after(LinkChange::Quality(slower)),
             (LinkStatus::Down, "200ms,1%".to_owned())
@@ -159,6 +159,7 @@ mod tests {
             after(LinkChange::Status(LinkStatus::Up)),
             (LinkStatus::Up, "200ms,1%".to_owned())
         );
+
         assert_eq!(
             after(LinkChange::Status(LinkStatus::Reset)),
             (LinkStatus::Reset, "200ms,1%".to_owned())

@@ -43,6 +43,7 @@ impl Site {
                 .strip_prefix(site.as_str())
                 .is_some_and(|rest| rest.starts_with('-')),
         };
+
         sites
             .iter()
             .filter(runs_it)
@@ -69,7 +70,8 @@ pub(super) fn sorted(mut ends: [Site; 2]) -> [Site; 2] {
     ends
 }
 
-/// The links between two names, each with its ends in the order of the names. Between servers, `servers` stands for each.
+/// The links between two names, each with its ends in the order of the names. Between servers,
+/// `servers` stands for each.
 pub(super) fn resolve(sites: &[Site], names: [&str; 2]) -> anyhow::Result<Vec<[Site; 2]>> {
     let [one, other] = names.map(|name| {
         let site = sites.iter().find(|site| site.as_str() == name);
@@ -80,8 +82,11 @@ pub(super) fn resolve(sites: &[Site], names: [&str; 2]) -> anyhow::Result<Vec<[S
             )
         })
     });
-    let (one, other) = (one?, other?);
+
+    let one = one?;
+    let other = other?;
     let mut links = Vec::new();
+
     for from in sites.iter().filter(|site| one.includes(site)) {
         for to in sites
             .iter()
@@ -92,6 +97,7 @@ pub(super) fn resolve(sites: &[Site], names: [&str; 2]) -> anyhow::Result<Vec<[S
             }
         }
     }
+
     ensure!(
         !links.is_empty(),
         "no link connects {}: name two different clusters, a cluster and `servers`, or with real packets two servers",
@@ -117,6 +123,7 @@ mod tests {
     fn process_belongs_to_cluster_with_longest_matching_id() {
         let ids = ["us", "us-east", "west"].map(|id| id.parse().unwrap());
         let sites = Site::all(&ids);
+
         let cases = [
             ("us-gateway", Some("us")),
             ("us-east-gateway", Some("us-east")),
@@ -125,6 +132,7 @@ mod tests {
             ("western-agent", None),
             ("server-1", None),
         ];
+
         for (name, expected) in cases {
             let found = Site::of_process(&sites, name);
             assert_eq!(found.as_ref().map(Site::as_str), expected, "{name}");
@@ -135,12 +143,14 @@ mod tests {
     fn servers_stands_for_each_server_only_between_servers() {
         let mut sites = Site::all(&["east".parse().unwrap()]);
         sites.extend(["1", "2", "3"].map(|name| Site::Server(name.to_owned())));
+
         let cases = [
             (["servers", "east"], "servers, east"),
             (["3", "servers"], "3, 1; 3, 2"),
             (["servers", "servers"], "1, 2; 1, 3; 2, 3"),
             (["east", "1"], ""),
         ];
+
         for (names, expected) in cases {
             let links: Vec<_> = resolve(&sites, names)
                 .iter()

@@ -35,6 +35,7 @@ impl WanSpec {
                 found.push((ends, *quality));
             }
         }
+
         Ok(found)
     }
 }
@@ -44,6 +45,7 @@ fn named_links(name: &str, sites: &[Site]) -> anyhow::Result<Vec<[Site; 2]>> {
     let mut splits = name
         .match_indices('-')
         .filter_map(|(at, _)| resolve(sites, [name.get(..at)?, name.get(at + 1..)?]).ok());
+
     splits.next().with_context(|| {
         format!(
             "--wan names the link {name}, which does not connect two of {}",
@@ -68,12 +70,14 @@ impl FromStr for WanSpec {
                 }
             }
         }
+
         let read = |(name, quality): (String, String)| {
             let quality = quality
                 .parse()
                 .with_context(|| format!("the value of the link {name} is invalid"))?;
             anyhow::Ok((name, quality))
         };
+
         links
             .into_iter()
             .map(read)
@@ -105,12 +109,14 @@ mod tests {
     fn commas_separate_links_and_values() {
         let spec: WanSpec = "east-west=80ms,1%,east-servers=20ms".parse().unwrap();
         assert_eq!(spec.to_string(), "east-west=80ms,1%,east-servers=20ms");
+
         let links = spec.links(&clusters(&["east", "west"])).unwrap();
         let shown: Vec<String> = links
             .iter()
             .map(|(ends, quality)| format!("{} {}", list(ends), quality.round_trip.as_millis()))
             .collect();
         assert_eq!(shown, ["east, west 80", "east, servers 20"]);
+
         let both = WanSpec::join(["a-b=1ms".parse().unwrap(), "b-c=2ms".parse().unwrap()]);
         assert_eq!(both.to_string(), "a-b=1ms,b-c=2ms");
     }
@@ -125,6 +131,7 @@ mod tests {
                 .links(&ids);
             links.map(|links| links[0].0.each_ref().map(|site| site.as_str().to_owned()))
         };
+
         assert_eq!(named("us-east-1").unwrap(), ["east-1", "us"]);
         assert_eq!(named("us-east-us").unwrap(), ["us", "us-east"]);
     }
@@ -132,6 +139,7 @@ mod tests {
     #[test]
     fn errors_name_the_wrong_part() {
         let ids = clusters(&["east", "west"]);
+
         let cases = [
             ("80ms", "belongs to no link"),
             ("east-west", "belongs to no link"),
@@ -144,6 +152,7 @@ mod tests {
             ("east-east=80ms", "does not connect two"),
             ("east-west=80ms,west-east=1ms", "west-east twice"),
         ];
+
         for (text, expected) in cases {
             let links = text.parse::<WanSpec>().and_then(|spec| spec.links(&ids));
             let error = format!("{:#}", links.unwrap_err());

@@ -23,7 +23,8 @@ const NEEDS_PACKETS: &str =
 pub enum LinkMode {
     /// TCP proxies, which turn packet loss into delay. Needs no root.
     Proxy,
-    /// Real packets, through netem if the kernel has it, and otherwise through the lab's emulator. Needs root.
+    /// Real packets, through netem if the kernel has it, and otherwise through the lab's emulator.
+    /// Needs root.
     Packets,
     /// Real packets, always through the lab's emulator. Needs root.
     Emulator,
@@ -68,17 +69,21 @@ impl Transport {
                 cluster.gateway,
             )
         });
+
         let servers = topology
             .servers
             .iter()
             .map(|server| (Site::Servers, server.advertised_address(), server.api));
+
         for (site, proxy, real) in gateways.chain(servers) {
             network.start_proxy(proxy, site, real, client_lookup(sites, processes))?;
         }
+
         Ok(Self::Proxies(network))
     }
 
-    /// The destination address of a connection names the site of its server, and the process that of its client.
+    /// The destination address of a connection names the site of its server, and the process that
+    /// of its client.
     pub(super) fn route_loopback(
         sites: &[Site],
         topology: &Topology,
@@ -92,30 +97,39 @@ impl Transport {
                 Site::Cluster(cluster.id.clone()),
             );
         }
+
         for server in &topology.servers {
             destinations.insert(
                 server.advertised_address().ip(),
                 Site::Server(server.name()),
             );
         }
-        let (client_site, sites) = (client_lookup(sites, processes), sites.to_vec());
+
+        let client_site = client_lookup(sites, processes);
+
+        let sites = sites.to_vec();
         let lookup = Arc::new(move |client, server: SocketAddr| {
             let (from, to) = match (client_site(client, server), destinations.get(&server.ip())?) {
                 (SocketOwner::Process(from @ Site::Cluster(_)), Site::Server(_)) => {
                     (from, &Site::Servers)
                 }
                 (SocketOwner::Process(from), to) => (from, to),
-                // Other clients are in the first cluster, so that they can compare the mesh with direct TCP.
+                // Other clients are in the first cluster, so that they can compare the mesh with
+                // direct TCP.
                 (SocketOwner::OtherProcess, to @ Site::Cluster(_)) => (sites.first()?.clone(), to),
                 _ => return None,
             };
+
             direction(&sites, &from, to).ok()
         });
+
         let first = topology
             .clusters
             .first()
             .context("the lab has no clusters")?;
-        let (local, subnet) = (first.gateway.ip(), router_address(first.octet, 0));
+        let local = first.gateway.ip();
+        let subnet = router_address(first.octet, 0);
+
         Router::start(
             Attachment::Loopback {
                 local,
@@ -138,6 +152,7 @@ impl Transport {
             let [from, to] = [cluster, local].map(|id| Site::Cluster(id.clone()));
             sources.insert(*address, direction(sites, &from, &to)?);
         }
+
         let attachment = Attachment::Ingress {
             interface: interface.to_owned(),
             sources,
@@ -166,6 +181,7 @@ impl Transport {
                 LinkStatus::Reset => (Some(Traffic::Refused), Some(Fault::Reset)),
                 LinkStatus::DropSyn => (None, Some(Fault::DropSyn)),
             };
+
             match self {
                 Self::Proxies(network) => network.set(from, to, traffic.context(NEEDS_PACKETS)?),
                 Self::Packets(router) => {
@@ -173,6 +189,7 @@ impl Transport {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -191,11 +208,14 @@ pub(super) fn direction(sites: &[Site], from: &Site, to: &Site) -> anyhow::Resul
 
 /// Finds the site of a client by the process that opened the connection.
 fn client_lookup(sites: &[Site], processes: &Weak<Supervisor>) -> ClientLookup<Site> {
-    let (sites, processes) = (sites.to_vec(), processes.clone());
+    let sites = sites.to_vec();
+
+    let processes = processes.clone();
     Box::new(move |from, to| {
         let Some(processes) = processes.upgrade() else {
             return SocketOwner::Closed;
         };
+
         let running = processes
             .statuses()
             .into_iter()

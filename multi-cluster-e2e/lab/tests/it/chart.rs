@@ -1,5 +1,6 @@
-//! Renders the chart with helm, and checks the agent's RBAC rules against `agent_kubernetes::permissions::RULES` and
-//! the PodMonitor against the pods. Helm comes from `deploy/setup/kubernetes.sh` or `ISTHMUS_HELM`.
+//! Renders the chart with helm, and checks the agent's RBAC rules against
+//! `agent_kubernetes::permissions::RULES` and the PodMonitor against the pods. Helm comes from
+//! `deploy/setup/kubernetes.sh` or `ISTHMUS_HELM`.
 
 mod connectivity;
 
@@ -47,6 +48,7 @@ impl Rule {
         } else {
             self.resource_names.iter().cloned().map(Some).collect()
         };
+
         let mut permissions = Vec::new();
         for group in &self.api_groups {
             for resource in &self.resources {
@@ -55,6 +57,7 @@ impl Rule {
                 } else {
                     scope
                 };
+
                 for name in &names {
                     for verb in &self.verbs {
                         permissions.push((
@@ -68,6 +71,7 @@ impl Rule {
                 }
             }
         }
+
         permissions
     }
 }
@@ -80,11 +84,13 @@ fn helm() -> anyhow::Result<PathBuf> {
     if let Some(helm) = std::env::var_os("ISTHMUS_HELM") {
         return Ok(helm.into());
     }
+
     let script = root().join("deploy/setup/kubernetes.sh");
     let output = Command::new(&script)
         .arg("helm")
         .output()
         .context("cannot run deploy/setup/kubernetes.sh")?;
+
     ensure!(
         output.status.success(),
         "{}",
@@ -103,17 +109,20 @@ fn rendered<T: DeserializeOwned>(values: &str, arguments: &[&str]) -> anyhow::Re
         "isthmus-system",
         "--values",
     ]);
+
     let output = command
         .arg(chart.join("ci").join(values))
         .args(arguments)
         .arg(&chart)
         .output()
         .context("cannot run helm")?;
+
     ensure!(
         output.status.success(),
         "helm: {}",
         String::from_utf8_lossy(&output.stderr)
     );
+
     let text = String::from_utf8(output.stdout)?;
     let documents = text
         .split("\n---")
@@ -135,6 +144,7 @@ fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
         ("Role", Some("isthmus-system")) => Some(Scope::OwnNamespace),
         _ => None,
     };
+
     let permissions = |object: &Object| {
         let scope = scope(object)?;
         Some(
@@ -145,6 +155,7 @@ fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
                 .collect::<Vec<_>>(),
         )
     };
+
     objects.iter().filter_map(permissions).flatten().collect()
 }
 
@@ -156,7 +167,9 @@ fn required(all: bool) -> BTreeSet<Permission> {
             Scope::Cluster | Scope::OwnNamespace | Scope::Replicas
         )
     };
+
     let rules = RULES.iter().filter(|rule| is_required(rule.scope));
+
     let permissions = |rule: &'static agent_kubernetes::permissions::Rule| {
         rule.verbs.iter().map(|verb| {
             let name = rule.name.map(str::to_owned);
@@ -169,13 +182,15 @@ fn required(all: bool) -> BTreeSet<Permission> {
             )
         })
     };
+
     rules.flat_map(permissions).collect()
 }
 
 #[test]
 fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
     let objects = rendered::<Object>("agent-values.yaml", &[])?;
-    // The hook that removes the stub zone has the agent's permissions for the cluster's DNS, except for creating objects.
+    // The hook that removes the stub zone has the agent's permissions for the cluster's DNS, except
+    // for creating objects.
     let (hook, agent): (Vec<Object>, Vec<Object>) = objects
         .into_iter()
         .partition(|object| object.metadata.name == "isthmus-coredns");
@@ -187,10 +202,8 @@ fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
 
     let granted = permissions_in(&agent);
     let required = required(true);
-    let (missing, unused): (Vec<_>, Vec<_>) = (
-        required.difference(&granted).collect(),
-        granted.difference(&required).collect(),
-    );
+    let missing: Vec<_> = required.difference(&granted).collect();
+    let unused: Vec<_> = granted.difference(&required).collect();
     assert!(missing.is_empty(), "the chart does not grant: {missing:#?}");
     assert!(
         unused.is_empty(),
@@ -217,6 +230,7 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
         permissions_in(&rendered("server-values.yaml", &[])?),
         BTreeSet::new()
     );
+
     let objects = rendered::<Object>("full-values.yaml", &[])?;
     let binds = |object: &&Object| object.kind.ends_with("Binding");
     let bound: BTreeSet<&str> = objects
@@ -224,6 +238,7 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
         .filter(binds)
         .map(|object| object.metadata.name.as_str())
         .collect();
+
     assert_eq!(
         bound,
         BTreeSet::from([
@@ -233,6 +248,7 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
             "isthmus-replicas"
         ])
     );
+
     Ok(())
 }
 
@@ -247,12 +263,15 @@ fn pod_monitor_selects_every_pod_and_sets_its_cluster() -> anyhow::Result<()> {
         .as_object()
         .context("no labels")?;
     let endpoint = &monitor["spec"]["podMetricsEndpoints"][0];
+
     let pods = objects.iter().filter(|object| {
         ["Deployment", "StatefulSet"]
             .iter()
             .any(|kind| object["kind"] == *kind)
     });
+
     let mut found = 0;
+
     for pod in pods.map(|object| &object["spec"]["template"]) {
         assert!(
             selector
@@ -260,6 +279,7 @@ fn pod_monitor_selects_every_pod_and_sets_its_cluster() -> anyhow::Result<()> {
                 .all(|(name, value)| &pod["metadata"]["labels"][name] == value),
             "{pod}"
         );
+
         let ports = pod["spec"]["containers"][0]["ports"]
             .as_array()
             .context("no ports")?;
@@ -267,8 +287,10 @@ fn pod_monitor_selects_every_pod_and_sets_its_cluster() -> anyhow::Result<()> {
             ports.iter().any(|port| port["name"] == endpoint["port"]),
             "{pod}"
         );
+
         found += 1;
     }
+
     assert_eq!(found, 3);
     assert_eq!(
         (
@@ -277,5 +299,6 @@ fn pod_monitor_selects_every_pod_and_sets_its_cluster() -> anyhow::Result<()> {
         ),
         (&json!("cluster"), &json!("east"))
     );
+
     Ok(())
 }

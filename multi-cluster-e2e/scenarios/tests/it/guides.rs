@@ -24,6 +24,7 @@ fn files(guide: &str) -> anyhow::Result<Vec<(String, String)>> {
 /// The code blocks of a Markdown text with their language, which is empty for commands.
 fn code_blocks(text: &str) -> Vec<(String, String)> {
     let mut blocks = Vec::new();
+
     let mut open: Option<(String, String)> = None;
     for line in text.lines() {
         match (line.trim_start().strip_prefix("```"), &mut open) {
@@ -36,5 +37,6 @@ fn code_blocks(text: &str) -> Vec<(String, String)> {
             (None, None) => {}
         }
     }
+
     blocks
 }

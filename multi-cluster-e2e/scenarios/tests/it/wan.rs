@@ -1,6 +1,7 @@
 //! Long links with real packets. These tests need root.
 //!
-//! `make wan` sets `ISTHMUS_WAN_LONG`, with which the tests in `endurance` and `paths` take up to ten minutes instead of seconds.
+//! `make wan` sets `ISTHMUS_WAN_LONG`, with which the tests in `endurance` and `paths` take up to
+//! ten minutes instead of seconds.
 
 mod balancer;
 mod endurance;
@@ -19,11 +20,22 @@ use multi_cluster_e2e_lab::network::Quality;
 use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::ports::PortChoice;
 use multi_cluster_e2e_lab::wan::{LinkChange, LinkMode, QualityChange};
-use multi_cluster_e2e_scenarios::{TIMEOUT, retry, run_isthmus, skip, stop_lab};
+use multi_cluster_e2e_scenarios::{TIMEOUT, retry, run_isthmus, stop_lab};
 
 /// The link from the clients to their first choice.
 const EAST_WEST: [&str; 2] = ["east", "west"];
 const THREE_CLUSTERS: [&str; 3] = ["east", "west", "south"];
+
+/// Returns a mode with real packets. If this process cannot create such links, skips the test and
+/// returns `None`.
+fn real_links() -> Option<LinkMode> {
+    let links = LinkMode::detect();
+    if links == LinkMode::Proxy {
+        federation_testkit::skip("links with real packets need root, /dev/net/tun and iproute2");
+        return None;
+    }
+    Some(links)
+}
 
 /// `None` if the test is skipped. `wan` has the syntax of `isthmus-lab up --wan`.
 async fn start_lab(
@@ -31,14 +43,15 @@ async fn start_lab(
     clusters: &[&str],
     wan: &str,
 ) -> anyhow::Result<Option<Arc<Lab>>> {
-    let links = LinkMode::detect();
-    if links == LinkMode::Proxy {
-        return skip("links with real packets need root, /dev/net/tun and iproute2");
-    }
+    let Some(links) = real_links() else {
+        return Ok(None);
+    };
+
     let clusters = clusters
         .iter()
         .map(|id| id.parse())
         .collect::<Result<_, _>>()?;
+
     let spec = LabSpec {
         servers,
         clusters,
@@ -55,11 +68,13 @@ fn set_quality(lab: &Lab, ends: [&str; 2], quality: &str) -> anyhow::Result<()> 
     let Quality {
         round_trip, loss, ..
     } = quality.parse()?;
+
     let change = QualityChange {
         delay: Some(round_trip),
         loss: Some(loss),
         ..QualityChange::default()
     };
+
     lab.wan()?
         .change(ends, &LinkChange::Quality(change))
         .map(drop)
@@ -78,16 +93,15 @@ async fn hold(
     time: Duration,
     mut invariant: impl AsyncFnMut() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let (started, mut ticks) = (
-        Instant::now(),
-        tokio::time::interval(Duration::from_secs(1)),
-    );
+    let started = Instant::now();
+    let mut ticks = tokio::time::interval(Duration::from_secs(1));
     while started.elapsed() < time {
         ticks.tick().await;
         invariant()
             .await
             .with_context(|| format!("after {:.0?}", started.elapsed()))?;
     }
+
     Ok(())
 }
 

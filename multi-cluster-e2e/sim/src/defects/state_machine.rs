@@ -61,10 +61,12 @@ fn sent_by_lease_holders(state: &State, batch: &Batch) -> Batch {
             } => (cluster.clone(), instance),
             _ => continue,
         };
+
         if let Some(holder) = lease_holder(state, &cluster) {
             *instance = holder;
         }
     }
+
     batch
 }
 
@@ -85,17 +87,19 @@ fn without_scopes(batch: &Batch) -> Batch {
             _ => {}
         }
     }
+
     batch
 }
 
-/// Removes the VIPs of services without exports, and assigns their numbers again. The state has no such operation, so
-/// this edits its serialized form.
+/// Removes the VIPs of services without exports, and assigns their numbers again. The state has no
+/// such operation, so this edits its serialized form.
 fn release_unused_vips(state: &mut State) {
     let unused: Vec<ServiceId> = state
         .vips()
         .map(|(service, _)| service.clone())
         .filter(|service| state.exports_of(service).next().is_none())
         .collect();
+
     for service in unused {
         if let Some(changed) = without_vip(state, &service) {
             *state = changed;

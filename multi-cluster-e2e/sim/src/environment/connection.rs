@@ -1,4 +1,5 @@
-//! A connection from an agent to a server: byte streams in both directions through the simulated network.
+//! A connection from an agent to a server: byte streams in both directions through the simulated
+//! network.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
@@ -20,16 +21,16 @@ const BUFFER: usize = 64 * 1024;
 /// Maximum number of bytes that are sent at once.
 const SEGMENT: usize = 16 * 1024;
 
-/// The server's side of a connection. There is no TLS handshake; the server gets the client's certificates
-/// directly.
+/// The server's side of a connection. There is no TLS handshake; the server gets the client's
+/// certificates directly.
 #[derive(Debug)]
 pub struct Accepted {
     stream: DuplexStream,
     chain: Arc<[CertificateDer<'static>]>,
 }
 
-/// Connects `agent`, with the certificate `chain`, to `server`. The connection ends when `alive` becomes
-/// false.
+/// Connects `agent`, with the certificate `chain`, to `server`. The connection ends when `alive`
+/// becomes false.
 pub fn connect(
     network: &Network,
     agent: Host,
@@ -41,6 +42,7 @@ pub fn connect(
     let (far, theirs) = duplex(BUFFER);
     let (near_read, near_write) = tokio::io::split(near);
     let (far_read, far_write) = tokio::io::split(far);
+
     tokio::spawn(forward(
         network.clone(),
         agent,
@@ -49,6 +51,7 @@ pub fn connect(
         far_write,
         alive.clone(),
     ));
+
     tokio::spawn(forward(
         network.clone(),
         server,
@@ -57,6 +60,7 @@ pub fn connect(
         near_write,
         alive.clone(),
     ));
+
     (
         ours,
         Accepted {
@@ -85,9 +89,11 @@ async fn forward(
                 break;
             }
         }
+
         // The receiver may have closed the stream.
         let _ = write.shutdown().await;
     };
+
     tokio::select! {
         biased;
         _ = alive.wait_for(|alive| !alive) => {}

@@ -1,8 +1,8 @@
 //! A simulated disk. When its server crashes, it loses writes that were not flushed.
 //!
-//! It guarantees exactly what `federation_raft::dependencies::Engine` requires: after a crash, a prefix of
-//! all writes remains, which includes everything before the last completed flush. The length of that prefix
-//! is random.
+//! It guarantees exactly what `federation_raft::dependencies::Engine` requires: after a crash, a
+//! prefix of all writes remains, which includes everything before the last completed flush. The
+//! length of that prefix is random.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -109,10 +109,12 @@ impl SimulatedDisk {
         let inner = &mut *self.lock();
         inner.epoch += 1;
         inner.leads = false;
+
         let kept = inner.random.number(0, inner.pending.len() as u64);
         for _ in 0..kept {
             inner.flush_one();
         }
+
         inner.lost += inner.pending.len() as u64;
         inner.pending.clear();
         inner.current = inner.durable.clone();
@@ -190,7 +192,8 @@ impl Inner {
         self.flushed + self.pending.len() as u64
     }
 
-    /// Whether a defect confirms the next flush before the writes are durable. Votes are always flushed properly.
+    /// Whether a defect confirms the next flush before the writes are durable. Votes are always
+    /// flushed properly.
     fn confirms_early(&self) -> bool {
         let has_vote = || {
             self.pending
@@ -292,6 +295,7 @@ impl Engine for DiskHandle {
             Ok(inner) => inner,
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
+
         let found: Vec<_> = inner
             .current
             .range((tree, from.to_owned())..)
@@ -337,16 +341,19 @@ impl Engine for DiskHandle {
                     inner.confirms_early(),
                 )
             };
+
             let handle = self.clone();
             let flush = async move {
                 tokio::time::sleep(duration.max(Duration::from_micros(1))).await;
                 handle.engine()?.flush_up_to(written);
                 Ok(())
             };
+
             if early {
                 tokio::spawn(flush);
                 return Ok(());
             }
+
             flush.await
         }
         .boxed()

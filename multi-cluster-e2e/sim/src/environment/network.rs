@@ -1,8 +1,8 @@
-//! The simulated network. Each pair of hosts has a link in each direction, which can delay, lose or repeat
-//! data, or be cut.
+//! The simulated network. Each pair of hosts has a link in each direction, which can delay, lose or
+//! repeat data, or be cut.
 //!
-//! Calls between servers are single messages and can be reordered. Connections of agents are byte streams
-//! like TCP: lost data only arrives later, and a cut link blocks the stream.
+//! Calls between servers are single messages and can be reordered. Connections of agents are byte
+//! streams like TCP: lost data only arrives later, and a cut link blocks the stream.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -72,11 +72,13 @@ impl Distance {
         {
             return Duration::ZERO;
         }
+
         let timeout = self.round_trip + Self::MIN_RETRANSMISSION_TIMEOUT;
         let mut losses = 0;
         while losses < Self::MAX_RETRANSMISSIONS && random.permille(self.lost) {
             losses += 1;
         }
+
         self.round_trip / 2
             + (0..losses)
                 .map(|earlier| timeout * 2_u32.pow(earlier))
@@ -98,7 +100,8 @@ struct Inner {
 struct State {
     conditions: LinkConditions,
     distance: Option<Distance>,
-    /// When the last message of each kind has passed a long link. Later ones wait for it, as on a TCP connection.
+    /// When the last message of each kind has passed a long link. Later ones wait for it, as on a
+    /// TCP connection.
     arrivals: BTreeMap<(Host, Host, Rpc), Instant>,
     cut: BTreeSet<(Host, Host)>,
     handlers: BTreeMap<u64, PeerHandler>,
@@ -128,6 +131,7 @@ impl Network {
             handlers: BTreeMap::new(),
             counts: Counts::default(),
         };
+
         Self(Arc::new(Inner {
             random,
             state: Mutex::new(state),
@@ -204,6 +208,7 @@ impl Network {
                 return;
             }
         }
+
         let (low, high) = self.state().conditions.delay;
         let travel = self
             .state()
@@ -218,10 +223,12 @@ impl Network {
         let mut state = self.state();
         let conditions = state.conditions;
         state.counts.sent += 1;
+
         if state.cut.contains(&(from, to)) || random.permille(conditions.lost) {
             state.counts.lost += 1;
             return Vec::new();
         }
+
         let (low, high) = conditions.delay;
         let mut deliveries = vec![random.micros(low, high)];
         if random.permille(conditions.repeated) {
@@ -229,9 +236,11 @@ impl Network {
             // The second message may arrive much later.
             deliveries.push(random.micros(low, high * 20));
         }
+
         let Some(distance) = state.distance else {
             return deliveries;
         };
+
         let now = Instant::now();
         let arrival = state.arrivals.entry((from, to, rpc)).or_insert(now);
         *arrival = (*arrival).max(now + distance.delay(from, to, random));
@@ -301,14 +310,18 @@ impl Transport for ServerTransport {
             if !*self.alive.borrow() {
                 return Err(refused());
             }
-            let (from, to) = (Host::Server(self.from), Host::Server(target.0));
+
+            let from = Host::Server(self.from);
+            let to = Host::Server(target.0);
             let deliveries = self.network.deliveries(from, to, rpc);
             if !deliveries.is_empty() && self.network.handler(target.0).is_none() {
                 return Err(refused());
             }
+
             let payload: Arc<[u8]> = payload.into();
             let (sender, receiver) = oneshot::channel();
             let mut sender = Some(sender);
+
             for delay in deliveries {
                 let delivered = self.network.clone().deliver(
                     self.from,
@@ -318,6 +331,7 @@ impl Transport for ServerTransport {
                     delay,
                 );
                 let sender = sender.take();
+
                 // A message arrives even if the caller no longer waits.
                 tokio::spawn(async move {
                     if let (Some(response), Some(sender)) = (delivered.await, sender) {
@@ -325,6 +339,7 @@ impl Transport for ServerTransport {
                     }
                 });
             }
+
             let response = tokio::time::timeout(timeout, async {
                 match receiver.await {
                     Ok(response) => response,
@@ -332,10 +347,12 @@ impl Transport for ServerTransport {
                     Err(_) => std::future::pending().await,
                 }
             });
+
             let response = response.await;
             if !*self.alive.borrow() {
                 return Err(refused());
             }
+
             response.map_err(|_| TransportError::Timeout(timeout))
         }
         .boxed()

@@ -1,5 +1,5 @@
-//! A simulated server: consensus and the agents' services run with the real code. It can crash and start
-//! again with the data on its disk.
+//! A simulated server: consensus and the agents' services run with the real code. It can crash and
+//! start again with the data on its disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,7 +63,6 @@ pub struct Settings {
     pub defect: Option<Defect>,
 }
 
-/// A running server.
 #[derive(Debug)]
 pub struct RunningServer {
     /// The server's Raft node.

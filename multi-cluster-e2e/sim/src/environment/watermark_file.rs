@@ -1,5 +1,5 @@
-//! The simulated file that holds the log's watermark. After a crash, each sector holds one of the writes since the last
-//! sync, and the last write may be torn.
+//! The simulated file that holds the log's watermark. After a crash, each sector holds one of the
+//! writes since the last sync, and the last write may be torn.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,10 +44,12 @@ impl FileContent {
     pub(super) fn crash(&mut self, random: &Random) {
         let unsynced = std::mem::take(&mut self.unsynced);
         let last = unsynced.len().checked_sub(1);
+
         for (index, (offset, mut bytes)) in unsynced.into_iter().enumerate() {
             if random.permille(500) {
                 continue;
             }
+
             if Some(index) == last && random.permille(300) {
                 let written =
                     usize::try_from(random.number(0, bytes.len() as u64)).unwrap_or_default();
@@ -56,6 +58,7 @@ impl FileContent {
                     *byte = previous.get(index).copied().unwrap_or_default();
                 }
             }
+
             self.synced.insert(offset, bytes);
         }
     }
@@ -67,12 +70,14 @@ impl FileContent {
             .rev()
             .find(|(at, _)| *at == offset)
             .map(|(_, found)| found);
+
         let found = unsynced.or_else(|| self.synced.get(&offset));
         let found = found.filter(|found| found.len() >= bytes.len());
         let found = found.ok_or(io::ErrorKind::UnexpectedEof)?;
         for (byte, found) in bytes.iter_mut().zip(found) {
             *byte = *found;
         }
+
         Ok(())
     }
 

@@ -1,13 +1,14 @@
-//! Acknowledged changes are in the log and were accepted, at the acknowledged revision or earlier: changes of
-//! one request may be committed separately and are acknowledged with the last. An export may also be in the
-//! catalog already. The property one-log ensures that entries stay in the log.
+//! Acknowledged changes are in the log and were accepted, at the acknowledged revision or earlier:
+//! changes of one request may be committed separately and are acknowledged with the last. An export
+//! may also be in the catalog already. The property one-log ensures that entries stay in the log.
 
 use federation_model::{ClusterId, Command, Generation, Revision, ServiceId, TokenHash};
 
 use super::{Property, Violation};
 use crate::oracle::History;
 
-/// Checks an acknowledgement that an agent received for this generation of an export or of its removal.
+/// Checks an acknowledgement that an agent received for this generation of an export or of its
+/// removal.
 pub fn export(
     history: &mut History,
     cluster: &ClusterId,
@@ -22,6 +23,7 @@ pub fn export(
         history.acknowledged.insert(revision.0, text);
         return Ok(());
     }
+
     committed(history, revision, text, |command| match command {
         Command::RemoveExport {
             cluster: owner,
@@ -63,6 +65,7 @@ fn committed(
         let what = format!("{text} was acknowledged, but no revision up to {revision} contains it");
         return Err(Violation::of(Property::Acknowledged, what));
     }
+
     history.acknowledged.insert(revision.0, text);
     Ok(())
 }

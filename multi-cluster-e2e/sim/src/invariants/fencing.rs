@@ -1,5 +1,5 @@
-//! Only the agent that holds a cluster's lease writes for it. This check follows the leases by itself, from the
-//! accepted commands.
+//! Only the agent that holds a cluster's lease writes for it. This check follows the leases by
+//! itself, from the accepted commands.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,13 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
     let Some(batch) = &entry.batch else {
         return Ok(());
     };
+
     let mut holders: BTreeMap<ClusterId, Held> = before.map(holders).unwrap_or_default();
     for (command, outcome) in batch.commands.iter().zip(&entry.outcomes) {
         if outcome.is_err() {
             continue;
         }
+
         let (cluster, sender) = match command {
             Command::RegisterCluster(registration) | Command::OpenSession { registration, .. } => {
                 (&registration.cluster, &registration.instance)
@@ -43,6 +45,7 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
             }
             _ => continue,
         };
+
         if let Some(holder) = holders.get(cluster).filter(|held| &held.by != sender) {
             let what = format!(
                 "agent {} wrote for {cluster} at {revision} while {} held its lease",
@@ -51,6 +54,7 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
             );
             return Err(Violation::of(Property::Fencing, what));
         }
+
         if matches!(
             command,
             Command::RegisterCluster(_) | Command::OpenSession { .. } | Command::RenewLease { .. }
@@ -65,6 +69,7 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
             );
         }
     }
+
     Ok(())
 }
 
@@ -85,6 +90,7 @@ fn holders(state: &State) -> BTreeMap<ClusterId, Held> {
         )),
         Lease::Expired { .. } => None,
     };
+
     state.clusters().filter_map(held).collect()
 }
 

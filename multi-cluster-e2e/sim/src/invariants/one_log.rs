@@ -1,5 +1,6 @@
-//! Every server applies the same entry at the same revision and reaches the same state (Raft's state machine
-//! safety, Ongaro and Ousterhout 2014, figure 3). So an applied entry is never replaced.
+//! Every server applies the same entry at the same revision and reaches the same state (Raft's
+//! state machine safety, Ongaro and Ousterhout 2014, figure 3). So an applied entry is never
+//! replaced.
 
 use federation_model::state::Outcome;
 use federation_model::{Batch, Revision, State};
@@ -24,9 +25,11 @@ pub fn is_known(
         if revision.0 == next {
             return Ok(false);
         }
+
         let what = format!("server {server} applies {revision}, but no server has applied {next}");
         return Err(Violation::of(Property::OneLog, what));
     };
+
     let differing = if entry.batch.as_ref() != batch {
         "entry"
     } else if entry.outcomes != outcomes {
@@ -36,6 +39,7 @@ pub fn is_known(
     } else {
         return Ok(true);
     };
+
     let what = format!(
         "at {revision}, server {server} has another {differing} than server {} had before",
         entry.server

@@ -1,5 +1,5 @@
-//! Revisions never decrease: neither those that a server applies between two starts, nor those of the views
-//! that an agent receives from any server.
+//! Revisions never decrease: neither those that a server applies between two starts, nor those of
+//! the views that an agent receives from any server.
 
 use federation_model::{FederationView, Revision};
 

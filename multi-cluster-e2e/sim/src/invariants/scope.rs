@@ -1,5 +1,5 @@
-//! Clusters see only exports whose scope includes them. The scope is the one that the exporting agent set for
-//! that version.
+//! Clusters see only exports whose scope includes them. The scope is the one that the exporting
+//! agent set for that version.
 
 use federation_model::{ClusterId, ExportScope, FederationView};
 
@@ -24,6 +24,7 @@ pub fn view(
             export.cluster.clone(),
             version(export),
         );
+
         let allowed = match history.scopes.get(&key) {
             _ if &export.cluster == viewer => true,
             Some(ExportScope::All) => true,
@@ -38,5 +39,6 @@ pub fn view(
             return Err(Violation::of(Property::Scope, what));
         }
     }
+
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! A view equals what the log contains for that cluster at the view's revision.
 //!
-//! Two values may be older, because changes of them are not sent: the expiry of a lease, and the generation
-//! of an export that was published again without changes.
+//! Two values may be older, because changes of them are not sent: the expiry of a lease, and the
+//! generation of an export that was published again without changes.
 
 use federation_model::{
     Cluster, ClusterId, Export, FederationView, Generation, Lease, State, UnixMillis,
@@ -28,6 +28,7 @@ pub fn view(
             return Err(Violation::of(Property::Views, what));
         }
     };
+
     match difference(&expected, view) {
         None => Ok(()),
         Some(difference) => {
@@ -45,9 +46,11 @@ pub fn expected(state: &State, viewer: &ClusterId) -> FederationView {
         incarnation: state.incarnation(),
         ..FederationView::default()
     };
+
     for item in state.snapshot_for(viewer) {
         view.upsert(item);
     }
+
     view
 }
 
@@ -59,8 +62,13 @@ pub fn difference(expected: &FederationView, found: &FederationView) -> Option<S
         expected: &T,
         found: &T,
     ) -> Option<String> {
-        (expected != found).then(|| format!("{what} {found:?} instead of {expected:?}"))
+        if expected == found {
+            return None;
+        }
+
+        Some(format!("{what} {found:?} instead of {expected:?}"))
     }
+
     if exports(expected) != exports(found) {
         return Some(format!(
             "exports {:?} instead of {:?}",
@@ -68,6 +76,7 @@ pub fn difference(expected: &FederationView, found: &FederationView) -> Option<S
             versions(expected)
         ));
     }
+
     differs("clusters", &clusters(expected), &clusters(found))
         .or_else(|| differs("bundles", &expected.bundles, &found.bundles))
         .or_else(|| differs("VIPs", &expected.vips, &found.vips))
@@ -79,6 +88,7 @@ fn versions(view: &FederationView) -> Vec<(String, u64)> {
         .exports
         .values()
         .flat_map(|exporters| exporters.values());
+
     all.map(|e| {
         (
             format!("{} from {}", e.service, e.cluster),
@@ -105,6 +115,7 @@ fn exports(view: &FederationView) -> Vec<Export> {
         .exports
         .values()
         .flat_map(|exporters| exporters.values());
+
     all.map(|export| Export {
         generation: Generation(0),
         ..Export::clone(export)

@@ -8,6 +8,7 @@ use crate::oracle::History;
 /// Checks the VIPs of a new state.
 pub fn state(history: &mut History, state: &State) -> Result<(), Violation> {
     let at = state.revision();
+
     for (service, vip) in state.vips() {
         match history.vips.get(service) {
             Some(before) if before == vip => {}
@@ -30,9 +31,11 @@ pub fn state(history: &mut History, state: &State) -> Result<(), Violation> {
                     );
                     return Err(Violation::of(Property::Vips, what));
                 }
+
                 history.vips.insert(service.clone(), *vip);
             }
         }
     }
+
     Ok(())
 }

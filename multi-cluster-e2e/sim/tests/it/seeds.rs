@@ -9,8 +9,8 @@ use multi_cluster_e2e_sim::invariants::Property;
 use multi_cluster_e2e_sim::plan::Plan;
 use multi_cluster_e2e_sim::run::Report;
 
-/// Seeds that must hold: a short form of `make sim`, which runs 1,000 with an optimized program. Here a seed takes 4
-/// CPU seconds.
+/// Seeds that must hold: a short form of `make sim`, which runs 1,000 with an optimized program.
+/// Here a seed takes 4 CPU seconds.
 const SEEDS: u64 = 40;
 /// Seeds within which each planted defect must be found.
 const DEFECT_SEEDS: u64 = 200;
@@ -27,7 +27,8 @@ fn simulate(arguments: &[&str]) -> (bool, String) {
 }
 
 fn run(seed: u64, defect: Option<Defect>) -> Option<Report> {
-    let (seed, defect) = (seed.to_string(), defect.map(Defect::name));
+    let seed = seed.to_string();
+    let defect = defect.map(Defect::name);
     let mut arguments = vec!["--json", "--seed", &seed];
     arguments.extend(defect.iter().flat_map(|name| ["--defect", name]));
     let (_, output) = simulate(&arguments);
@@ -58,22 +59,25 @@ fn servers_elect_a_leader_after_one_has_lost_its_disk() {
 fn runs_of_a_seed_are_identical() {
     let mut traces = Vec::new();
     for seed in 0..4 {
-        let (first, second) = (run(seed, None).unwrap(), run(seed, None).unwrap());
+        let first = run(seed, None).unwrap();
+        let second = run(seed, None).unwrap();
         assert!(first.events > 100, "seed {seed}: {} events", first.events);
         assert_eq!(
             (first.trace, first.events),
             (second.trace, second.events),
             "seed {seed}"
         );
+
         traces.push(first.trace);
     }
+
     traces.sort_unstable();
     traces.dedup();
     assert_eq!(traces.len(), 4, "some seeds have identical runs");
 }
 
-/// The properties that a defect can violate. openraft panics when a log is shorter than it was, so lost entries can
-/// also appear as [`Property::NoFailure`].
+/// The properties that a defect can violate. openraft panics when a log is shorter than it was, so
+/// lost entries can also appear as [`Property::NoFailure`].
 fn violated_by(defect: Defect) -> &'static [Property] {
     match defect {
         Defect::LeaderAcknowledgesEarly
@@ -96,12 +100,11 @@ fn violated_by(defect: Defect) -> &'static [Property] {
     }
 }
 
-/// A seed that finds the defect, where the search starts. If a change of the servers alters the runs, a later seed
-/// finds it.
+/// A seed that finds the defect, where the search starts. If a change of the servers alters the
+/// runs, a later seed finds it.
 const fn first_seed(defect: Defect) -> u64 {
     match defect {
         Defect::LeaderAcknowledgesEarly => 4,
-        Defect::FollowerAcknowledgesEarly => 8,
         Defect::VoteNotWritten => 6,
         Defect::LostDataTakesPart => 2,
         Defect::NoFencing | Defect::VipGivenAgain => 3,
@@ -113,10 +116,13 @@ fn find(defect: Defect) {
     let first = first_seed(defect);
     let found = (first..first + DEFECT_SEEDS).find_map(|seed| {
         let violation = run(seed, Some(defect))?.violation?;
-        violated_by(defect)
-            .contains(&violation.property)
-            .then_some((seed, violation))
+        if violated_by(defect).contains(&violation.property) {
+            Some((seed, violation))
+        } else {
+            None
+        }
     });
+
     let (seed, violation) =
         found.unwrap_or_else(|| panic!("{DEFECT_SEEDS} seeds did not find {defect:?}"));
     println!("{}: seed {seed}, {violation}", defect.name());
@@ -131,6 +137,7 @@ fn simulation_finds_every_planted_defect() {
             find(*defect);
         }
     };
+
     std::thread::scope(|scope| {
         scope.spawn(work);
         work();

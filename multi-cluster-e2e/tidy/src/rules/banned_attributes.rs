@@ -3,7 +3,8 @@
 use crate::Problem;
 use crate::repository::TextFile;
 
-/// Text of an attribute, paths that may use it, and what to do instead. `concat!` keeps this file from matching.
+/// Text of an attribute, paths that may use it, and what to do instead. `concat!` keeps this file
+/// from matching.
 const BANNED: [(&str, &[&str], &str); 3] = [
     (
         concat!("#[", "ignore"),
@@ -39,6 +40,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             }));
         }
     }
+
     problems
 }
 
@@ -56,6 +58,7 @@ mod tests {
                 [Some(2)],
                 "{attribute}"
             );
+
             for path in allowed {
                 let path = if path.ends_with(".rs") {
                     (*path).to_owned()

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::Problem;
 use crate::workspace::Member;
 
-/// Each crate with the crates of the workspace that it may depend on; `docs/ARCHITECTURE.md` has the reasons.
+/// Each crate with the crates of the workspace that it may depend on; `docs/ARCHITECTURE.md` has
+/// the reasons.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("federation-model", &[]),
     ("federation-trust", &["federation-model"]),
@@ -59,6 +60,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "federation-trust",
         ],
     ),
+    (
+        "federation-testkit",
+        &[
+            "federation-api",
+            "federation-client",
+            "federation-kit",
+            "federation-model",
+            "federation-trust",
+        ],
+    ),
+    ("agent-testkit", &["agent-mcs"]),
     ("agent-policy", &["agent-data-plane", "federation-model"]),
     (
         "agent-ir",
@@ -184,6 +196,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-policy",
             "agent-translate",
             "agent-xds",
+            // Only its tests.
+            "east-west-gateway-route",
             "federation-api",
             "federation-client",
             "federation-kit",
@@ -234,11 +248,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Prefix of end-to-end crates. They may depend on any crate, and no other crate may depend on them.
+/// Prefix of end-to-end crates. They may depend on any crate, and no other crate may depend on
+/// them.
 const END_TO_END: &str = "multi-cluster-e2e-";
 
 /// Depends on all third-party crates, but uses none.
 const FEATURES: &str = "multi-cluster-e2e-features";
+
+/// The tests of each crate may depend on these crates.
+const FOR_TESTS: [&str; 3] = [FEATURES, "federation-testkit", "agent-testkit"];
 
 /// Third-party crates that only one crate of the workspace may use.
 const CONFINED: [(&str, &str); 3] = [
@@ -253,6 +271,7 @@ pub fn problems(members: &[Member]) -> Vec<Problem> {
     let allowed: BTreeMap<&str, &[&str]> = ALLOWED.iter().copied().collect();
     let workspace: BTreeSet<&str> = members.iter().map(|member| member.name.as_str()).collect();
     let mut problems = Vec::new();
+
     for member in members {
         for name in member.dependencies.union(&member.dev_dependencies) {
             if let Some((confined, owner)) = CONFINED.iter().find(|(confined, _)| confined == name)
@@ -264,9 +283,14 @@ pub fn problems(members: &[Member]) -> Vec<Problem> {
                     format!("only {owner} may depend on {confined}"),
                 ));
             }
+
             if !workspace.contains(name.as_str()) {
                 continue;
             }
+            if FOR_TESTS.contains(&name.as_str()) && !member.dependencies.contains(name) {
+                continue;
+            }
+
             if name.starts_with(END_TO_END) && !member.name.starts_with(END_TO_END) {
                 problems.push(Problem::new(
                     &member.name,
@@ -283,6 +307,7 @@ pub fn problems(members: &[Member]) -> Vec<Problem> {
                 ));
             }
         }
+
         if !member.name.starts_with(END_TO_END) && !allowed.contains_key(member.name.as_str()) {
             problems.push(Problem::new(
                 &member.name,
@@ -290,6 +315,7 @@ pub fn problems(members: &[Member]) -> Vec<Problem> {
             ));
         }
     }
+
     problems
 }
 
@@ -315,6 +341,7 @@ mod tests {
             member("multi-cluster-e2e-lab", &["federation-server"], &[]),
             member("federation-surprise", &[], &[]),
         ];
+
         let found: Vec<String> = problems(&members).iter().map(ToString::to_string).collect();
         assert_eq!(
             found,

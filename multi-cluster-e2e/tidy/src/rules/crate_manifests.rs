@@ -16,11 +16,13 @@ pub fn problems(members: &[Member], files: &[TextFile]) -> Vec<Problem> {
                 format!("is in {directory}: name it after its path"),
             ));
         }
+
         let find = |name: &str| {
             files
                 .iter()
                 .find(|file| file.path == format!("{directory}/{name}"))
         };
+
         if !find("Cargo.toml")
             .is_some_and(|manifest| manifest.text.contains("[lints]\nworkspace = true\n"))
         {
@@ -28,6 +30,7 @@ pub fn problems(members: &[Member], files: &[TextFile]) -> Vec<Problem> {
                 "does not use the lints of the workspace: add `[lints]` with `workspace = true`";
             problems.push(Problem::new(format!("{directory}/Cargo.toml"), message));
         }
+
         for root in ["src/lib.rs", "src/main.rs"].into_iter().filter_map(find) {
             if !root.text.starts_with("//!") {
                 problems.push(Problem::new(
@@ -37,6 +40,7 @@ pub fn problems(members: &[Member], files: &[TextFile]) -> Vec<Problem> {
             }
         }
     }
+
     let locks = files
         .iter()
         .filter(|file| file.path.ends_with("/Cargo.lock"));
@@ -53,22 +57,26 @@ mod tests {
     #[test]
     fn each_omission_is_found() {
         let good = "[package]\nname = \"a-b\"\n\n[lints]\nworkspace = true\n";
+
         let count = |name: &str, manifest: &str, library: &str, other: &str| {
             let member = Member {
                 directory: "a/b".to_owned(),
                 ..Member::sample(name)
             };
+
             let files = [
                 ("a/b/Cargo.toml", manifest),
                 ("a/b/src/lib.rs", library),
                 (other, ""),
             ];
+
             problems(
                 &[member],
                 &files.map(|(path, text)| TextFile::sample(path, text)),
             )
             .len()
         };
+
         assert_eq!(count("a-b", good, "//! Owns b.", "Cargo.lock"), 0);
         assert_eq!(count("b", good, "//! Owns b.", "Cargo.lock"), 1);
         assert_eq!(count("a-b", "[package]\n", "//! Owns b.", "Cargo.lock"), 1);

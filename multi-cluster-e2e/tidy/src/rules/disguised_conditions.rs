@@ -1,6 +1,7 @@
 //! A condition is an `if`, an early return or a match guard.
 //!
-//! A predicate that ignores its argument looks like a test of each item, and an `Option<()>` hides a `bool`.
+//! A predicate that ignores its argument looks like a test of each item, and an `Option<()>` hides
+//! a `bool`.
 
 use crate::Problem;
 use crate::repository::TextFile;
@@ -29,6 +30,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             }
         }
     }
+
     problems
 }
 

@@ -1,4 +1,5 @@
-//! Links and file paths in docs lead to existing files, and the anchors of links to existing headings.
+//! Links and file paths in docs lead to existing files, and the anchors of links to existing
+//! headings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,11 @@ const CHECKED: [&str; 8] = [
     ".rs", ".py", ".proto", ".toml", ".sh", ".md", ".yaml", ".yml",
 ];
 
-/// Dead relative links, anchors and paths in backticks, in `README.md`, `CONTRIBUTING.md` and below `docs/`.
+/// Dead relative links, anchors and paths in backticks, in `README.md`, `CONTRIBUTING.md` and below
+/// `docs/`.
 ///
-/// `exists` checks a path from the root. Code blocks are skipped: their commands may create the files that they name.
-/// An anchor is checked only if its page is a Markdown file in `files`.
+/// `exists` checks a path from the root. Code blocks are skipped: their commands may create the
+/// files that they name. An anchor is checked only if its page is a Markdown file in `files`.
 #[must_use]
 pub fn problems(files: &[TextFile], exists: impl Fn(&str) -> bool) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -25,25 +27,30 @@ pub fn problems(files: &[TextFile], exists: impl Fn(&str) -> bool) -> Vec<Proble
     let anchors_by_page: BTreeMap<&str, BTreeSet<String>> = pages
         .map(|page| (page.path.as_str(), anchors(page)))
         .collect();
+
     for file in files.iter().filter(|file| is_document(&file.path)) {
         let directory = file
             .path
             .rsplit_once('/')
             .map_or("", |(directory, _)| directory);
+
         let exists_beside = |path: &str| resolve(directory, path).is_some_and(|path| exists(&path));
         let is_alive = |link: &str| {
             let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
             if !path.is_empty() && !exists_beside(path) {
                 return false;
             }
+
             let page = if path.is_empty() {
                 Some(file.path.clone())
             } else {
                 resolve(directory, path)
             };
+
             let known = page.and_then(|page| anchors_by_page.get(page.as_str()));
             anchor.is_empty() || known.is_none_or(|known| known.contains(anchor))
         };
+
         for (number, line) in prose_lines(file) {
             let links = links(line).filter(|link| !is_alive(link));
             let paths =
@@ -53,6 +60,7 @@ pub fn problems(files: &[TextFile], exists: impl Fn(&str) -> bool) -> Vec<Proble
             }));
         }
     }
+
     problems
 }
 
@@ -67,10 +75,12 @@ fn prose_lines(file: &TextFile) -> Vec<(usize, &str)> {
             lines.push((number, line));
         }
     }
+
     lines
 }
 
-/// The anchors that GitHub gives to the headings of a page. A repeated heading gets `-1`, `-2` and so on.
+/// The anchors that GitHub gives to the headings of a page. A repeated heading gets `-1`, `-2` and
+/// so on.
 fn anchors(page: &TextFile) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for (_, line) in prose_lines(page) {
@@ -80,24 +90,31 @@ fn anchors(page: &TextFile) -> BTreeSet<String> {
         let Some(heading) = rest.trim_start_matches('#').strip_prefix(' ') else {
             continue;
         };
+
         let slug = slugify(heading);
         let mut anchor = slug.clone();
+
         let mut repeats = 0_usize;
         while anchors.contains(&anchor) {
             repeats += 1;
             anchor = format!("{slug}-{repeats}");
         }
+
         anchors.insert(anchor);
     }
+
     anchors
 }
 
-/// The text of a heading in lower case, with a hyphen for each space, and no punctuation except `-` and `_`.
+/// The text of a heading in lower case, with a hyphen for each space, and no punctuation except `-`
+/// and `_`.
 fn slugify(heading: &str) -> String {
     let mut parts = heading.trim().split("](");
     let mut text = parts.next().unwrap_or_default().to_owned();
+
     // Only the text of a link counts, not its target.
     text.extend(parts.map(|part| part.split_once(')').map_or(part, |(_, after)| after)));
+
     let is_kept = |c: &char| c.is_alphanumeric() || ['-', '_'].contains(c);
     text.to_lowercase()
         .replace(' ', "-")
@@ -113,6 +130,7 @@ fn links(line: &str) -> impl Iterator<Item = &str> {
         .skip(1)
         .filter_map(|rest| rest.split_once(')'))
         .map(|(target, _)| target);
+
     let named = line
         .strip_prefix('[')
         .and_then(|rest| rest.split_once("]: "))
@@ -131,19 +149,27 @@ fn paths_in_backticks(line: &str) -> impl Iterator<Item = &str> {
         let is_path = path.contains('/')
             && !path.starts_with(['/', '.'])
             && path.chars().all(is_path_character);
-        (is_path && CHECKED.iter().any(|extension| path.ends_with(extension))).then_some(path)
+
+        if is_path && CHECKED.iter().any(|extension| path.ends_with(extension)) {
+            Some(path)
+        } else {
+            None
+        }
     })
 }
 
-/// The path from the root of `target`, which is relative to `directory`; `None` if it is outside the repository.
+/// The path from the root of `target`, which is relative to `directory`; `None` if it is outside
+/// the repository.
 fn resolve(directory: &str, target: &str) -> Option<String> {
     if target.starts_with('/') {
         return None;
     }
+
     let mut parts: Vec<&str> = directory
         .split('/')
         .filter(|part| !part.is_empty())
         .collect();
+
     for part in target.split('/') {
         match part {
             "" | "." => {}
@@ -153,6 +179,7 @@ fn resolve(directory: &str, target: &str) -> Option<String> {
             part => parts.push(part),
         }
     }
+
     Some(parts.join("/"))
 }
 
@@ -181,6 +208,7 @@ mod tests {
                 "docs/A.md:2: ../../x.md does not exist"
             ]
         );
+
         assert_eq!(
             found(
                 "README.md",
@@ -200,10 +228,12 @@ mod tests {
             TextFile::sample("docs/A.md", links),
             TextFile::sample("docs/B.md", headings),
         ];
+
         let found: Vec<String> = problems(&files, |_| true)
             .iter()
             .map(ToString::to_string)
             .collect();
+
         assert_eq!(
             found,
             [

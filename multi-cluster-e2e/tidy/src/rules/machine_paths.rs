@@ -29,6 +29,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
                         .is_some_and(|before| !before.ends_with(continues))
                 })
             });
+
             problems.extend(found.map(|prefix| {
                 Problem::in_line(
                     &file.path,
@@ -38,6 +39,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             }));
         }
     }
+
     problems
 }
 

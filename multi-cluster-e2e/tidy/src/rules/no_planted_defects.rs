@@ -1,5 +1,5 @@
-//! Shipped programs contain no defects planted for tests. The simulation adds its defects from outside, through
-//! `federation_raft::dependencies`.
+//! Shipped programs contain no defects planted for tests. The simulation adds its defects from
+//! outside, through `federation_raft::dependencies`.
 
 use crate::Problem;
 use crate::repository::TextFile;
@@ -9,10 +9,11 @@ const SIMULATION: &str = "multi-cluster-e2e/sim/";
 /// How a source hooks into the state machine. `concat!` keeps this file from matching.
 const HOOK: &str = concat!("impl ApplyHooks", " for");
 
-/// Manifests with Cargo features, and sources outside the simulation that hook into the state machine.
+/// Manifests with Cargo features, and sources outside the simulation that hook into the state
+/// machine.
 ///
-/// Cargo builds a workspace with the features of all its crates. A feature that only a test enables would therefore be
-/// in the shipped programs as well.
+/// Cargo builds a workspace with the features of all its crates. A feature that only a test enables
+/// would therefore be in the shipped programs as well.
 #[must_use]
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -22,11 +23,13 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             let what = "has features, which Cargo enables in every program of the workspace; use a crate of its own";
             problems.push(Problem::new(&file.path, what));
         }
+
         if file.is_rust_source() && !file.path.starts_with(SIMULATION) && file.text.contains(HOOK) {
             let what = "hooks into the state machine; only the simulation may do that";
             problems.push(Problem::new(&file.path, what));
         }
     }
+
     problems
 }
 

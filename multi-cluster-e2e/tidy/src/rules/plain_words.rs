@@ -1,5 +1,5 @@
-//! Sources and docs name components ("the agent", "an operator") instead of using indefinite pronouns for people, and use
-//! the terms of the field in American spelling.
+//! Sources and docs name components ("the agent", "an operator") instead of using indefinite
+//! pronouns for people, and use the terms of the field in American spelling.
 
 use crate::Problem;
 use crate::repository::TextFile;
@@ -30,8 +30,8 @@ const REPLACED: [(&str, &str); 8] = [
     (concat!("seriali", "s"), "serialize"),
 ];
 
-/// Lines with a rejected word, in text or as a part of an identifier. Licenses, lock files and generated code are not
-/// checked, nor names in `#[serde(..)]`, which are part of file formats.
+/// Lines with a rejected word, in text or as a part of an identifier. Licenses, lock files and
+/// generated code are not checked, nor names in `#[serde(..)]`, which are part of file formats.
 #[must_use]
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -50,6 +50,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
                     format!("`{word}`: name the component or the role"),
                 )
             }));
+
             let lower = line.to_ascii_lowercase();
             problems.extend(
                 REPLACED
@@ -61,11 +62,12 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             );
         }
     }
+
     problems
 }
 
-/// Whether `line` contains `word` in any case. Words end at `_`, and where an identifier in camel case goes on with a
-/// capital letter.
+/// Whether `line` contains `word` in any case. Words end at `_`, and where an identifier in camel
+/// case goes on with a capital letter.
 fn contains_word(line: &str, word: &str) -> bool {
     line.to_ascii_lowercase()
         .match_indices(word)
@@ -76,6 +78,7 @@ fn contains_word(line: &str, word: &str) -> bool {
             let Some((found, after)) = rest.split_at_checked(word.len()) else {
                 return false;
             };
+
             let starts_word = !before.ends_with(char::is_alphabetic)
                 || (before.ends_with(char::is_lowercase) && found.starts_with(char::is_uppercase));
             let ends_word = !after.starts_with(char::is_alphabetic)
@@ -90,8 +93,10 @@ mod tests {
 
     #[test]
     fn planted_words_are_found() {
-        let (some, no) = (REJECTED[2], REJECTED[4]);
+        let some = REJECTED[2];
+        let no = REJECTED[4];
         let capital = format!("S{}", &some[1..]);
+
         for line in [
             format!("// It tells {some}."),
             format!("{capital} calls"),

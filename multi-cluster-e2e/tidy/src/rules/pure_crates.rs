@@ -1,6 +1,7 @@
 //! Pure crates have no async runtime, clock, randomness or I/O: time and ids are arguments.
 //!
-//! This rule checks what is linked into them. Clippy checks their code, by the lists in `.clippy-pure.toml`.
+//! This rule checks what is linked into them. Clippy checks their code, by the lists in
+//! `.clippy-pure.toml`.
 
 use std::path::Path;
 
@@ -43,7 +44,8 @@ const IMPURE: [&str; 15] = [
     "uuid",
 ];
 
-/// Pure crates that link an impure one, or whose `.clippy.toml` is no link to the lists for pure crates.
+/// Pure crates that link an impure one, or whose `.clippy.toml` is no link to the lists for pure
+/// crates.
 #[must_use]
 pub fn problems(members: &[Member], root: &Path) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -55,10 +57,12 @@ pub fn problems(members: &[Member], root: &Path) -> Vec<Problem> {
         problems.extend(
             impure.map(|name| Problem::new(&member.name, format!("is pure, but links {name}"))),
         );
+
         let lists = root
             .join(&member.directory)
             .join(".clippy.toml")
             .read_link();
+
         if !lists.is_ok_and(|target| target.ends_with(".clippy-pure.toml")) {
             problems.push(Problem::new(
                 &member.name,
@@ -66,6 +70,7 @@ pub fn problems(members: &[Member], root: &Path) -> Vec<Problem> {
             ));
         }
     }
+
     problems
 }
 
@@ -84,6 +89,7 @@ mod tests {
             problems(std::slice::from_ref(&member), &crate::repository::root()),
             []
         );
+
         member.linked.insert("tokio".to_owned());
         member.directory = "agent/agent".to_owned();
         assert_eq!(problems(&[member], &crate::repository::root()).len(), 2);

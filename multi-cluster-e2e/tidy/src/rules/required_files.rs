@@ -35,6 +35,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
         problems
             .extend(missing.map(|text| Problem::new(path, format!("does not contain `{text}`"))));
     }
+
     for (number, line) in files
         .iter()
         .filter(|file| file.path == "Makefile")
@@ -43,6 +44,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
         let builds = ["build", "test", "clippy", "run", "bench"]
             .iter()
             .any(|verb| line.contains(&format!("$(CARGO) {verb}")));
+
         if builds && !line.contains("--locked") {
             problems.push(Problem::in_line(
                 "Makefile",
@@ -51,6 +53,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             ));
         }
     }
+
     problems
 }
 
@@ -65,9 +68,11 @@ mod tests {
             .map(|(path, texts)| TextFile::sample(path, &texts.join("\n")))
             .collect();
         assert_eq!(problems(&files), []);
+
         files[0].text = "make lab".to_owned();
         files[2].text.push_str("\n\t$(CARGO) build\n");
         files.remove(3);
+
         let found: Vec<String> = problems(&files).iter().map(ToString::to_string).collect();
         assert_eq!(
             found,

@@ -16,6 +16,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             let message = format!("{lines} lines, the maximum is {MAX_LINES}: split the file");
             problems.push(Problem::new(&file.path, message));
         }
+
         if file.path.ends_with("/mod.rs") {
             problems.push(Problem::new(
                 &file.path,
@@ -23,6 +24,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             ));
         }
     }
+
     problems
 }
 
@@ -40,6 +42,7 @@ mod tests {
             TextFile::sample("a/src/ok.rs", &"x\n".repeat(MAX_LINES)),
             TextFile::sample("a/tests/support/mod.rs", "x\n"),
         ];
+
         let found: Vec<String> = problems(&files)
             .into_iter()
             .map(|problem| problem.location)

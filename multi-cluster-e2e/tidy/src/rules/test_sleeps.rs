@@ -1,7 +1,7 @@
 //! Tests wait for a condition, not for a fixed time.
 //!
-//! Clippy rejects `std::thread::sleep` everywhere. `tokio::time::sleep` is right in production code, and Clippy cannot
-//! reject a method in tests only.
+//! Clippy rejects `std::thread::sleep` everywhere. `tokio::time::sleep` is right in production
+//! code, and Clippy cannot reject a method in tests only.
 
 use crate::Problem;
 use crate::repository::TextFile;
@@ -22,6 +22,7 @@ fn sleeps(file: &TextFile) -> Vec<Problem> {
         || file.path.starts_with("multi-cluster-e2e/scenarios/");
     let mut clock_is_paused = false;
     let mut problems = Vec::new();
+
     for (number, line) in file.lines() {
         let line = line.trim_start();
         if line.starts_with("mod tests {") {
@@ -35,6 +36,7 @@ fn sleeps(file: &TextFile) -> Vec<Problem> {
             problems.push(Problem::in_line(&file.path, number, message));
         }
     }
+
     problems
 }
 
@@ -59,6 +61,7 @@ mod tests {
         let call = concat!("tokio::time::sl", "eep(d).await;");
         let running = format!("#[tokio::test]\nasync fn t() {{\n{call}\n}}\n");
         let paused = format!("#[tokio::test(start_paused = true)]\nasync fn t() {{\n{call}\n}}\n");
+
         for (path, text, expected) in [
             ("a/tests/it/main.rs", running.clone(), 1),
             ("a/tests/it/main.rs", paused.clone(), 0),

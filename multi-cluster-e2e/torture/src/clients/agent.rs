@@ -42,6 +42,7 @@ impl Agent {
         recorder: &Recorder,
     ) -> anyhow::Result<Self> {
         let (applied, applied_seen) = watch::channel(Revision(0));
+
         let config = AgentConfig {
             servers: member.servers.list.clone(),
             identity: member.identity.clone(),
@@ -53,26 +54,32 @@ impl Agent {
             failover_inputs: watch::channel(Arc::default()).1,
             timing: TIMING,
         };
+
         let (client, handle) = AgentClient::new(
             config,
             desired,
             AppliedRevisions::without_proxies(applied_seen),
         )
         .context("cannot create the federation client")?;
-        let (publish, view) = (handle.publish.clone(), handle.view.clone());
+
+        let publish = handle.publish.clone();
+        let view = handle.view.clone();
         let watcher = WatcherName(format!("{} (agent {number})", member.cluster));
         let (drain, drained) = drain::channel();
+
         let running = tokio::spawn(async move {
-            // The client ends only if one of its tasks panics. Then nothing is published any more, which the waiting
-            // code detects.
+            // The client ends only if one of its tasks panics. Then nothing is published any more,
+            // which the waiting code detects.
             let _ = client.run(drained).await;
         });
+
         let recording = tokio::spawn(record_views(
             member.clone(),
             watcher.clone(),
             handle,
             recorder.clone(),
         ));
+
         Ok(Self {
             watcher,
             publish,
@@ -90,8 +97,8 @@ impl Drop for Agent {
     }
 }
 
-/// Records each complete view. The client updates the view before it reports the revision, so a view read after that
-/// report is complete up to that revision.
+/// Records each complete view. The client updates the view before it reports the revision, so a
+/// view read after that report is complete up to that revision.
 async fn record_views(
     member: Member,
     watcher: WatcherName,
@@ -101,17 +108,20 @@ async fn record_views(
     let mut recorded = RecordedView::default();
     let mut server = None;
     let mut last = Revision(0);
+
     while handle.watch.changed().await.is_ok() {
         let upstream = handle.watch.borrow_and_update().clone();
         let view = Arc::clone(&handle.view.borrow());
         let revision = upstream.revision.max(view.revision);
         let next = RecordedView::of(&view);
         let mut events = Vec::new();
+
         if upstream.server.is_some() && server != upstream.server {
             server = upstream.server;
             let server = member
                 .servers
                 .name_of(server.as_deref().unwrap_or_default());
+
             let viewer = Viewer::Cluster(member.cluster.clone());
             events.push(Event::Connected {
                 watcher: watcher.clone(),
@@ -119,10 +129,13 @@ async fn record_views(
                 server,
             });
         }
+
         if server.is_some() && (revision != last || next != recorded) {
             events.extend(recorded.events_to(&next, &watcher, revision));
-            (recorded, last) = (next, revision);
+            recorded = next;
+            last = revision;
         }
+
         recorder.watched(events);
     }
 }

@@ -93,7 +93,6 @@ impl KnownServers {
 pub struct Member {
     /// The cluster id.
     pub cluster: ClusterId,
-    /// The clusterset.
     pub clusterset: TrustDomain,
     /// Its certificate.
     pub identity: SharedIdentity,
@@ -118,12 +117,14 @@ impl Member {
             .values()
             .map(|text| text.parse())
             .collect::<Result<_, _>>()?;
+
         let token = federation
             .operator(&sockets)?
             .create_token(&cluster, TOKEN_SECONDS)
             .await?
             .token
             .parse()?;
+
         let JoinedCluster {
             identity,
             bundle,
@@ -132,6 +133,7 @@ impl Member {
         } = join(&servers.list, &token, &PrivateKey::generate()?, &TIMING)
             .await
             .with_context(|| format!("{cluster} cannot join"))?;
+
         Ok(Self {
             cluster,
             clusterset,
@@ -149,6 +151,7 @@ impl Member {
         let authorize = Arc::new(FederationServers {
             clusterset: Some(self.clusterset.clone()),
         });
+
         let tls = client_config(ClientTls {
             identity: Some(self.identity.clone()),
             server: ServerAuth::Bundles {
@@ -157,6 +160,7 @@ impl Member {
             },
             alpn: vec![b"h2".to_vec()],
         })?;
+
         let name = ServerName::try_from("federation.isthmus")?;
         Ok(Stub::new(federation_kit::grpc::connect_tls_with(
             CHANNEL_TIMEOUTS,

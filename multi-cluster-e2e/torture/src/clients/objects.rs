@@ -45,11 +45,13 @@ impl Objects {
             ingress_hosts: Default::default(),
             cluster: cluster.clone(),
         };
+
         let desired = Publication {
             registration,
             bundle: None,
             exports: BTreeMap::new(),
         };
+
         Ok(Self {
             cluster,
             desired: watch::Sender::new(Arc::new(desired)),

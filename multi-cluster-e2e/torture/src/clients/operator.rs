@@ -7,13 +7,14 @@ use super::recorded_view::RecordedView;
 use crate::recorder::Recorder;
 use crate::servers::Servers;
 
-/// The name under which the catalog of a server is recorded. Its revisions must not decrease either.
+/// The name under which the catalog of a server is recorded. Its revisions must not decrease
+/// either.
 pub fn watcher_name(server: u64) -> WatcherName {
     WatcherName(format!("operator of server {server}"))
 }
 
-/// Reads the catalog of a server without its proxy. Records it as a snapshot if it has reached `revision`. Returns
-/// the revision that the server has reached.
+/// Reads the catalog of a server without its proxy. Records it as a snapshot if it has reached
+/// `revision`. Returns the revision that the server has reached.
 ///
 /// # Errors
 /// If the server does not answer.
@@ -28,6 +29,7 @@ pub async fn read(
         .catalog(None)
         .await?
         .view;
+
     if view.revision >= revision {
         let watcher = watcher_name(server);
         let mut events = vec![
@@ -40,6 +42,7 @@ pub async fn read(
                 watcher: watcher.clone(),
             },
         ];
+
         events.extend(RecordedView::default().upserts(&RecordedView::of(&view), &watcher));
         events.push(Event::SnapshotEnded {
             watcher,
@@ -47,5 +50,6 @@ pub async fn read(
         });
         recorder.watched(events);
     }
+
     Ok(view.revision)
 }

@@ -41,6 +41,7 @@ impl RawWatch {
             incarnation: 0,
             switch_servers,
         };
+
         Self {
             watcher,
             task: tokio::spawn(stream.run()),
@@ -73,8 +74,9 @@ impl Stream {
                 .into_values()
                 .choose(&mut rand::rng())
                 .unwrap_or_default();
-            // Errors are ignored, and another server is tried. A watch that never works again is detected when the
-            // federation settles.
+
+            // Errors are ignored, and another server is tried. A watch that never works again is
+            // detected when the federation settles.
             let _ = self.session(&address).await;
             tokio::time::sleep(RECONNECT_DELAY).await;
         }
@@ -85,33 +87,40 @@ impl Stream {
         let request = wire::WatchRequest {
             resume_revision: self.cursor.0,
             resume_incarnation: self.incarnation,
-            accepts_patches: false,
+            ..wire::WatchRequest::default()
         };
+
         let mut messages = timeout(TIMING.response_timeout, stub.watch(request))
             .await??
             .into_inner();
+
         self.recorder.watched([Event::Connected {
             watcher: self.watcher.clone(),
             viewer: Viewer::Cluster(self.member.cluster.clone()),
             server: self.member.servers.name_of(address),
         }]);
+
         let mut left = if self.switch_servers {
             rand::Rng::random_range(&mut rand::rng(), MESSAGES_PER_STREAM)
         } else {
             u32::MAX
         };
+
         let mut changed = false;
         while let Some(message) = timeout(TIMING.watch_idle_timeout, messages.message()).await?? {
             let Some(message) = message.message else {
                 continue;
             };
+
             changed |= !matches!(message, Message::Progress(_));
             if let Message::SnapshotEnd(end) = &message {
                 self.incarnation = end.incarnation;
             }
+
             let Some(event) = self.event(message)? else {
                 continue;
             };
+
             if let Event::SnapshotEnded { revision, .. } | Event::Progressed { revision, .. } =
                 &event
             {
@@ -122,12 +131,14 @@ impl Stream {
                     continue;
                 }
             }
+
             self.recorder.watched([event]);
             left = left.saturating_sub(1);
             if left == 0 {
                 break;
             }
         }
+
         Ok(())
     }
 
@@ -156,6 +167,7 @@ impl Stream {
                     Some(Item::Vip(service, vip)) => Some(WatchedItem::Vip { service, vip }),
                     Some(Item::Cluster(_) | Item::Bundle(_)) | None => None,
                 };
+
                 item.map(|item| Event::Upserted { watcher, item })
             }
             Message::Patch(_) => {

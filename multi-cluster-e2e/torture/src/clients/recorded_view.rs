@@ -27,6 +27,7 @@ impl RecordedView {
                 )
             })
         });
+
         Self {
             exports: exports.collect(),
             vips: view
@@ -50,11 +51,13 @@ impl RecordedView {
             .keys()
             .filter(|slot| !next.exports.contains_key(*slot))
             .cloned();
+
         let vips_gone = self
             .vips
             .keys()
             .filter(|service| !next.vips.contains_key(*service))
             .cloned();
+
         let names = gone
             .map(WatchedKey::Export)
             .chain(vips_gone.map(WatchedKey::Vip));
@@ -62,6 +65,7 @@ impl RecordedView {
             watcher: watcher.clone(),
             key: name,
         }));
+
         events.push(Event::Progressed {
             watcher: watcher.clone(),
             revision,
@@ -79,6 +83,7 @@ impl RecordedView {
             service: service.clone(),
             vip: *vip,
         });
+
         let exports = next
             .exports
             .iter()
@@ -87,6 +92,7 @@ impl RecordedView {
             slot: slot.clone(),
             write: *write,
         });
+
         vips.chain(exports)
             .map(|item| Event::Upserted {
                 watcher: watcher.clone(),

@@ -1,9 +1,10 @@
 //! Writes one slot: one export of one cluster, one write after the other.
 //!
-//! The client library reports the committed generation of an export, but not its content. So a write starts only
-//! after the previous one is committed, and not while the agent is being replaced. A commit with a generation from
-//! before the write does not acknowledge it; generations are timestamps. A removal is acknowledged when the cluster's
-//! own view no longer contains the export, because the library does not report more.
+//! The client library reports the committed generation of an export, but not its content. So a
+//! write starts only after the previous one is committed, and not while the agent is being
+//! replaced. A commit with a generation from before the write does not acknowledge it; generations
+//! are timestamps. A removal is acknowledged when the cluster's own view no longer contains the
+//! export, because the library does not report more.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -64,6 +65,7 @@ impl Writer {
     /// Writes until it is dropped.
     pub async fn run(mut self) {
         let mut exported = false;
+
         let mut last = None;
         loop {
             // Fails only when the federation is dropped, which drops this task first.
@@ -75,24 +77,28 @@ impl Writer {
             {
                 return;
             }
+
             self.open_writes.send_modify(|open| *open += 1);
             let remove = exported && rand::rng().random_range(0..4) == 0;
             let acknowledged = self.write(remove, last).await;
             self.open_writes.send_modify(|open| *open -= 1);
-            (exported, last) = (!remove, acknowledged);
+            exported = !remove;
+            last = acknowledged;
+
             let pause = rand::rng().random_range(PAUSE_MILLIS);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
     }
 
-    /// Makes one write and waits until it is acknowledged. Returns the new committed state, or `None` after a
-    /// removal.
+    /// Makes one write and waits until it is acknowledged. Returns the new committed state, or
+    /// `None` after a removal.
     async fn write(&self, remove: bool, last: Option<Committed>) -> Option<Committed> {
         let scope = scope(&self.clusters);
         let slot = Slot {
             service: self.service.clone(),
             cluster: self.objects.cluster.clone(),
         };
+
         let kind = if remove {
             WriteKind::Remove
         } else {
@@ -100,24 +106,30 @@ impl Writer {
                 scope: scope.clone(),
             }
         };
+
         let (write, since) = loop {
             let agent = self.agent.read().await;
-            // A new agent publishes everything again. Before its first commit, an acknowledgement could belong to
-            // either write.
+
+            // A new agent publishes everything again. Before its first commit, an acknowledgement
+            // could belong to either write.
             if last.is_none() || self.committed(&agent.publish.borrow()).is_some() {
                 let since = next_millisecond().await;
                 let write = self.recorder.proposed(slot, kind);
                 self.change(remove, write, scope);
                 break (write, since);
             }
+
             let mut publish = agent.publish.clone();
             drop(agent);
             let _ = tokio::time::timeout(AGENT_TIMEOUT, publish.changed()).await;
         };
+
         loop {
             let agent = self.agent.read().await;
-            let (mut publish, mut view) = (agent.publish.clone(), agent.view.clone());
+            let mut publish = agent.publish.clone();
+            let mut view = agent.view.clone();
             drop(agent);
+
             // The wait has a timeout, because the agent may have been replaced.
             let waited = tokio::time::timeout(AGENT_TIMEOUT, async {
                 match last {
@@ -128,6 +140,7 @@ impl Writer {
                     }
                 }
             });
+
             if let Ok((revision, committed)) = waited.await {
                 self.recorder.acknowledged(write, revision);
                 return committed;
@@ -172,7 +185,8 @@ impl Writer {
         }
     }
 
-    /// Waits until a view that is at least as recent as the commit `before` does not contain the export.
+    /// Waits until a view that is at least as recent as the commit `before` does not contain the
+    /// export.
     async fn wait_removed(
         &self,
         view: &mut watch::Receiver<Arc<FederationView>>,
@@ -187,6 +201,7 @@ impl Writer {
                     return view.revision;
                 }
             }
+
             if view.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
@@ -200,12 +215,14 @@ fn scope(clusters: &[ClusterId]) -> ExportScope {
     if random.random() {
         return ExportScope::All;
     }
+
     let mut named = BTreeSet::new();
     for cluster in clusters {
         if random.random() {
             named.insert(cluster.clone());
         }
     }
+
     ExportScope::Clusters(named)
 }
 
@@ -216,7 +233,8 @@ fn now() -> Generation {
     Generation(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Waits for the next millisecond and returns it. Earlier writes have a lower generation, and later writes do not.
+/// Waits for the next millisecond and returns it. Earlier writes have a lower generation, and later
+/// writes do not.
 async fn next_millisecond() -> Generation {
     let next = Generation(now().0.saturating_add(1));
     while now() < next {

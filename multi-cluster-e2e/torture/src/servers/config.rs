@@ -59,11 +59,13 @@ pub(super) fn render(options: &Options<'_>) -> anyhow::Result<String> {
         members,
         join,
     } = options;
+
     let member = |(id, addresses): &(u64, ServerAddresses)| Member {
         id: *id,
         api: addresses.api.proxy,
         raft: addresses.raft.proxy,
     };
+
     Ok(toml::to_string(&Config {
         id: *id,
         clusterset: clusterset.as_str(),

@@ -60,10 +60,8 @@ impl Agent {
             mirror,
             backup,
         } = Installation::open(&config, api.as_ref()).await?;
-        let (last_view, leadership) = (
-            Arc::new(last_view),
-            Leadership::new(config.replica().is_some()),
-        );
+        let last_view = Arc::new(last_view);
+        let leadership = Leadership::new(config.replica().is_some());
         let trust = ca_manager.trust();
         let (view, view_seen) = watch::channel(Arc::clone(&last_view));
 
@@ -71,7 +69,8 @@ impl Agent {
         build_info::register(&mut registry, "agent");
         let metrics = Metrics::register(&mut registry);
         let identity = SharedIdentity::empty();
-        let (agent_identity, cluster_trust) = (identity.clone(), trust.clone());
+        let agent_identity = identity.clone();
+        let cluster_trust = trust.clone();
         ExpiryMetrics::default()
             .certificate("agent", move || {
                 agent_identity.get().map(|identity| identity.not_after())
@@ -154,7 +153,8 @@ impl Agent {
         let routes = ir
             .clone()
             .map(|ir| diagnostics::pages(ir, local_api.plain_text_clients()));
-        let (client, request_counts) = (Arc::new(OnceLock::new()), RequestCounts::default());
+        let client = Arc::new(OnceLock::new());
+        let request_counts = RequestCounts::default();
         let link = watch::Sender::new(None);
         let limits = ir.clone().map(|ir| {
             let clock = ClustersetClock(Arc::clone(&client));
@@ -165,6 +165,7 @@ impl Agent {
                 &mut registry,
             )
             .with_leader(link.subscribe());
+
             process.tasks.spawn(
                 "global rate limits",
                 limits.clone().follow_policies(process.drain.clone()),
@@ -195,12 +196,12 @@ impl Agent {
                     used: local_api.used_clusters(),
                     rejected: local_api.xds_status().rejected_resources(),
                 };
-                let (data, leadership, trust, limits) = (
-                    Arc::clone(&data),
-                    leadership.clone(),
-                    trust.clone(),
-                    limits.clone(),
-                );
+
+                let data = Arc::clone(&data);
+                let leadership = leadership.clone();
+                let trust = trust.clone();
+                let limits = limits.clone();
+
                 let parts = replicas::Parts {
                     config,
                     api,
@@ -212,18 +213,26 @@ impl Agent {
                     limits,
                     link,
                 };
+
                 Some(ReplicaTasks::bind(parts, Arc::clone(&issuer), &mut registry).await?)
             }
             _ => None,
         };
         let mut kubernetes = match (config.kubernetes(), api, kubernetes_feeds, mirror.clone()) {
             (Some(kubernetes), Some(api), Some(feeds), Some(mirror)) => {
-                local_api = local_api.with_assigned_ports();
-                let (config, data, plan, view) = (&config, &data, &plan_config, &last_view);
+                local_api = local_api
+                    .with_assigned_ports()
+                    .with_local_addresses(api.client());
+
+                let config = &config;
+                let data = &data;
+                let plan = &plan_config;
+                let view = &last_view;
                 let problems = ProblemFeeds {
                     source: source_state.clone(),
                     routes: route_problems_seen.clone(),
                 };
+
                 let parts = Parts {
                     config,
                     kubernetes,
@@ -237,6 +246,7 @@ impl Agent {
                     translations,
                     problems,
                 };
+
                 Some(KubernetesTasks::new(parts, &mut registry))
             }
             _ => None,

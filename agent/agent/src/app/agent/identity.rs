@@ -1,4 +1,5 @@
-//! Opens the data directory with the identity and the state that earlier pods and other replicas have stored.
+//! Opens the data directory with the identity and the state that earlier pods and other replicas
+//! have stored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,15 +30,18 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    /// Replicas that start together each create a CA. The first one to store it wins, and the others start again.
+    /// Replicas that start together each create a CA. The first one to store it wins, and the
+    /// others start again.
     pub(super) async fn open(config: &Config, api: Option<&ApiServer>) -> Result<Self, Failure> {
         let must_share = config.replica().is_some() && !DataDir::is_used(&config.data_dir);
+
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         loop {
             let installation = Self::open_once(config, api).await?;
             if !must_share {
                 return Ok(installation);
             }
+
             match installation.share().await {
                 Ok(()) => return Ok(installation),
                 Err(MirrorError::OtherInstallation) => {
@@ -47,6 +51,7 @@ impl Installation {
                     tracing::error!(error = %chain(&error), "cannot share the identity with other replicas, retrying")
                 }
             }
+
             backoff.wait().await;
         }
     }
@@ -66,33 +71,40 @@ impl Installation {
             trust_domain,
             ..
         } = config;
+
         let stored = match api {
             Some(api) => api.load_identity(data_dir).await,
             None => StoredIdentity::Known(None),
         };
+
         let data = Arc::new(DataDir::open_with(
             data_dir,
             clusterset,
             cluster,
             stored.files(),
         )?);
+
         let backup = if config.replica().is_some() {
             api
         } else {
             None
         };
+
         let backup =
             backup.map(|api| StateBackup::new(&api.client(), api.namespace(), Arc::clone(&data)));
+
         if let Some(backup) = &backup
             && stored.files().is_some()
         {
             restore(backup).await;
         }
+
         let mirror = api
             .map(|api| IdentityMirror::new(Arc::clone(&data), api.identity_store(), stored))
             .transpose()?;
         let store = Store::new(data.file("view.lkg"), clusterset.clone(), cluster.clone());
         let last_view = load_last_view(&store)?;
+
         let ca_manager = CaManager::open(
             Arc::clone(&data),
             trust_domain,
@@ -100,6 +112,7 @@ impl Installation {
             last_view.bundles.get(trust_domain),
         )
         .await?;
+
         Ok(Self {
             data,
             store,
@@ -111,7 +124,8 @@ impl Installation {
     }
 }
 
-/// Without the stored state, the agent waits for a federation server, and invalid policies fail closed.
+/// Without the stored state, the agent waits for a federation server, and invalid policies fail
+/// closed.
 async fn restore(backup: &StateBackup) {
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(2));
     for attempts_left in (0..3).rev() {

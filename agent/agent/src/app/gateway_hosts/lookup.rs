@@ -12,7 +12,8 @@ use federation_model::ids::GatewayHost;
 use futures::stream::{self, BoxStream};
 use tokio::sync::{Semaphore, oneshot};
 
-/// Time between two lookups. The system's resolver does not report TTLs; load balancers usually have a TTL of a minute.
+/// Time between two lookups. The system's resolver does not report TTLs; load balancers usually
+/// have a TTL of a minute.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Delay after the first failed lookup. It increases up to [`INTERVAL`].
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -38,6 +39,7 @@ pub(super) fn repeat(host: GatewayHost, lookup: Lookup, permits: Arc<Semaphore>)
         lookup,
         permits,
     };
+
     Box::pin(stream::unfold(
         (query, Duration::ZERO),
         |(query, delay)| async move {
@@ -62,6 +64,7 @@ impl Query {
                 tracing::warn!(host = %self.host, %error, "the host name of a gateway cannot be resolved")
             }
         }
+
         let mut backoff = Backoff::new(MIN_RETRY_DELAY, INTERVAL);
         loop {
             backoff.wait().await;
@@ -76,8 +79,10 @@ impl Query {
             .acquire_owned()
             .await
             .map_err(io::Error::other)?;
-        let (host, lookup) = (self.host.clone(), Arc::clone(&self.lookup));
+        let host = self.host.clone();
+        let lookup = Arc::clone(&self.lookup);
         let (sender, result) = oneshot::channel();
+
         // In Tokio's blocking pool, slow names would delay file writes and the shutdown.
         std::thread::Builder::new()
             .name("dns-lookup".to_owned())
@@ -86,6 +91,7 @@ impl Query {
                 drop(permit);
             })?;
         let found = result.await.map_err(io::Error::other)??;
+
         // DNS filters answer 0.0.0.0, which is not valid as a configured address either.
         let usable: BTreeSet<IpAddr> = found
             .iter()
@@ -95,6 +101,7 @@ impl Query {
         if usable.is_empty() {
             return Err(io::Error::other("the name has no usable address"));
         }
+
         Ok(usable.into_iter().take(MAX_GATEWAYS).collect())
     }
 }

@@ -11,6 +11,7 @@ fn view(hosts: &[&str]) -> FederationView {
         .iter()
         .map(|host| NamedGateway::new(parse(host), parse("443")))
         .collect();
+
     let mut view = FederationView::default();
     view.clusters.insert(
         parse("west"),
@@ -35,6 +36,7 @@ async fn lookups_follow_changes_and_skip_failures() {
             .ok_or(io::ErrorKind::TimedOut)?;
         Ok(vec![parse(address)])
     });
+
     let mut answers = lookup::repeat(parse("lb.example"), lookup, Arc::new(Semaphore::new(1)));
     for expected in ["192.0.2.1", "192.0.2.2"] {
         assert_eq!(answers.next().await, Some([parse(expected)].into()));

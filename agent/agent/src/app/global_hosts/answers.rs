@@ -39,7 +39,8 @@ struct AnswerInputs {
     are_leases_current: bool,
 }
 
-/// The clock of the Raft leader. It advances with each renewal of a lease, so it stops without a server or a quorum.
+/// The clock of the Raft leader. It advances with each renewal of a lease, so it stops without a
+/// server or a quorum.
 #[derive(Default)]
 struct LeaderClock {
     time: UnixMillis,
@@ -49,15 +50,19 @@ struct LeaderClock {
 impl AnswerTask {
     /// Updates the table after each change, until the drain.
     pub(super) async fn run(mut self, drain: DrainWatcher) {
-        let (mut clock, mut last) = (LeaderClock::default(), None);
+        let mut clock = LeaderClock::default();
+
+        let mut last = None;
         loop {
             let (view, failover) = self.federation.current();
             let local = Arc::clone(&self.local.borrow_and_update());
+
             let time = self
                 .client
                 .get()
                 .map(|client| client.watch.borrow().leader_time)
                 .unwrap_or_default();
+
             let are_leases_current = clock.is_running(time, Instant::now());
             let inputs = AnswerInputs {
                 clusters: view.clusters.clone(),
@@ -65,11 +70,13 @@ impl AnswerTask {
                 local,
                 are_leases_current,
             };
+
             // Without a catalog, the listener would deny names that exist.
             if view.revision != Revision(0) && last.as_ref() != Some(&inputs) {
                 self.table.set(inputs.rank(&self.federation.cluster, time));
                 last = Some(inputs);
             }
+
             tokio::select! {
                 () = self.federation.changed() => {}
                 Ok(()) = self.local.changed() => {}
@@ -86,6 +93,7 @@ impl AnswerInputs {
         if let Some(own) = clusters.get_mut(cluster) {
             own.ingress_hosts.clone_from(&self.local);
         }
+
         let caller = Caller {
             cluster,
             clusters: &clusters,
@@ -93,6 +101,7 @@ impl AnswerInputs {
             loads: &NO_LOADS,
             now,
         };
+
         let hosts = global_hosts(&clusters).into_iter();
         hosts
             .map(|host| {
@@ -106,7 +115,8 @@ impl AnswerInputs {
 }
 
 impl LeaderClock {
-    /// Whether the clock has advanced within the duration of a lease. Otherwise, the lease of a failed cluster cannot expire.
+    /// Whether the clock has advanced within the duration of a lease. Otherwise, the lease of a
+    /// failed cluster cannot expire.
     fn is_running(&mut self, time: UnixMillis, now: Instant) -> bool {
         if time > self.time {
             *self = Self {
@@ -128,7 +138,9 @@ mod tests {
 
     #[test]
     fn leases_are_current_only_while_the_clock_of_the_leader_advances() {
-        let (mut clock, start) = (LeaderClock::default(), Instant::now());
+        let mut clock = LeaderClock::default();
+        let start = Instant::now();
+
         for (seconds, time, expected) in [
             (0, 0, false),
             (1, 7, true),
@@ -156,7 +168,9 @@ mod tests {
             };
             IngressHosts::from([(host.clone(), ingress)])
         };
+
         let mut clusters = SharedMap::new();
+
         for id in ["east", "west"] {
             let host_grants = [(host.clone(), HostGrant::default())].into();
             clusters.insert(
@@ -168,14 +182,17 @@ mod tests {
                 },
             );
         }
+
         for (is_ready, expected) in [(true, "east"), (false, "west")] {
-            let (clusters, local) = (clusters.clone(), hosts(is_ready).into());
+            let clusters = clusters.clone();
+            let local = hosts(is_ready).into();
             let inputs = AnswerInputs {
                 clusters,
                 failover: Arc::default(),
                 local,
                 are_leases_current: true,
             };
+
             let table = inputs.rank(&parse("east"), UnixMillis(0));
             let answered = table[&host]
                 .iter()

@@ -1,5 +1,5 @@
-//! Holds an idle TCP connection to each listener of the Envoys with global hosts. The kernel closes it when the Envoy ends, long
-//! before the kubelet reports that.
+//! Holds an idle TCP connection to each listener of the Envoys with global hosts. The kernel closes
+//! it when the Envoy ends, long before the kubelet reports that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -36,6 +36,7 @@ impl Prober {
         {
             self.attempts.remove(&address);
         }
+
         for &address in addresses {
             self.results.entry(address).or_insert_with(|| {
                 self.attempts.insert(address, attempts(address));
@@ -58,6 +59,7 @@ impl Prober {
                 return;
             }
         }
+
         std::future::pending().await
     }
 }
@@ -67,8 +69,10 @@ fn attempts(address: SocketAddr) -> BoxStream<'static, Probe> {
         if let Some(mut connection) = last {
             let _ = timeout(LIFETIME, connection.read(&mut [0])).await;
         }
+
         sleep_until(not_before).await;
         let next_at = Instant::now() + PAUSE;
+
         let (result, connection) = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await
         {
             Ok(Ok(connection)) => (Probe::Accepted, Some(connection)),
@@ -79,6 +83,7 @@ fn attempts(address: SocketAddr) -> BoxStream<'static, Probe> {
         };
         Some((result, (next_at, connection)))
     };
+
     stream::unfold((Instant::now(), None), attempt).boxed()
 }
 
@@ -95,11 +100,14 @@ mod tests {
         let mut prober = Prober::default();
         prober.follow(&[address].into());
         assert_eq!(prober.results()[&address], Probe::Pending);
+
         prober.changed().await;
         assert_eq!(prober.results()[&address], Probe::Accepted);
+
         drop(listener);
         prober.changed().await;
         assert_eq!(prober.results()[&address], Probe::Refused);
+
         prober.follow(&BTreeSet::new());
         assert!(prober.results().is_empty() && prober.attempts.is_empty());
     }

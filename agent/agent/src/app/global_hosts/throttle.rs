@@ -14,8 +14,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Minimum time between any two updates.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Copies `local` to `published` until the drain. Only failures pass between complete updates, so a host changes at most twice in each
-/// interval, and does not delay the failure of another one.
+/// Copies `local` to `published` until the drain. Only failures pass between complete updates, so a
+/// host changes at most twice in each interval, and does not delay the failure of another one.
 pub(super) async fn run(
     mut local: watch::Receiver<Arc<IngressHosts>>,
     published: watch::Sender<Arc<IngressHosts>>,
@@ -24,11 +24,10 @@ pub(super) async fn run(
     let copy = async {
         let mut complete_at = Instant::now();
         loop {
-            let (hosts, last) = (
-                Arc::clone(&local.borrow_and_update()),
-                Arc::clone(&published.borrow()),
-            );
+            let hosts = Arc::clone(&local.borrow_and_update());
+            let last = Arc::clone(&published.borrow());
             let is_complete = complete_at <= Instant::now();
+
             let next = if is_complete {
                 Arc::clone(&hosts)
             } else {
@@ -41,6 +40,7 @@ pub(super) async fn run(
                 sleep(PAUSE).await;
                 continue;
             }
+
             tokio::select! {
                 Ok(()) = local.changed() => {}
                 () = sleep_until(complete_at), if hosts != last => {}
@@ -48,6 +48,7 @@ pub(super) async fn run(
             }
         }
     };
+
     tokio::select! {
         () = copy => {}
         () = drain.wait() => {}
@@ -80,6 +81,7 @@ mod tests {
                 },
             )
         };
+
         Arc::new(
             [("a.example.com", flapping), ("b.example.com", other)]
                 .map(host)
@@ -93,6 +95,7 @@ mod tests {
         let (published, published_seen) = watch::channel(hosts(true, true));
         let (trigger, watcher) = drain::channel();
         let task = tokio::spawn(run(local_seen, published, watcher));
+
         for (next, wait, expected) in [
             (hosts(false, true), PAUSE * 2, hosts(false, true)),
             (hosts(true, true), PAUSE * 2, hosts(false, true)),
@@ -103,6 +106,7 @@ mod tests {
             sleep(wait).await;
             assert_eq!(*published_seen.borrow(), expected);
         }
+
         drop(trigger);
         task.await.unwrap();
     }

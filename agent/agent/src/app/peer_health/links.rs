@@ -1,7 +1,7 @@
 //! Turns probe results into the links that failover uses.
 //!
-//! A cluster that was down gets its traffic back only after a ramp-up, so a few lost packets must not mark it as down. Gateways
-//! and Envoys avoid a failed target on their own in the meantime.
+//! A cluster that was down gets its traffic back only after a ramp-up, so a few lost packets must
+//! not mark it as down. Gateways and Envoys avoid a failed target on their own in the meantime.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,12 +10,14 @@ use federation_model::link::LinkMeasurement;
 use federation_model::{ClusterId, Link, UnixMillis};
 use tokio::time::Instant;
 
-/// A cluster is down when the gateways have reported it for this many round trips. On a long link, that allows one more probe.
+/// A cluster is down when the gateways have reported it for this many round trips. On a long link,
+/// that allows one more probe.
 const CONFIRMATION_ROUND_TRIPS: u32 = 10;
 /// Upper bound of that time.
 const MAX_CONFIRMATION: Duration = Duration::from_secs(5);
-/// How long a reachable link lasts without a measurement. A gateway has none after its restart, or after a change of addresses,
-/// and a cluster without a round-trip time would move to the end of the failover order.
+/// How long a reachable link lasts without a measurement. A gateway has none after its restart, or
+/// after a change of addresses, and a cluster without a round-trip time would move to the end of
+/// the failover order.
 const UNMEASURED_GRACE: Duration = Duration::from_secs(10);
 
 type Links = BTreeMap<ClusterId, Link>;
@@ -33,7 +35,8 @@ struct Hold {
 }
 
 impl LinkDebouncer {
-    /// The links after `measurements`. `now` and `time` are the present on the local clock and on that of the clusterset.
+    /// The links after `measurements`. `now` and `time` are the present on the local clock and on
+    /// that of the clusterset.
     pub(super) fn update(
         &mut self,
         last: &Links,
@@ -50,7 +53,9 @@ impl LinkDebouncer {
                 )
             })
             .collect();
+
         let held_before = std::mem::take(&mut self.held);
+
         for (cluster, link) in last.iter().filter(|(_, link)| link.is_reachable()) {
             let grace = match measurements.get(cluster) {
                 // A change to relays is confirmed too, because a policy can forbid them.
@@ -63,12 +68,14 @@ impl LinkDebouncer {
                 Some(_) => confirmation_time(link),
                 None => UNMEASURED_GRACE,
             };
+
             let since = held_before.get(cluster).map_or(now, |hold| hold.since);
             if now < since + grace {
                 self.held.insert(cluster.clone(), Hold { since, grace });
                 links.insert(cluster.clone(), link.clone());
             }
         }
+
         links
     }
 
@@ -92,16 +99,20 @@ mod tests {
 
     use super::*;
 
-    /// The state of a link after reports, each with its time in milliseconds and whether the cluster answers.
+    /// The state of a link after reports, each with its time in milliseconds and whether the
+    /// cluster answers.
     fn state_after(round_trip_micros: u64, reports: &[(u64, Option<bool>)]) -> Option<Recovery> {
-        let (mut debouncer, mut links, start) =
-            (LinkDebouncer::default(), Links::new(), Instant::now());
+        let mut debouncer = LinkDebouncer::default();
+        let mut links = Links::new();
+        let start = Instant::now();
         let p50 = Duration::from_micros(round_trip_micros);
+
         let round_trip = Some(Percentiles {
             p50,
             p90: p50,
             p99: p50,
         });
+
         let west = |reachable| {
             (
                 "west".parse().unwrap(),
@@ -112,6 +123,7 @@ mod tests {
                 },
             )
         };
+
         for &(millis, answers) in reports {
             let now = start + Duration::from_millis(millis);
             links = debouncer.update(
@@ -122,17 +134,21 @@ mod tests {
             );
             assert!(debouncer.next_change().is_none_or(|at| at > now));
         }
+
         links.into_values().next().map(|link| link.recovery)
     }
 
     #[test]
     fn cluster_is_down_only_after_ten_round_trips() {
-        let (up, failed) = (Some(true), Some(false));
+        let up = Some(true);
+        let failed = Some(false);
+
         let down = |millis| {
             Some(Recovery::Down {
                 since: UnixMillis(millis),
             })
         };
+
         assert_eq!(
             state_after(
                 400_000,
@@ -140,6 +156,7 @@ mod tests {
             ),
             Some(Recovery::Stable)
         );
+
         assert_eq!(
             state_after(
                 400_000,
@@ -147,6 +164,7 @@ mod tests {
             ),
             down(4_001)
         );
+
         assert_eq!(
             state_after(100, &[(0, up), (1, failed), (2, failed)]),
             down(2)

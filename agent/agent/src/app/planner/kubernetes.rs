@@ -1,5 +1,5 @@
-//! The part of planning that only Kubernetes needs: gateway ports for imports, external gateway addresses, and the
-//! input of the MCS controller.
+//! The part of planning that only Kubernetes needs: gateway ports for imports, external gateway
+//! addresses, and the input of the MCS controller.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -41,7 +41,8 @@ pub(in crate::app) struct KubernetesPlanner {
     /// Whether a server has confirmed a view since the start. Set after that view was forwarded.
     pub(in crate::app) view_confirmed: watch::Receiver<bool>,
     pub(in crate::app) ports: EgressPorts,
-    /// Whether `ports` contains the ports of the last run, from the file or from the EndpointSlices.
+    /// Whether `ports` contains the ports of the last run, from the file or from the
+    /// EndpointSlices.
     pub(in crate::app) ports_known: bool,
     /// Whether the leader assigns the ports, and this replica reads them from the EndpointSlices.
     pub(in crate::app) follows_ports: bool,
@@ -74,13 +75,17 @@ pub(super) async fn changed(
     let Some(planner) = planner else {
         return std::future::pending().await;
     };
-    let (incomplete, follows_ports) = (!planner.objects_complete, planner.follows_ports);
+
+    let incomplete = !planner.objects_complete;
+    let follows_ports = planner.follows_ports;
+
     let timer = OptionFuture::from(
         planner
             .pod_access
             .next_change()
             .map(tokio::time::sleep_until),
     );
+
     let observed = async {
         if follows_ports {
             planner.observed.changed().await?;
@@ -88,12 +93,14 @@ pub(super) async fn changed(
             planner.observed.mark_changed();
             return Ok(());
         }
+
         planner
             .observed
             .wait_for(|observed| observed.complete)
             .await
             .map(drop)
     };
+
     tokio::select! {
         changed = observed, if incomplete || follows_ports => changed,
         Some(()) = timer => Ok(()),
@@ -109,6 +116,7 @@ impl KubernetesPlanner {
         if self.ports_known {
             return;
         }
+
         let complete = async {
             let observed = self.observed.wait_for(|observed| observed.complete).await;
             observed.map(|observed| Arc::clone(&observed)).ok()
@@ -117,23 +125,26 @@ impl KubernetesPlanner {
             observed = tokio::time::timeout(OBSERVE_TIMEOUT, complete) => observed.ok().flatten(),
             () = drain.wait() => None,
         };
+
         match observed {
             Some(observed) => self.ports.adopt(egress_ports::ports_in_use(&observed)),
             None => tracing::warn!(
                 "the API server does not respond; assigning gateway ports without the ports in use"
             ),
         }
+
         self.ports_known = true;
     }
 
-    /// Takes the ports from the EndpointSlices while another replica leads, and once more when this one takes over. Returns whether
-    /// the plan is outdated.
+    /// Takes the ports from the EndpointSlices while another replica leads, and once more when this
+    /// one takes over. Returns whether the plan is outdated.
     pub(super) fn follow_ports(&mut self, is_leader: bool) -> bool {
         let followed =
             std::mem::replace(&mut self.follows_ports, self.writes_imports && !is_leader);
         if !followed && !self.follows_ports {
             return false;
         }
+
         let is_new_role = followed != self.follows_ports;
         let observed = self.observed.borrow_and_update();
         let is_new =
@@ -146,8 +157,8 @@ impl KubernetesPlanner {
         *self.view_confirmed.borrow_and_update()
     }
 
-    /// Assigns a gateway port to every imported port, which must be in ascending order. Returns the same pointer if
-    /// nothing changed.
+    /// Assigns a gateway port to every imported port, which must be in ascending order. Returns the
+    /// same pointer if nothing changed.
     pub(super) fn assign_ports<'a>(
         &mut self,
         imported: impl Iterator<Item = &'a ServicePortId> + Clone,
@@ -156,18 +167,21 @@ impl KubernetesPlanner {
         if !self.follows_ports && !self.ports.is_complete_for(imported.clone()) {
             self.ports.assign(imported.cloned(), view);
         }
+
         let ports = self.ports.ports();
         let exhausted = self.ports.exhausted();
         self.metrics.set_ports(
             ports.len(),
             exhausted.as_ref().map_or(0, |problem| problem.missing),
         );
+
         let problem = exhausted.map(|problem| problem.to_string());
         if send_if_changed(&self.outputs.ports_problem, problem.clone())
             && let Some(problem) = problem
         {
             tracing::error!(problem, "some imported ports have no gateway port");
         }
+
         // True also for ports restored from the EndpointSlices.
         if !self
             .last_saved
@@ -179,10 +193,12 @@ impl KubernetesPlanner {
                 .send_replace(Some(self.ports.save()));
             self.last_saved = Some(Arc::clone(&ports));
         }
+
         ports
     }
 
-    /// One address of each ready gateway: that of the preferred IP family, if the gateways have it. `None` until they are listed.
+    /// One address of each ready gateway: that of the preferred IP family, if the gateways have it.
+    /// `None` until they are listed.
     pub(super) fn gateway_pods(&self) -> Option<Vec<IpAddr>> {
         let gateways = self.gateways.borrow();
         let of_family = |family: &IpFamily| {
@@ -194,6 +210,7 @@ impl KubernetesPlanner {
                     .filter(|ip| IpFamily::of(*ip) == *family),
             )
         };
+
         let found = self
             .families
             .iter()
@@ -213,8 +230,8 @@ impl KubernetesPlanner {
         self.gateways_known.then_some(external)
     }
 
-    /// Updates the input of the MCS controller if it changed. Waits until all objects have been listed: before that,
-    /// an empty list of gateways would remove the endpoints of all imports.
+    /// Updates the input of the MCS controller if it changed. Waits until all objects have been
+    /// listed: before that, an empty list of gateways would remove the endpoints of all imports.
     pub(super) fn update_controller(
         &mut self,
         plan: &Arc<PlanConfig>,
@@ -226,13 +243,16 @@ impl KubernetesPlanner {
         let gateways = Arc::clone(&self.gateways.borrow_and_update());
         self.metrics
             .set_gateways(gateways.ready.len(), gateways.external.len());
+
         let publish_states = Arc::clone(&self.publish_states.borrow_and_update());
         if !self.objects_complete {
             return;
         }
+
         let catalog = self
             .catalogs
             .build(&plan.cluster, view, local, view_confirmed);
+
         let listen_ports = self.ports.ports();
         self.outputs.controller_input.send_if_modified(|last| {
             let unchanged = Arc::ptr_eq(&last.plan, plan)
@@ -244,6 +264,7 @@ impl KubernetesPlanner {
             if unchanged {
                 return false;
             }
+
             *last = Arc::new(Input {
                 plan: Arc::clone(plan),
                 clusterset: self.clusterset.clone(),
@@ -254,6 +275,7 @@ impl KubernetesPlanner {
                 listen_ports,
                 direct: Arc::clone(&self.direct),
             });
+
             true
         });
     }

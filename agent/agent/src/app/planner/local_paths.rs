@@ -1,6 +1,7 @@
 //! The internal addresses of the local east-west gateways.
 //!
-//! They are saved, so that a restart during an outage of the API server does not disconnect the clusters behind NAT.
+//! They are saved, so that a restart during an outage of the API server does not disconnect the
+//! clusters behind NAT.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ pub(in crate::app) fn saved_local_paths(config: &Config) -> LocalPaths {
             }
         }
     }
+
     LocalPaths {
         internal_addresses,
         uses_http_proxy: connectivity.http_proxy.is_some(),
@@ -46,10 +48,12 @@ impl Planner {
         let Some((pods, port)) = pods.zip(connectivity.internal_port) else {
             return false;
         };
+
         let listed: Vec<_> = pods
             .into_iter()
             .map(|ip| SocketAddr::new(ip, port.get()))
             .collect();
+
         let addresses = connectivity
             .internal_gateways
             .iter()
@@ -59,9 +63,11 @@ impl Planner {
         if self.plan_config.paths.internal_addresses == addresses {
             return false;
         }
+
         Arc::make_mut(&mut self.plan_config)
             .paths
             .internal_addresses = addresses;
+
         save_json(
             file(&self.config),
             listed,

@@ -50,6 +50,7 @@ impl LocalViewCache {
             .source
             .replace(Arc::clone(source))
             .is_none_or(|last| !Arc::ptr_eq(&last, source));
+
         let is_mesh_new = mesh.as_mut().is_some_and(|mesh| {
             mesh.refresh(
                 &source.objects,
@@ -58,11 +59,13 @@ impl LocalViewCache {
                 &self.facts.cluster,
             )
         });
+
         let drained = federation
             .clusters
             .get(&self.facts.cluster)
             .map(DrainedZones::new)
             .unwrap_or_default();
+
         if is_source_new || is_mesh_new || drained != self.builder.drained {
             self.builder.drained = drained;
             let exportable = mesh
@@ -71,6 +74,7 @@ impl LocalViewCache {
             let mut view = self
                 .builder
                 .build(exportable.as_deref().unwrap_or(&source.objects), now);
+
             match mesh {
                 Some(mesh) => mesh.complete_exports(
                     &mut view,
@@ -84,10 +88,12 @@ impl LocalViewCache {
                         .apply(&mut view, &self.facts.trust_domain, &Workloads::default())
                 }
             }
+
             if view != *self.view {
                 self.view = Arc::new(view);
             }
         }
+
         Arc::clone(&self.view)
     }
 }

@@ -1,4 +1,5 @@
-//! The planner's steps for the mesh: it adds endpoints, subsets and policies to the exports, and publishes the IR.
+//! The planner's steps for the mesh: it adds endpoints, subsets and policies to the exports, and
+//! publishes the IR.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -35,7 +36,8 @@ pub(in crate::app) struct MeshPlanner {
     translator: Translator,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
-    /// Without the endpoints of other namespaces. Only on Kubernetes, because files have one author.
+    /// Without the endpoints of other namespaces. Only on Kubernetes, because files have one
+    /// author.
     filtered: Memo<EndpointInput, MeshObjects>,
     with_ambient: Memo<(Arc<MeshObjects>, Table<WorkloadEntry>), MeshObjects>,
     /// Their source on Kubernetes.
@@ -71,6 +73,7 @@ impl MeshPlanner {
             ir: MeshSender::default(),
             translations: watch::Sender::default(),
         };
+
         let channels = MeshChannels {
             settings,
             ir: planner.ir.subscribe(),
@@ -116,6 +119,7 @@ impl MeshPlanner {
                             .filter_services()
                     })
                 });
+
                 objects.map(|objects| match &self.settings.ambient {
                     Some(ambient) => self.with_ambient.get(
                         (objects, source.workload_entries.clone()),
@@ -127,18 +131,22 @@ impl MeshPlanner {
             None if is_source_new => Some(MeshObjects::from_files(source).into()),
             None => self.objects.clone(),
         };
+
         let shared = agent_translate::security::shared::shared_policies(
             view,
             cluster,
             source,
             objects.as_deref(),
         );
+
         let has_changed = objects != self.objects || shared != self.shared_policies;
-        (self.objects, self.shared_policies) = (objects, shared);
+        self.objects = objects;
+        self.shared_policies = shared;
         has_changed
     }
 
-    /// The objects from which exports are derived: without the endpoints of other namespaces, once the pods are known.
+    /// The objects from which exports are derived: without the endpoints of other namespaces, once
+    /// the pods are known.
     pub(super) fn exportable<'a>(
         &self,
         source: &'a LocalObjects,
@@ -169,6 +177,7 @@ impl MeshPlanner {
                 view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref)
             });
         }
+
         let input = ExportInput {
             facts,
             objects: source,
@@ -191,6 +200,7 @@ impl MeshPlanner {
         if !source.loaded || self.first_jwks.is_missing(|| jwks::urls(source), jwks) {
             return;
         }
+
         let Some(mesh) = &self.objects else { return };
         let translation = self.translator.translate(Input {
             objects: &source.objects,
@@ -201,6 +211,7 @@ impl MeshPlanner {
             contents,
             envoys,
         });
+
         self.ir
             .set(Arc::clone(&translation.ir), imports.sequence, started);
         self.translations

@@ -1,4 +1,5 @@
-//! Finds the cluster IPs of imports, and the exports whose local clients must bypass the east-west gateways.
+//! Finds the cluster IPs of imports, and the exports whose local clients must bypass the east-west
+//! gateways.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +14,16 @@ use agent_objects::{Kind, LocalObjects, NetworkPolicy, ObjectKey};
 use federation_model::{IpFamily, ServiceId};
 use tokio::time::Instant;
 
-/// How long clients may still connect to the gateways. kube-proxy must apply the changed EndpointSlice, and a cached address of an IP
-/// family that the pods lack must expire. The margin is for another replica, which can change its answers later.
+/// How long clients may still connect to the gateways. kube-proxy must apply the changed
+/// EndpointSlice, and a cached address of an IP family that the pods lack must expire. The margin
+/// is for another replica, which can change its answers later.
 const SWITCH_TIME: Duration = Duration::from_secs(TTL_SECONDS as u64 + 2);
-/// How many isolated imports keep their VIPs, in a namespace and in all. Each takes one of 2,768 node ports, which no quota counts.
-const MAX_VIPS: (usize, usize) = (100, 500);
-/// In a namespace with more NetworkPolicies, each export counts as isolated. This limits the work for each plan.
+/// Maximum number of isolated imports that keep their VIPs. Each takes one of 2,768 node ports,
+/// which no quota counts.
+const MAX_VIPS: usize = 500;
+const MAX_VIPS_PER_NAMESPACE: usize = 100;
+/// In a namespace with more NetworkPolicies, each export counts as isolated. This limits the work
+/// for each plan.
 const MAX_POLICIES: usize = 100;
 
 #[derive(Debug)]
@@ -26,7 +31,8 @@ pub(in crate::app) struct PodAccessTracker {
     mode: AddressMode,
     /// Whether each export counts as selected by a NetworkPolicy.
     is_always_direct: bool,
-    /// Until when the gateways forward to local pods, for derived Services that were seen before they became direct.
+    /// Until when the gateways forward to local pods, for derived Services that were seen before
+    /// they became direct.
     forwarded_until: BTreeMap<ServiceId, Option<Instant>>,
 }
 
@@ -49,15 +55,18 @@ impl PodAccessTracker {
         let objects = &source.objects;
         let mut services: BTreeMap<ServiceId, ServiceAccess> = BTreeMap::new();
         let before = std::mem::take(&mut self.forwarded_until);
+
         for (name, derived) in &objects.derived_services {
             let import = ServiceId {
                 namespace: name.namespace.clone(),
                 name: derived.import.clone(),
             };
+
             // The controller deletes the Service with the readable name if both exist.
             if services.contains_key(&import) && name.name.as_str().ends_with(READABLE_SUFFIX) {
                 continue;
             }
+
             if !derived.is_direct {
                 self.forwarded_until.insert(import.clone(), None);
             } else if let Some(until) = before
@@ -67,11 +76,13 @@ impl PodAccessTracker {
             {
                 self.forwarded_until.insert(import.clone(), Some(until));
             }
+
             let cluster_ips = derived
                 .cluster_ips
                 .iter()
                 .copied()
                 .filter(|address| families.uses(*address));
+
             services.insert(
                 import,
                 ServiceAccess {
@@ -80,8 +91,11 @@ impl PodAccessTracker {
                 },
             );
         }
+
         let is_always_direct = self.is_always_direct || source.problems.iter().any(hides_policies);
-        let (mut vips_by_namespace, mut all_vips) = (BTreeMap::new(), 0);
+        let mut vips_by_namespace = BTreeMap::new();
+        let mut all_vips = 0;
+
         // A pod of a headless Service can have an export of its own.
         for (id, own) in &local.exports {
             let spec = objects
@@ -93,21 +107,23 @@ impl PodAccessTracker {
             {
                 continue;
             }
-            let (access, is_changing) = (
-                services.entry(id.clone()).or_default(),
-                self.forwarded_until.contains_key(id),
-            );
+
+            let access = services.entry(id.clone()).or_default();
+            let is_changing = self.forwarded_until.contains_key(id);
             access.local_path = if is_changing {
                 LocalPath::BecomingDirect
             } else {
                 LocalPath::Direct
             };
+
             let vips = vips_by_namespace.entry(&id.namespace).or_insert(0);
-            if *vips < MAX_VIPS.0 && all_vips < MAX_VIPS.1 {
-                (*vips, all_vips) = (*vips + 1, all_vips + 1);
+            if *vips < MAX_VIPS_PER_NAMESPACE && all_vips < MAX_VIPS {
+                *vips += 1;
+                all_vips += 1;
             } else {
                 access.withheld = Some(Withheld::Vips);
             }
+
             let families = spec
                 .and_then(|spec| spec.ip_families.as_deref())
                 .unwrap_or_default();
@@ -115,6 +131,7 @@ impl PodAccessTracker {
                 .into_iter()
                 .find(|family| families == [family.as_str()]);
         }
+
         PodAccess {
             mode: self.mode,
             services,
@@ -147,6 +164,7 @@ fn has_network_policy(
         .network_policies
         .range(&first..)
         .take_while(|(key, _)| key.namespace == first.namespace);
+
     in_namespace.enumerate().any(|(index, (_, policy))| {
         index == MAX_POLICIES || policy.may_isolate(selector.unwrap_or(&none))
     })
@@ -170,6 +188,7 @@ mod tests {
             name: "deny".into(),
         };
         objects.network_policies.insert(policy, Arc::default());
+
         if let Some(is_direct) = is_direct {
             let cluster_ips = vec!["10.96.0.9".parse().unwrap()];
             let derived = DerivedService {
@@ -177,10 +196,12 @@ mod tests {
                 cluster_ips,
                 is_direct,
             };
+
             objects
                 .derived_services
                 .insert("demo/echo-clusterset".parse().unwrap(), derived.into());
         }
+
         SourceState {
             objects,
             ..SourceState::default()
@@ -193,8 +214,10 @@ mod tests {
             source: "demo/pods".parse().unwrap(),
             ..LocalExport::new(testing::export("east", "demo/echo"))
         };
-        let (id, mut local) = (own.export.service.clone(), LocalView::default());
+        let id = own.export.service.clone();
+        let mut local = LocalView::default();
         local.exports.insert(id.clone(), own.into());
+
         tracker
             .update(source, &local, &VipView::unmapped(), now)
             .services[&id]
@@ -210,6 +233,7 @@ mod tests {
             "NetworkPolicies",
             "missing rule",
         ));
+
         let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
         assert_eq!(path(tracker, &source, Instant::now()), LocalPath::Direct);
     }
@@ -223,6 +247,7 @@ mod tests {
             let own = LocalExport::new(testing::export("east", &format!("n{namespace}/s{number}")));
             local.exports.insert(own.export.service.clone(), own.into());
         }
+
         let tracker = &mut PodAccessTracker::new(AddressMode::Vip, true);
         let access = tracker.update(
             &SourceState::default(),
@@ -230,6 +255,7 @@ mod tests {
             &VipView::unmapped(),
             Instant::now(),
         );
+
         let with_vips = |namespace: &str| {
             let all = access
                 .services
@@ -242,24 +268,25 @@ mod tests {
 
     #[test]
     fn gateways_forward_to_local_pods_until_clients_have_had_time() {
-        let (tracker, start) = (
-            &mut PodAccessTracker::new(AddressMode::Vip, false),
-            Instant::now(),
-        );
+        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
+        let start = Instant::now();
         assert_eq!(
             path(tracker, &objects("other", Some(false)), start),
             LocalPath::Gateway
         );
+
         // A leader of the previous release never makes the Service direct.
         let later = start + 10 * SWITCH_TIME;
         assert_eq!(
             path(tracker, &objects("demo", Some(false)), later),
             LocalPath::BecomingDirect
         );
+
         assert_eq!(
             path(tracker, &objects("demo", Some(true)), later),
             LocalPath::BecomingDirect
         );
+
         let end = tracker.next_change().unwrap();
         assert_eq!(end, later + SWITCH_TIME);
         assert_eq!(
@@ -271,18 +298,18 @@ mod tests {
 
     #[test]
     fn new_import_and_restarted_agent_never_forward_to_isolated_pods() {
-        let (tracker, now) = (
-            &mut PodAccessTracker::new(AddressMode::Vip, false),
-            Instant::now(),
-        );
+        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
+        let now = Instant::now();
         assert_eq!(
             path(tracker, &objects("demo", None), now),
             LocalPath::Direct
         );
+
         assert_eq!(
             path(tracker, &objects("demo", Some(true)), now),
             LocalPath::Direct
         );
+
         let always = &mut PodAccessTracker::new(AddressMode::Vip, true);
         assert_eq!(
             path(always, &objects("other", Some(true)), now),

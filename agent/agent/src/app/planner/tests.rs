@@ -25,6 +25,7 @@ struct Fixture {
 fn fixture() -> Fixture {
     let (gateways, gateways_seen) = watch::channel(Arc::default());
     let (observed, observed_seen) = watch::channel(Arc::default());
+
     let plan_config = Arc::new(PlanConfig {
         cluster: "east".parse().unwrap(),
         trust_domain: "east.lab".parse().unwrap(),
@@ -35,6 +36,7 @@ fn fixture() -> Fixture {
         pod_access: Default::default(),
         paths: agent_imports::LocalPaths::default(),
     });
+
     let (controller_input, controller_input_seen) = watch::channel(Arc::new(Input {
         plan: Arc::clone(&plan_config),
         clusterset: "lab".parse().unwrap(),
@@ -45,11 +47,13 @@ fn fixture() -> Fixture {
         listen_ports: Arc::default(),
         direct: Arc::default(),
     }));
+
     let outputs = KubernetesOutputs {
         controller_input,
         save_ports: watch::Sender::new(None),
         ports_problem: watch::Sender::new(None),
     };
+
     let planner = KubernetesPlanner {
         writes_imports: true,
         clusterset: "lab".parse().unwrap(),
@@ -70,6 +74,7 @@ fn fixture() -> Fixture {
         outputs,
         metrics: KubernetesMetrics::register(&mut Registry::default()),
     };
+
     Fixture {
         planner,
         gateways,
@@ -104,6 +109,7 @@ fn local_gateways(external: &[&str]) -> Arc<LocalGateways> {
         .iter()
         .map(|gateway| gateway.address.ip())
         .collect();
+
     Arc::new(LocalGateways {
         ready,
         external,
@@ -138,15 +144,18 @@ fn gateways_of_last_run_remain_until_api_server_lists_gateways() {
     let published = |fixture: &mut Fixture| {
         own_gateways(&config, Some(&mut fixture.planner), &no_hosts(), &view).addresses
     };
+
     assert_eq!(
         published(&mut fixture),
         [gateway("192.0.2.9:15443")],
         "nothing listed yet"
     );
+
     fixture
         .gateways
         .send_replace(local_gateways(&["192.0.2.1:15443"]));
     assert_eq!(published(&mut fixture), [gateway("192.0.2.1:15443")]);
+
     fixture.gateways.send_replace(local_gateways(&[]));
     assert_eq!(published(&mut fixture), []);
 }
@@ -157,6 +166,7 @@ fn configured_gateways_override_gateways_of_the_service() {
     fixture
         .gateways
         .send_replace(local_gateways(&["192.0.2.1:15443"]));
+
     let config = config("gateways = [{ address = '198.51.100.7:15443' }]");
     let published = own_gateways(
         &config,
@@ -176,21 +186,25 @@ fn controller_input_waits_for_all_objects_and_changes_only_when_needed() {
         mut controller_input,
         plan_config,
     } = fixture();
+
     let view = Arc::new(FederationView {
         revision: Revision(7),
         ..FederationView::default()
     });
+
     let local = Arc::new(LocalView::default());
     planner.update_controller(&plan_config, &view, &local, true);
     assert!(
         !controller_input.has_changed().unwrap(),
         "the gateways are not listed yet"
     );
+
     gateways.send_replace(local_gateways(&["192.0.2.1:15443"]));
     observed.send_replace(all_objects_listed());
     planner.update_controller(&plan_config, &view, &local, true);
     assert!(controller_input.has_changed().unwrap());
     assert_eq!(controller_input.borrow_and_update().gateways.len(), 1);
+
     planner.update_controller(&plan_config, &view, &local, true);
     assert!(!controller_input.has_changed().unwrap());
 }
@@ -204,11 +218,13 @@ fn controller_input_says_whether_the_view_is_cached() {
         plan_config,
         ..
     } = fixture();
+
     let view = FederationView {
         revision: Revision(7),
         ..FederationView::default()
     };
     observed.send_replace(all_objects_listed());
+
     for (confirmed, freshness) in [(false, Freshness::Cached), (true, Freshness::Confirmed)] {
         planner.update_controller(&plan_config, &view, &LocalView::default(), confirmed);
         assert_eq!(
@@ -223,13 +239,16 @@ async fn first_plan_waits_for_endpoint_slices_without_saved_ports() {
     let (_trigger, drain) = federation_kit::drain::channel();
     let mut fixture = fixture();
     assert!(futures::poll!(std::pin::pin!(fixture.planner.restore_ports(&drain))).is_pending());
+
     fixture.observed.send_replace(all_objects_listed());
     fixture.planner.restore_ports(&drain).await;
+
     let port = "demo/echo:80".parse().unwrap();
     let ports = fixture
         .planner
         .assign_ports(std::iter::once(&port), &Default::default());
     assert!(ports.contains_key(&port));
+
     let again = fixture
         .planner
         .assign_ports(std::iter::once(&port), &Default::default());
@@ -244,6 +263,7 @@ fn restored_ports_are_kept_and_saved_once() {
         .planner
         .ports
         .adopt([(port.clone(), NonZeroU16::new(16_870).unwrap())]);
+
     let mut saved = fixture.planner.outputs.save_ports.subscribe();
     let ports = fixture
         .planner
@@ -251,6 +271,7 @@ fn restored_ports_are_kept_and_saved_once() {
     assert_eq!(ports.get(&port).unwrap().get(), 16_870);
     assert!(saved.has_changed().unwrap());
     assert!(saved.borrow_and_update().is_some());
+
     fixture
         .planner
         .assign_ports(std::iter::once(&port), &Default::default());
@@ -265,6 +286,7 @@ fn unchanged_objects_keep_the_local_view() {
         zone: None,
         pod_vips: false,
     };
+
     let mut local_views = LocalViewCache::new(facts);
     let source = || {
         Arc::new(SourceState {
@@ -272,6 +294,7 @@ fn unchanged_objects_keep_the_local_view() {
             ..SourceState::default()
         })
     };
+
     let first = local_views.get(&source(), &FederationView::default(), None, UnixMillis(1));
     let second = local_views.get(&source(), &FederationView::default(), None, UnixMillis(2));
     assert!(Arc::ptr_eq(&first, &second));
@@ -286,11 +309,14 @@ async fn host_names_of_gateways_are_resolved() {
         ..LocalGateways::default()
     };
     fixture.gateways.send_replace(Arc::new(gateways));
+
     let directory = tempfile::tempdir().unwrap();
     let (mut hosts, resolver) = GatewayHosts::load(directory.path().join("hosts.json"));
     let (_drain, watcher) = federation_kit::drain::channel();
-    let (config, view) = (config(""), FederationView::default());
+    let config = config("");
+    let view = FederationView::default();
     let unresolved = own_gateways(&config, Some(&mut fixture.planner), &hosts, &view);
+
     assert_eq!(
         unresolved,
         OwnGateways {
@@ -298,9 +324,11 @@ async fn host_names_of_gateways_are_resolved() {
             named: vec![named("localhost")]
         }
     );
+
     let task = tokio::spawn(resolver.run(watcher));
     hosts.changed().await.unwrap();
     let found = own_gateways(&config, Some(&mut fixture.planner), &hosts, &view).addresses;
     assert!(found.contains(&gateway("127.0.0.1:443")), "{found:?}");
+
     task.abort();
 }

@@ -1,4 +1,5 @@
-//! Confirms a step of a CA rotation for the whole cluster: for all replicas, and for the CA files of its pods.
+//! Confirms a step of a CA rotation for the whole cluster: for all replicas, and for the CA files
+//! of its pods.
 
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ impl ClusterConfirmation {
             // The previous leader may have failed.
             sleep(FAILOVER_TIME).await;
         }
+
         loop {
             let confirmed = *self.confirmed.borrow();
             wait_until(&mut self.own, |own| *own != confirmed).await;
@@ -50,10 +52,12 @@ impl ClusterConfirmation {
         // Read first: the revision of a step implies that `trust` has reached it.
         let own = *self.own.borrow();
         let trust = Arc::clone(&self.trust.borrow());
+
         // After this step, the agent presents a certificate of the new CA.
         let is_announced = trust
             .rotation
             .is_some_and(|progress| progress.step == Step::Announced);
+
         let lacks_ca = |files: &watch::Receiver<Vec<CaCertificate>>| {
             trust
                 .bundle
@@ -64,6 +68,7 @@ impl ClusterConfirmation {
         if is_announced && self.distributed_cas.as_ref().is_some_and(lacks_ca) {
             return None;
         }
+
         self.replicas
             .as_ref()
             .map_or(Some(own), |replicas| Some(replicas.trusted()?.min(own)))

@@ -18,6 +18,7 @@ fn view(revision: u64, step: Option<Step>) -> FederationView {
         step,
         target: RotationTarget::New,
     });
+
     view.upsert(Item::Bundle(Bundle {
         rotation,
         ..Bundle::new("west.lab".parse().unwrap(), vec![], 1, 1)
@@ -97,12 +98,10 @@ async fn silent_proxy_is_named_and_delays_a_step_only_until_the_deadline() {
     let [_silent, current] =
         ["team/silent", "shop/web"].map(|node| proxies.add_stream(node, None).unwrap());
     current.report(Some(2), None);
-    let ((confirmed, mut revision), (delaying, mut names)) =
-        (watch::channel(Revision(0)), watch::channel(BTreeSet::new()));
-    let ((_targets, targets), (_trigger, drain)) = (
-        watch::channel(Some(target)),
-        federation_kit::drain::channel(),
-    );
+    let (confirmed, mut revision) = watch::channel(Revision(0));
+    let (delaying, mut names) = watch::channel(BTreeSet::new());
+    let (_targets, targets) = watch::channel(Some(target));
+    let (_trigger, drain) = federation_kit::drain::channel();
     tokio::spawn(
         RolloutWatcher {
             gateways: Gateways::default(),

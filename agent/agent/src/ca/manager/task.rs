@@ -1,4 +1,5 @@
-//! The task of the [`CaManager`]. Only the leader changes the CAs, and it stores a change for the other replicas before it uses it.
+//! The task of the [`CaManager`]. Only the leader changes the CAs, and it stores a change for the
+//! other replicas before it uses it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,8 @@ pub struct CaReplication {
     pub role: watch::Receiver<Role>,
     /// Shares the files of the CAs. `None` if the agent runs alone.
     pub mirror: Option<IdentityMirror>,
-    /// Receives whether this replica may publish its bundle: it leads, and has the CAs of the previous leader.
+    /// Receives whether this replica may publish its bundle: it leads, and has the CAs of the
+    /// previous leader.
     pub may_publish: watch::Sender<bool>,
 }
 
@@ -52,9 +54,14 @@ impl CaManager {
             mirror,
             may_publish,
         } = replication;
+
         let mut restores = self.data.identity_restores();
         restores.mark_changed();
-        let (mut next_check, mut wrote, mut is_shared) = (Instant::now(), false, true);
+
+        let mut next_check = Instant::now();
+        let mut wrote = false;
+        let mut is_shared = true;
+
         loop {
             let (writes, publishes) = {
                 let role = role.borrow_and_update();
@@ -62,26 +69,32 @@ impl CaManager {
             };
             is_shared &= !writes || wrote;
             wrote = writes;
+
             if !is_shared {
                 is_shared = match &mirror {
                     Some(mirror) => mirror.sync().await.is_ok(),
                     None => true,
                 };
             }
+
             if restores.borrow_and_update().has_changed() {
                 self.reload();
             }
+
             let published = view.borrow_and_update().bundles.get(&self.domain).cloned();
             let mut wait = if is_shared {
                 CHECK_INTERVAL
             } else {
                 SYNC_RETRY
             };
+
             if is_shared {
                 self.publish_trust(published.as_ref());
             }
+
             let was_publishing = *may_publish.borrow();
             send_if_changed(&may_publish, publishes && (is_shared || was_publishing));
+
             if is_shared && writes {
                 let mut replace = false;
                 if Instant::now() >= next_check {
@@ -95,20 +108,24 @@ impl CaManager {
                             tracing::error!(error = %chain(&error), "cannot store the renewed CA certificate, retrying")
                         }
                     }
+
                     replace = self.should_replace();
                     self.shared_key.check(&view.borrow(), &self.domain);
                     next_check = Instant::now() + CHECK_INTERVAL;
                 }
+
                 let had_next = self.rotation.next.is_some();
                 let delay = self.advance(published.as_ref(), replace).await;
                 wait = delay
                     .unwrap_or(wait)
                     .min(next_check.saturating_duration_since(Instant::now()));
+
                 if had_next != self.rotation.next.is_some() {
                     is_shared = false;
                     continue;
                 }
             }
+
             tokio::select! {
                 changed = view.changed() => if changed.is_err() { return },
                 Ok(()) = role.changed() => {}
@@ -132,6 +149,7 @@ impl CaManager {
     /// Reads the CAs that another replica has stored. Invalid files change nothing.
     fn reload(&mut self) {
         let _lock = self.data.lock_identity();
+
         match store::load(&self.data, &self.domain) {
             Ok((Some(current), next)) => self.rotation.reload(current, next),
             Ok((None, _)) => {

@@ -40,7 +40,8 @@ fn published_at(manager: &mut CaManager, step: Step) -> Bundle {
 fn write_configured_ca(root: &RootCa, directory: &Path) -> (CaId, CaSource) {
     let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
     let ca: DomainCa = root.issue(&domain(), KeyKind::EcdsaP256, lifetime).unwrap();
-    let (cert, key) = (directory.join("given.pem"), directory.join("given.key"));
+    let cert = directory.join("given.pem");
+    let key = directory.join("given.key");
     std::fs::write(&cert, ca.chain().to_pem()).unwrap();
     std::fs::write(&key, ca.key_pem().as_bytes()).unwrap();
     (ca.id(), CaSource::Files { cert, key })
@@ -62,6 +63,7 @@ async fn self_signed_ca_is_created_once_with_private_key_file() {
         first.trust.borrow().bundle.authorities,
         second.trust.borrow().bundle.authorities
     );
+
     let mode = std::fs::metadata(data.file("ca.key"))
         .unwrap()
         .permissions()
@@ -78,6 +80,7 @@ async fn ca_rotation_survives_a_crash_between_file_writes() {
     let requested = published_at(&mut manager, Step::Requested);
     manager.advance(Some(&requested), false).await;
     let next = manager.rotation.next.clone().unwrap();
+
     // A restarted agent loads both CAs.
     let mut manager = open(&data, &SelfSigned).await.unwrap();
     assert_eq!(
@@ -87,6 +90,7 @@ async fn ca_rotation_survives_a_crash_between_file_writes() {
         ),
         (old, Some(next.ca.id()))
     );
+
     // The agent crashed after it replaced the key and before it replaced the certificate.
     std::fs::write(data.file("ca.key"), next.ca.key_pem().as_bytes()).unwrap();
     let manager = open(&data, &SelfSigned).await.unwrap();
@@ -101,11 +105,13 @@ async fn old_ca_is_kept_until_pending_handshakes_end() {
     let mut manager = open(&data, &SelfSigned).await.unwrap();
     let requested = published_at(&mut manager, Step::Requested);
     manager.advance(Some(&requested), false).await;
+
     let next = manager.rotation.next.clone().unwrap().ca.id();
     let retiring = published_at(&mut manager, Step::Retiring);
     assert!(
         manager.advance(Some(&retiring), false).await.is_some() && manager.rotation.next.is_some()
     );
+
     tokio::time::advance(HANDSHAKE_TIMEOUT).await;
     assert_eq!(manager.advance(Some(&retiring), false).await, None);
     assert_eq!(
@@ -121,27 +127,33 @@ async fn old_ca_is_kept_until_pending_handshakes_end() {
 #[tokio::test(start_paused = true)]
 async fn configured_ca_is_used_at_first_start_and_rotated_after_a_change() {
     let directory = tempfile::tempdir().unwrap();
-    let (data, root) = (data(directory.path()), root());
+    let data = data(directory.path());
+    let root = root();
     let (first, files) = write_configured_ca(&root, directory.path());
     let mut manager = open(&data, &files).await.unwrap();
     assert_eq!(signing_ca(&manager), first);
     assert!(!manager.should_replace());
+
     // An operator requests a rotation before the files are replaced.
     let requested = published_at(&mut manager, Step::Requested);
     manager.advance(Some(&requested), false).await;
+
     let problem = manager.problem.borrow().clone().unwrap();
     assert!(
         problem.contains("replace the certificate and its key"),
         "{problem}"
     );
+
     let (second, _) = write_configured_ca(&root, directory.path());
     assert!(manager.should_replace());
+
     tokio::time::advance(CHECK_INTERVAL).await;
     manager.advance(None, true).await;
     assert_eq!(
         manager.rotation.next.as_ref().map(|next| next.ca.id()),
         Some(second)
     );
+
     assert_eq!(
         (signing_ca(&manager), manager.problem.borrow().clone()),
         (first, None)
@@ -153,6 +165,7 @@ async fn incomplete_ca_and_ca_of_other_domain_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let data = data(directory.path());
     open(&data, &SelfSigned).await.unwrap();
+
     let other = CaManager::open(
         Arc::clone(&data),
         &"west.lab".parse().unwrap(),
@@ -161,11 +174,13 @@ async fn incomplete_ca_and_ca_of_other_domain_are_rejected() {
     )
     .await;
     assert!(matches!(other, Err(CaError::Trust { .. })));
+
     std::fs::remove_file(data.file("ca.key")).unwrap();
     assert!(matches!(
         open(&data, &SelfSigned).await,
         Err(CaError::Incomplete { .. })
     ));
+
     std::fs::remove_file(data.file("ca.pem")).unwrap();
     let missing = CaSource::Files {
         cert: directory.path().join("no.pem"),
@@ -205,8 +220,10 @@ async fn signing_command_signs_ca_whose_key_stays_with_the_agent() {
     let first = signing_ca(&manager);
     let chain = manager.rotation.current.ca.chain().certificates().count();
     assert_eq!(chain, 2, "the chain ends with the root");
+
     // A restart keeps the CA; an operator request replaces it.
     assert_eq!(signing_ca(&open(&data, &command).await.unwrap()), first);
+
     let requested = published_at(&mut manager, Step::Requested);
     manager.advance(Some(&requested), false).await;
     assert!(
@@ -226,6 +243,7 @@ async fn failure_of_signing_command_is_reported() {
         program: "/nowhere/sign".into(),
         arguments: vec![],
     };
+
     for (source, expected) in [
         // The certificate lacks the CA extensions.
         (openssl(directory.path(), ""), "cannot be used"),
@@ -248,10 +266,8 @@ async fn failure_of_signing_command_is_reported() {
 #[tokio::test]
 async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
     let directory = tempfile::tempdir().unwrap();
-    let (cert, key) = (
-        directory.path().join("tls.crt"),
-        directory.path().join("tls.key"),
-    );
+    let cert = directory.path().join("tls.crt");
+    let key = directory.path().join("tls.key");
     std::fs::write(
         &key,
         federation_trust::PrivateKey::generate()
@@ -272,6 +288,7 @@ async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
             "-days",
             days,
         ]);
+
         assert!(
             openssl
                 .arg("-key")
@@ -284,13 +301,11 @@ async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
         );
     };
     issue("1");
-    let (data, files) = (
-        data(directory.path()),
-        CaSource::Files {
-            cert: cert.clone(),
-            key: key.clone(),
-        },
-    );
+    let data = data(directory.path());
+    let files = CaSource::Files {
+        cert: cert.clone(),
+        key: key.clone(),
+    };
     let mut manager = open(&data, &files).await.unwrap();
     let before = manager.rotation.trust(None, 1);
     assert!(!manager.adopt_renewed_certificate().unwrap());

@@ -27,10 +27,13 @@ fn published(trust: &ClusterTrust, rotation: Option<Progress>) -> Bundle {
 
 #[test]
 fn next_ca_signs_only_after_all_clusters_trust_it() {
-    let (old, new) = (new_ca(), new_ca());
-    let (old_id, new_id) = (old.ca.id(), new.ca.id());
+    let old = new_ca();
+    let new = new_ca();
+    let old_id = old.ca.id();
+    let new_id = new.ca.id();
     let mut rotation = CaRotation::new(old.clone(), Some(new.clone()));
     let mut trust = rotation.trust(None, 100);
+
     let cases = [
         (None, old_id),
         (at(Step::Announced, RotationTarget::New), old_id),
@@ -40,6 +43,7 @@ fn next_ca_signs_only_after_all_clusters_trust_it() {
         (at(Step::Active, RotationTarget::Old), old_id),
         (at(Step::Retiring, RotationTarget::New), new_id),
     ];
+
     for (progress, signer) in cases {
         let before = trust.bundle.clone();
         trust = rotation.trust(Some(&published(&trust, progress)), 100);
@@ -48,20 +52,24 @@ fn next_ca_signs_only_after_all_clusters_trust_it() {
             (signer, progress),
             "{progress:?}"
         );
+
         assert_eq!(
             (trust.bundle.incoming, trust.bundle.authorities.len()),
             (Some(new_id), 2)
         );
+
         let first = if signer == old_id {
             &old.anchor
         } else {
             &new.anchor
         };
+
         assert_eq!(
             trust.bundle.authorities.first(),
             Some(first),
             "the signing CA is first"
         );
+
         assert_eq!(
             trust.bundle.sequence > before.sequence,
             trust.bundle != before,
@@ -72,11 +80,10 @@ fn next_ca_signs_only_after_all_clusters_trust_it() {
 
 #[test]
 fn next_action_depends_on_step_and_stored_cas() {
-    let (one, two) = (
-        CaRotation::new(new_ca(), None),
-        CaRotation::new(new_ca(), Some(new_ca())),
-    );
+    let one = CaRotation::new(new_ca(), None);
+    let two = CaRotation::new(new_ca(), Some(new_ca()));
     let retiring = |target| at(Step::Retiring, target);
+
     let cases = [
         (&one, None, false, Action::None),
         (&one, None, true, Action::ObtainNext),
@@ -113,6 +120,7 @@ fn next_action_depends_on_step_and_stored_cas() {
             Action::Finish(RotationTarget::Old),
         ),
     ];
+
     for (rotation, progress, replace, action) in cases {
         assert_eq!(
             rotation.next_action(progress, replace),
@@ -125,15 +133,18 @@ fn next_action_depends_on_step_and_stored_cas() {
 #[test]
 fn removed_ca_is_retired_and_remaining_ca_is_not() {
     for keep_new in [true, false] {
-        let (old, new) = (new_ca(), new_ca());
+        let old = new_ca();
+        let new = new_ca();
         let (remaining, removed) = if keep_new {
             (new.clone(), old.clone())
         } else {
             (old.clone(), new.clone())
         };
+
         let mut rotation = CaRotation::new(old, Some(new));
         let before = rotation.trust(None, 100);
         rotation.finish(remaining.clone());
+
         let trust = rotation.trust(
             Some(&published(&before, at(Step::Retiring, RotationTarget::New))),
             100,
@@ -143,6 +154,7 @@ fn removed_ca_is_retired_and_remaining_ca_is_not() {
             (trust.signing_ca.id(), trust.bundle.incoming),
             (remaining.ca.id(), None)
         );
+
         // A restarted agent publishes the same bundle.
         let mut restarted = CaRotation::new(remaining, None);
         assert_eq!(
@@ -156,6 +168,7 @@ fn removed_ca_is_retired_and_remaining_ca_is_not() {
 fn changed_bundle_has_higher_sequence() {
     let mut rotation = CaRotation::new(new_ca(), None);
     assert_eq!(rotation.trust(None, 100).bundle.sequence, 100);
+
     let published = Bundle::new("east.lab".parse().unwrap(), vec![], 500, 1);
     assert_eq!(rotation.trust(Some(&published), 100).bundle.sequence, 501);
     assert_eq!(
@@ -167,7 +180,8 @@ fn changed_bundle_has_higher_sequence() {
 
 #[test]
 fn replica_with_outdated_files_confirms_nothing_and_signs_with_a_trusted_ca() {
-    let (old, new) = (new_ca(), new_ca());
+    let old = new_ca();
+    let new = new_ca();
     let both = CaRotation::new(old.clone(), Some(new.clone())).trust(None, 100);
     let announced = published(&both, at(Step::Announced, RotationTarget::New));
     assert_eq!(
@@ -185,9 +199,11 @@ fn replica_with_outdated_files_confirms_nothing_and_signs_with_a_trusted_ca() {
 
 #[test]
 fn next_leader_retires_the_ca_that_the_last_one_removed() {
-    let (old, new) = (new_ca(), new_ca());
+    let old = new_ca();
+    let new = new_ca();
     let both = CaRotation::new(old.clone(), Some(new.clone())).trust(None, 100);
     let retiring = published(&both, at(Step::Retiring, RotationTarget::New));
+
     assert_eq!(
         CaRotation::new(new, None)
             .trust(Some(&retiring), 100)

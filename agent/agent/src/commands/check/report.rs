@@ -29,6 +29,7 @@ impl Report {
             ),
             Output::Json => json!({"step": step, "ok": ok, "observed": observed}).to_string(),
         };
+
         // A closed pipe (`| head`) is no failure; `println!` would panic.
         let _ = writeln!(std::io::stdout(), "{line}");
     }

@@ -29,15 +29,18 @@ pub(super) async fn kubernetes(client: &Client, config: &KubernetesConfig, repor
     if let Err(error) = federation_kit::files::create_private_dir(&directory) {
         return report.step("objects", false, chain(&error).to_string());
     }
+
     let options = SourceOptions {
         gateway_service: Some(config.gateway_service.clone()),
         sidecars: config.sidecars.is_some(),
         snapshot: directory.join("objects.snapshot"),
     };
+
     match KubernetesSource::open(client.clone(), options, &mut Registry::default()) {
         Ok((source, feeds)) => watch_kubernetes(source, feeds, config, report).await,
         Err(error) => report.step("objects", false, chain(&error).to_string()),
     }
+
     // A remaining temporary directory is harmless.
     let _ = std::fs::remove_dir_all(&directory);
 }
@@ -54,9 +57,11 @@ async fn watch_kubernetes(
         gateways,
         mut mesh,
     } = feeds;
+
     let status = source.status();
     let (trigger, watcher) = drain::channel();
     let running = source.run(watcher);
+
     let listed = tokio::time::timeout(LIST_TIMEOUT, async {
         observed
             .wait_for(|observed| observed.complete)
@@ -64,11 +69,13 @@ async fn watch_kubernetes(
             .is_ok()
             && (config.sidecars.is_none() || mesh.wait_for(Option::is_some).await.is_ok())
     });
+
     let complete = tokio::select! {
         listed = listed => listed == Ok(true),
         () = running => false,
     };
     drop(trigger);
+
     if !complete {
         let missing = status.watches().into_iter().filter(|watch| !watch.synced);
         let missing: Vec<String> = missing
@@ -77,6 +84,7 @@ async fn watch_kubernetes(
                 None => watch.kind,
             })
             .collect();
+
         report.step(
             "objects",
             false,
@@ -87,12 +95,15 @@ async fn watch_kubernetes(
             ),
         );
     }
+
     let observed = Arc::clone(&observed.borrow());
     crds(&observed.capabilities, report);
     objects(&state, report);
+
     if let Some(mesh) = mesh.borrow().as_ref() {
         // The services of other clusters are unknown here.
-        let (objects, settings) = (&state.borrow().objects, config.mesh_settings());
+        let objects = &state.borrow().objects;
+        let settings = config.mesh_settings();
         let findings = analysis::check(
             objects,
             &Inventory::without_federation(objects, Some(mesh), &settings),
@@ -100,13 +111,16 @@ async fn watch_kubernetes(
         );
         problems(findings.into_iter().map(Problem::from), report);
     }
+
     let gateways = Arc::clone(&gateways.borrow());
     let service = &config.gateway_service;
+
     let addresses: Vec<String> = gateways
         .external
         .iter()
         .map(|gateway| gateway.address.to_string())
         .collect();
+
     match &gateways.problem {
         Some(problem) => report.step("gateways", false, format!("Service {service}: {problem}")),
         None => report.step(
@@ -139,6 +153,7 @@ fn crds(found: &Capabilities, report: &mut Report) {
             "the id of the cluster is not published in the cluster",
         ),
     ];
+
     for (kind, version, consequence) in kinds {
         match version {
             Some(version) => report.step("crds", true, format!("{kind} {version}")),
@@ -154,8 +169,10 @@ fn crds(found: &Capabilities, report: &mut Report) {
 fn objects(state: &watch::Receiver<Arc<SourceState>>, report: &mut Report) {
     let state = Arc::clone(&state.borrow());
     problems(state.problems.iter().cloned(), report);
+
     if state.ok() {
-        let (exports, namespaces) = (state.objects.exports.len(), state.objects.namespaces.len());
+        let exports = state.objects.exports.len();
+        let namespaces = state.objects.namespaces.len();
         report.step(
             "objects",
             true,
@@ -179,16 +196,19 @@ pub(super) async fn files(config: &Config, report: &mut Report) {
     let SourceConfig::Files(directory) = &config.source else {
         return;
     };
+
     let (source, mut state) = match FilesSource::open(directory, None) {
         Ok(opened) => opened,
         Err(error) => return report.step("objects", false, chain(&error).to_string()),
     };
     let (trigger, watcher) = drain::channel();
     let loaded = tokio::time::timeout(LIST_TIMEOUT, state.changed());
+
     tokio::select! {
         _ = loaded => {}
         () = source.run(watcher) => {}
     }
+
     drop(trigger);
     objects(&state, report);
 }

@@ -33,6 +33,7 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
         .as_ref()
         .and_then(|sidecars| sidecars.ingress.as_ref())
         .map(|_| Scope::Ingress);
+
     let optional: Vec<Scope> = coredns
         .into_iter()
         .flatten()
@@ -46,6 +47,7 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
         )
         .chain(config.replica.as_ref().map(|_| Scope::Replicas))
         .collect();
+
     match permissions::missing_permissions(client, &config.namespace, &optional).await {
         Ok(missing) if missing.is_empty() => {
             report.step("permissions", true, "the agent has all permissions");
@@ -56,6 +58,7 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
                     .verbs
                     .iter()
                     .any(|verb| matches!(*verb, "get" | "list" | "watch"));
+
                 let required = config.write || reads;
                 let note = if required {
                     ""
@@ -77,6 +80,7 @@ pub(super) async fn membership(
     report: &mut Report,
 ) {
     let name = format!("Secret {}/{IDENTITY_SECRET}", kubernetes.namespace);
+
     match SecretStore::new(
         client.clone(),
         kubernetes.namespace.to_string(),
@@ -110,10 +114,12 @@ pub(super) fn ca(config: &Config, report: &mut Report) {
         CaSource::Files { cert, .. } => Some(cert.clone()),
         CaSource::SelfSigned | CaSource::Command(_) => None,
     };
+
     for path in std::iter::once(config.data_dir.join("ca.pem")).chain(configured) {
         let Ok(text) = std::fs::read_to_string(&path) else {
             continue;
         };
+
         let path = path.display();
         let lifetime = read_certificates(&text)
             .ok()
@@ -126,6 +132,7 @@ pub(super) fn ca(config: &Config, report: &mut Report) {
             );
             continue;
         };
+
         let hours = remaining(system_time(lifetime.not_after)) / 3_600.0;
         let (ok, expiry) = match hours {
             ..0.0 => (false, "has expired; see docs/tasks/trust.md".to_owned()),
@@ -143,6 +150,7 @@ pub(super) async fn servers(config: &Config, report: &mut Report) {
     let proxy = config.connectivity.http_proxy.as_ref();
     let mut reachable = false;
     let mut results = Vec::new();
+
     for server in config.servers.get().iter() {
         let result = match tokio::time::timeout(CONNECT_TIMEOUT, connect_tcp(server, proxy)).await {
             Ok(Ok(_)) => {
@@ -154,6 +162,7 @@ pub(super) async fn servers(config: &Config, report: &mut Report) {
         };
         results.push(format!("{server}: {result}"));
     }
+
     results
         .extend(proxy.map(|proxy| format!("hosts outside of NO_PROXY use the HTTP proxy {proxy}")));
     report.step("servers", reachable, results.join("; "));

@@ -35,7 +35,8 @@ pub(super) fn ca_source(problems: &mut Problems, ca: Ca) -> CaSource {
         (Some(cert), Some(key), None) => return CaSource::Files { cert, key },
         (None, None, None) => {}
         (None, None, Some(program)) => {
-            let (program, arguments) = (program.into(), upstream.collect());
+            let program = program.into();
+            let arguments = upstream.collect();
             return CaSource::Command(SigningCommand { program, arguments });
         }
         (_, _, Some(_)) => problems.add("ca.upstream", "cannot be combined with `cert` and `key`"),
@@ -43,6 +44,7 @@ pub(super) fn ca_source(problems: &mut Problems, ca: Ca) -> CaSource {
             problems.add("ca", "give both `cert` and `key`, or neither");
         }
     }
+
     CaSource::SelfSigned
 }
 
@@ -57,6 +59,7 @@ pub(super) fn certificate_lifetime(problems: &mut Problems, seconds: Option<u64>
             ),
         );
     }
+
     Duration::from_secs(seconds)
 }
 
@@ -71,6 +74,7 @@ pub(super) fn workloads(
             format!("{} given, at most {MAX_WORKLOADS} are allowed", given.len()),
         );
     }
+
     let mut workloads: Vec<FileWorkload> = Vec::new();
     for (index, raw) in given.into_iter().enumerate() {
         if workloads
@@ -82,6 +86,7 @@ pub(super) fn workloads(
                 "is used by another workload",
             );
         }
+
         match workload_id(domain, &raw.namespace, &raw.service_account) {
             Ok(id) => workloads.push(FileWorkload {
                 id,
@@ -90,6 +95,7 @@ pub(super) fn workloads(
             Err(problem) => problems.add(&format!("workloads[{index}]"), problem),
         }
     }
+
     workloads
 }
 
@@ -116,6 +122,7 @@ pub(super) fn upstreams(problems: &mut Problems, given: &[String]) -> Vec<Socket
             format!("{} given, at most {MAX_UPSTREAMS} are allowed", given.len()),
         );
     }
+
     given
         .iter()
         .filter_map(|text| problems.parse("dns.upstream", text))
@@ -133,18 +140,22 @@ pub(super) fn gateways(
             format!("{} given, at most {MAX_GATEWAYS} are allowed", given.len()),
         );
     }
+
     let mut gateways: Vec<Gateway> = Vec::new();
+
     let mut named: Vec<NamedGateway> = Vec::new();
     for (index, raw) in given.iter().enumerate() {
         let key = |field: &str| format!("gateways[{index}].{field}");
         let zone = problems.parse_some(&key("zone"), raw.zone.as_deref());
         let weight = raw.weight.unwrap_or(1);
+
         if !(1..=1_000).contains(&weight) {
             problems.add(
                 &key("weight"),
                 format!("{weight} is not between 1 and 1000"),
             );
         }
+
         let Some(zone) = zone else { continue };
         if let Some(host) = named_host(&raw.address) {
             named.push(NamedGateway {
@@ -154,24 +165,29 @@ pub(super) fn gateways(
             });
             continue;
         }
+
         let Some(address) = problems.parse::<SocketAddr>(&key("address"), &raw.address) else {
             continue;
         };
+
         if address.port() == 0 || address.ip().is_unspecified() {
             problems.add(
                 &key("address"),
                 format!("{address} is not an address that other clusters can connect to"),
             );
         }
+
         if gateways.iter().any(|other| other.address == address) {
             problems.add(&key("address"), format!("{address} is listed twice"));
         }
+
         gateways.push(Gateway {
             address,
             zone,
             weight,
         });
     }
+
     (gateways, named)
 }
 
@@ -184,6 +200,7 @@ fn named_host(text: &str) -> Option<NamedGateway> {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
     };
+
     let is_name =
         host.trim_end_matches('.').split('.').all(is_label) && host.parse::<IpAddr>().is_err();
     let named = NamedGateway::new(host.parse().ok()?, port.parse().ok()?);
@@ -209,12 +226,14 @@ pub(super) fn source(
                     "requires the table [control], because sidecars connect to that listener",
                 );
             }
+
             let sidecars = sidecars.map(|sidecars| sidecars::parse(sidecars, problems));
             let config = kubernetes::parse(raw, control, ports, environment, problems)?;
             let sidecars = match sidecars {
                 Some(sidecars) => Some(sidecars?),
                 None => None,
             };
+
             Some(SourceConfig::Kubernetes(Box::new(KubernetesConfig {
                 sidecars,
                 ..config
@@ -226,11 +245,13 @@ pub(super) fn source(
                 ("gateway", ports.is_some()),
                 ("sidecars", sidecars.is_some()),
             ];
+
             for (key, given) in given {
                 if given {
                     problems.add(key, "is supported only with [source.kubernetes]");
                 }
             }
+
             Some(SourceConfig::Files(files))
         }
         (None, None) | (Some(_), Some(_)) => {
@@ -256,12 +277,14 @@ pub(super) fn families(
             .unwrap_or_default();
         return if pod.is_empty() { both() } else { pod };
     };
+
     let mut families: Vec<IpFamily> = Vec::new();
     for family in given {
         if !families.contains(&family) {
             families.push(family);
         }
     }
+
     families
 }
 
@@ -275,6 +298,7 @@ pub(super) fn vip_view(
         Some(OneOrMany::One(text)) => vec![text],
         Some(OneOrMany::Many(texts)) => texts,
     };
+
     let blocks: Vec<Option<IpNet>> = texts
         .iter()
         .map(|text| problems.parse("vip_view", text))

@@ -2,6 +2,7 @@ use std::sync::Mutex;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use tonic::codegen::http::header::AUTHORIZATION;
 
 use super::*;
 
@@ -29,19 +30,23 @@ async fn open_stream_ends_when_its_token_becomes_invalid() {
         accounts,
         &mut Registry::default(),
     );
+
     let mut headers = HeaderMap::new();
     headers.insert(AUTHORIZATION, "Bearer secret".parse().unwrap());
     let call = authorizer.authorize(&headers, None).await.unwrap();
     assert!(!format!("{call:?} {authorizer:?}").contains("secret"));
+
     let revoked = call.clone().revoked();
     tokio::pin!(revoked);
     let hours = Duration::from_secs(3 * 3_600);
     assert!(tokio::time::timeout(hours, &mut revoked).await.is_err());
+
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Unavailable("unreachable".into()));
     assert!(
         tokio::time::timeout(hours, &mut revoked).await.is_err(),
         "an outage ends no stream"
     );
+
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Invalid("pod deleted".into()));
     let status = tokio::time::timeout(REVIEW_INTERVAL, &mut revoked)
         .await
@@ -49,6 +54,7 @@ async fn open_stream_ends_when_its_token_becomes_invalid() {
     assert_eq!(status.code(), tonic::Code::Unauthenticated);
     assert_eq!(authorizer.refusals(CallRefusal::InvalidToken), 1);
     assert_eq!(authorizer.refusals(CallRefusal::ReviewUnavailable), 0);
+
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Expired);
     call.revoked().await;
     assert_eq!(
@@ -84,6 +90,7 @@ fn invented_tokens_of_one_source_do_not_delay_another() {
         CallAuthorizer::new(reviewer, BTreeSet::new(), &mut Registry::default()).for_all_accounts();
     let [invented, valid] = ["Bearer invented", "Bearer valid"]
         .map(|value| HeaderMap::from_iter([(AUTHORIZATION, value.parse().unwrap())]));
+
     let mut flood: Vec<_> = (0..1_000)
         .map(|_| {
             authorizer
@@ -91,11 +98,13 @@ fn invented_tokens_of_one_source_do_not_delay_another() {
                 .boxed()
         })
         .collect();
+
     assert!(
         flood
             .iter_mut()
             .all(|request| request.now_or_never().is_none())
     );
+
     assert!(
         authorizer
             .authorize(&valid, "2001:db8::2".parse().ok())
@@ -103,6 +112,7 @@ fn invented_tokens_of_one_source_do_not_delay_another() {
             .unwrap()
             .is_ok()
     );
+
     drop(flood);
     assert!(authorizer.queues.unwrap().is_empty());
 }
@@ -116,8 +126,10 @@ fn only_a_single_well_formed_bearer_token_is_accepted() {
         }
         headers
     };
+
     assert_eq!(bearer_token(&headers(&["Bearer abc.def"])), Some("abc.def"));
     assert_eq!(bearer_token(&headers(&["bearer abc"])), Some("abc"));
+
     let long = format!("Bearer {}", "x".repeat(MAX_TOKEN_BYTES + 1));
     for invalid in [
         &[][..],

@@ -29,6 +29,7 @@ impl MachineDirectory for NodeControlService {
             .extensions()
             .get::<ProxyAccount>()
             .ok_or_else(|| Status::unauthenticated("a token is required"))?;
+
         let mut last = None;
         let changes = WatchStream::new(self.mesh.clone()).filter_map(move |published| {
             ready(
@@ -38,6 +39,7 @@ impl MachineDirectory for NodeControlService {
                     .map(Ok),
             )
         });
+
         Ok(Response::new(
             changes
                 .take_until(caller.revoked.clone())
@@ -53,6 +55,7 @@ fn directory(ir: &Ir) -> Machines {
         .keys()
         .filter_map(|name| ir.machine(name))
         .collect();
+
     let views = machines.iter().map(|(machine, _)| ir.for_workload(machine));
     let common = views
         .clone()
@@ -61,18 +64,21 @@ fn directory(ir: &Ir) -> Machines {
     let backends = common
         .chain(views.flat_map(ClientView::own_backends))
         .filter(|backend| backend.id.domain != Domain::External);
+
     let local = backends
         .flat_map(|backend| backend.port.endpoints())
         .filter(|endpoint| endpoint.cluster == ir.trust().cluster);
     let endpoints: BTreeMap<_, _> = local
         .map(|endpoint| (endpoint.address, endpoint.workload.as_deref()))
         .collect();
+
     let policies = endpoints.iter().filter_map(|(address, &workload)| {
         Some((*address, ir.policies.get(&class(ir, workload?)?)))
     });
     let by_address: Vec<_> = policies
         .filter(|(_, policies)| policies.http.reads_addresses())
         .collect();
+
     Machines {
         machines: machines
             .iter()
@@ -89,7 +95,8 @@ fn directory(ir: &Ir) -> Machines {
     }
 }
 
-/// What selects the policies of an endpoint. The Deployment of an ingress gateway is the name of its workload.
+/// What selects the policies of an endpoint. The Deployment of an ingress gateway is the name of
+/// its workload.
 fn class(ir: &Ir, workload: &Workload) -> Option<WorkloadClass> {
     if workload.mode.has_proxy() {
         return Some(workload.class());
@@ -101,13 +108,16 @@ fn class(ir: &Ir, workload: &Workload) -> Option<WorkloadClass> {
     )
 }
 
-/// A tunnel hides the address of the machine. So policies that read addresses must allow all its traffic with the real one.
+/// A tunnel hides the address of the machine. So policies that read addresses must allow all its
+/// traffic with the real one.
 fn machine(
     ir: &Ir,
     pod: &Workload,
     by_address: &[(SocketAddr, Arc<EffectivePolicies>)],
 ) -> Machine {
-    let (id, source) = (&pod.id, pod.addresses.first().copied());
+    let id = &pod.id;
+
+    let source = pod.addresses.first().copied();
     let denied = by_address.iter().filter_map(|(endpoint, policies)| {
         let connection = Connection {
             source,
@@ -121,9 +131,13 @@ fn machine(
             sent: Sent::Any,
             connection,
         };
-        (policies.decide(&ir.trust().trust_domain, call).verdict != Verdict::Allowed)
-            .then_some(endpoint)
+        if policies.decide(&ir.trust().trust_domain, call).verdict == Verdict::Allowed {
+            return None;
+        }
+
+        Some(endpoint)
     });
+
     let denied: Vec<_> = denied.collect();
     let others = || {
         denied
@@ -131,6 +145,7 @@ fn machine(
             .map(|endpoint| endpoint.ip())
             .filter(|address| Some(*address) != source)
     };
+
     let routing = ir
         .waypoints
         .values()
@@ -138,6 +153,7 @@ fn machine(
     let all = routing
         .flat_map(|waypoint| &waypoint.endpoints)
         .chain(denied.iter().copied());
+
     Machine {
         identity: id.to_string(),
         denied: all.map(ToString::to_string).collect(),

@@ -28,8 +28,9 @@ impl PodConditions {
                 .borrow_and_update()
                 .as_ref()
                 .and_then(|published| published.ir.nodes.get(proxy).cloned());
-            let (redirected, mut has_failed) =
-                (reported.borrow_and_update().redirected.clone(), false);
+            let redirected = reported.borrow_and_update().redirected.clone();
+            let mut has_failed = false;
+
             for (uid, pod) in node.iter().flat_map(|node| &node.pods) {
                 let condition = pod.network.as_ref().and_then(|network| network.condition);
                 let Some(&status) = redirected
@@ -38,6 +39,7 @@ impl PodConditions {
                 else {
                     continue;
                 };
+
                 if let Err(error) =
                     pod_condition::set(&self.0, pod.namespace.as_str(), &pod.name, uid, status)
                         .await
@@ -46,9 +48,11 @@ impl PodConditions {
                     has_failed = true;
                 }
             }
+
             if !has_failed {
                 backoff.reset();
             }
+
             tokio::select! {
                 Ok(()) = reported.changed() => {}
                 Ok(()) = mesh.changed(), if !has_failed => {}

@@ -32,11 +32,13 @@ async fn allows(replica: &RequestLimits) -> bool {
         counter: Counter::new("demo/limits/0", "", 60_000, NOW),
         requests: 2,
     };
+
     let limit = Limit {
         count: Some((&count).into()),
         is_shared: false,
         is_strict: false,
     };
+
     let request = CountRequest {
         limits: vec![limit],
         namespace: "demo".to_owned(),
@@ -49,11 +51,9 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
     // A blocking task keeps the paused clock from reaching `LEADER_TIMEOUT`.
     let (_running, stopped) = std::sync::mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || stopped.recv());
-    let (leader, role, (_trigger, drain)) = (
-        replica(),
-        watch::Sender::new(Role::Leader),
-        drain::channel(),
-    );
+    let leader = replica();
+    let role = watch::Sender::new(Role::Leader);
+    let (_trigger, drain) = drain::channel();
     let service = LeaderService {
         role: role.subscribe(),
         plane: DataPlane::default(),
@@ -120,6 +120,7 @@ fn pod_cannot_use_up_the_limits_of_another_namespace_or_of_a_shared_gateway() {
         methods: Vec::new(),
         paths: Vec::new(),
     };
+
     let policy = |name: &str, selection| {
         (
             name.into(),
@@ -130,10 +131,10 @@ fn pod_cannot_use_up_the_limits_of_another_namespace_or_of_a_shared_gateway() {
             .into(),
         )
     };
-    let (pods, edge) = (
-        Selection::Pods([].into()),
-        Selection::Gateways(vec!["edge".to_owned()]),
-    );
+
+    let pods = Selection::Pods([].into());
+    let edge = Selection::Gateways(vec!["edge".to_owned()]);
+
     let limits = [
         (
             "root".into(),
@@ -141,11 +142,13 @@ fn pod_cannot_use_up_the_limits_of_another_namespace_or_of_a_shared_gateway() {
         ),
         ("shop".into(), [policy("all", pods)].into()),
     ];
+
     let policies = SecurityPolicies {
         root: "root".parse().unwrap(),
         limits: limits.into(),
         ..Default::default()
     };
+
     for (id, caller, expected) in [
         ("shop/all/0", "shop", Some("shop/all/0")),
         ("shop/all/0", "team", None),

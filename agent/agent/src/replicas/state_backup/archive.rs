@@ -1,5 +1,5 @@
-//! The files of the last valid state in one gzip stream: for each of [`FILES`], its length (8 bytes, big-endian) and its content. A
-//! missing file is empty.
+//! The files of the last valid state in one gzip stream: for each of [`FILES`], its length (8
+//! bytes, big-endian) and its content. A missing file is empty.
 
 use std::io::{self, Read, Write};
 
@@ -13,7 +13,8 @@ use crate::storage::DataDir;
 
 /// The view of the federation.
 pub(super) const VIEW: &str = "view.lkg";
-/// The last valid resources, the JWKS and the view. The view is last, because a directory with it counts as complete.
+/// The last valid resources, the JWKS and the view. The view is last, because a directory with it
+/// counts as complete.
 pub(super) const FILES: [&str; 3] = ["objects.snapshot", "token-keys.json", VIEW];
 
 /// The archive cannot be created or unpacked.
@@ -38,15 +39,18 @@ pub(super) fn pack(data: &DataDir) -> Result<Vec<u8>, ArchiveError> {
         archive.write_all(&(content.len() as u64).to_be_bytes())?;
         archive.write_all(&content)?;
     }
+
     Ok(archive.finish()?)
 }
 
 /// Writes the files only if the whole archive is intact. Blocking.
 pub(super) fn unpack(archive: &[u8], data: &DataDir) -> Result<(), ArchiveError> {
     let mut stream = GzDecoder::new(archive).take(MAX_FILE);
+
     let mut contents = Vec::new();
     for name in FILES {
-        let (mut length, mut content) = ([0; 8], Vec::new());
+        let mut length = [0; 8];
+        let mut content = Vec::new();
         stream.read_exact(&mut length)?;
         stream
             .by_ref()
@@ -54,13 +58,16 @@ pub(super) fn unpack(archive: &[u8], data: &DataDir) -> Result<(), ArchiveError>
             .read_to_end(&mut content)?;
         contents.push((name, content));
     }
+
     // The decoder verifies the checksum at the end of the stream.
     if stream.read(&mut [0])? > 0 || stream.limit() == 0 {
         return Err(io::Error::from(io::ErrorKind::InvalidData).into());
     }
+
     for (name, content) in contents.iter().filter(|(_, content)| !content.is_empty()) {
         files::write_atomic(&data.file(name), content, 0o600)?;
     }
+
     Ok(())
 }
 
@@ -78,14 +85,18 @@ mod tests {
                 &"east".parse().unwrap(),
             )
         };
+
         let [from, to] = roots.each_ref().map(|root| open(root).unwrap());
         std::fs::write(from.file(VIEW), "view").unwrap();
         std::fs::write(from.file(FILES[0]), "objects").unwrap();
+
         let archive = pack(&from).unwrap();
         for length in 0..archive.len() {
             assert!(unpack(&archive[..length], &to).is_err(), "{length}");
         }
+
         assert!(FILES.iter().all(|name| !to.file(name).exists()));
+
         unpack(&archive, &to).unwrap();
         let read = FILES.map(|name| std::fs::read_to_string(to.file(name)).ok());
         assert_eq!(

@@ -1,4 +1,5 @@
-//! Copies of the last valid version of each file. After a restart they replace files that have an error.
+//! Copies of the last valid version of each file. After a restart they replace files that have an
+//! error.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -18,12 +19,14 @@ impl LastValid {
         Self(directory)
     }
 
-    /// Keeps a valid version. A failure is logged, because only a restart with an invalid file needs the copy.
+    /// Keeps a valid version. A failure is logged, because only a restart with an invalid file
+    /// needs the copy.
     pub(super) fn save(&self, name: &OsStr, bytes: &[u8]) {
         let Some(directory) = &self.0 else { return };
         if self.load(name).is_some_and(|present| present == bytes) {
             return;
         }
+
         // If this fails, so does the write, with the reason.
         let _ = fs::create_dir_all(directory);
         if let Err(error) = write_atomic(&directory.join(name), bytes, 0o600) {
@@ -44,6 +47,7 @@ impl LastValid {
             .filter_map(|directory| fs::read_dir(directory).ok())
             .flatten()
             .flatten();
+
         for entry in entries.filter(|entry| !keep(&entry.file_name())) {
             // A remaining copy is harmless: it is used only if a file with its name appears.
             let _ = fs::remove_file(entry.path());

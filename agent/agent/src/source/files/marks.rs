@@ -1,8 +1,10 @@
-//! The last inotify event of each file, so that no file is read while it is being written or replaced.
+//! The last inotify event of each file, so that no file is read while it is being written or
+//! replaced.
 //!
-//! Writers truncate a file before they fill it. In between it is often valid YAML without half of its documents, and
-//! reading it would withdraw services. So a changed file is read after the event that its writer closed it or renamed
-//! it into place. Events arrive late and can be lost: without one, a file is read once it has not changed for a while.
+//! Writers truncate a file before they fill it. In between it is often valid YAML without half of
+//! its documents, and reading it would withdraw services. So a changed file is read after the event
+//! that its writer closed it or renamed it into place. Events arrive late and can be lost: without
+//! one, a file is read once it has not changed for a while.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -18,7 +20,8 @@ pub(super) struct Marks {
     by_name: Mutex<BTreeMap<OsString, Mark>>,
 }
 
-/// The last event of a file. A file that was renamed away has no mark: it may be deleted or about to be replaced.
+/// The last event of a file. A file that was renamed away has no mark: it may be deleted or about
+/// to be replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mark {
     /// A writer has it open.
@@ -41,8 +44,8 @@ impl Marks {
         self.lock().get(name).copied()
     }
 
-    /// Removes the mark [`Mark::Complete`]; returns whether there was one. Called before reading, so that a write that
-    /// completes meanwhile leaves a new mark.
+    /// Removes the mark [`Mark::Complete`]; returns whether there was one. Called before reading,
+    /// so that a write that completes meanwhile leaves a new mark.
     pub(super) fn take_complete(&self, name: &OsStr) -> bool {
         let mut by_name = self.lock();
         let complete = by_name.get(name) == Some(&Mark::Complete);
@@ -67,11 +70,13 @@ impl Marks {
         if event.need_rescan() {
             return true;
         }
+
         // No short circuit: every path must be recorded.
         let mut wake = false;
         for path in &event.paths {
             wake |= self.note_path(event.kind, path);
         }
+
         wake
     }
 
@@ -84,12 +89,14 @@ impl Marks {
                     | EventKind::Modify(ModifyKind::Name(_))
             );
         }
+
         if path.parent() != Some(&self.directory) {
             return false;
         }
         let Some(name) = path.file_name() else {
             return false;
         };
+
         let (mark, wake) = match kind {
             EventKind::Access(AccessKind::Close(AccessMode::Write)) => (Some(Mark::Complete), true),
             EventKind::Modify(ModifyKind::Name(RenameMode::To)) => (Some(Mark::Complete), true),
@@ -104,10 +111,12 @@ impl Marks {
             EventKind::Remove(_) => (Some(Mark::Removed), true),
             _ => return false,
         };
+
         match mark {
             Some(mark) => self.lock().insert(name.to_owned(), mark),
             None => self.lock().remove(name),
         };
+
         wake
     }
 

@@ -45,7 +45,8 @@ struct File {
     stamp: Option<Stamp>,
     /// Objects of the last valid version.
     valid: Vec<Found>,
-    /// Whether there is no valid version, so that `valid` has only the security policies of an invalid one.
+    /// Whether there is no valid version, so that `valid` has only the security policies of an
+    /// invalid one.
     is_fail_closed: bool,
     /// Whether a version was valid, or the copy of one was looked for.
     had_version: bool,
@@ -80,7 +81,8 @@ impl Reader {
         }
     }
 
-    /// Reads changed files; blocks. A file that cannot be read keeps its objects and gets a problem.
+    /// Reads changed files; blocks. A file that cannot be read keeps its objects and gets a
+    /// problem.
     pub(super) fn scan(&mut self) -> Scan {
         let mut next_scan_in = POLL;
         let mut problems = Vec::new();
@@ -88,6 +90,7 @@ impl Reader {
             let file = self.directory.display().to_string();
             problems.push(Diagnostic::whole(reason, message).into_problem(severity, &file));
         };
+
         // Files that were there before the watch have no events: a new directory is read as it is.
         let fresh = self.watcher.renew().unwrap_or_else(|why| {
             let message = format!(
@@ -97,11 +100,13 @@ impl Reader {
             of_directory(Severity::Warning, Reason::NotWatched, message);
             !self.loaded
         });
+
         for name in subdirectories(&self.directory) {
             let message =
                 format!("the files in its subdirectory {name} are not read; move them up");
             of_directory(Severity::Warning, Reason::NotRead, message);
         }
+
         match names(&self.directory) {
             Err(error) => of_directory(
                 Severity::Error,
@@ -117,31 +122,38 @@ impl Reader {
                     of_directory(Severity::Error, Reason::TooLarge, message);
                     names = names.into_iter().take(MAX_FILES).collect();
                 }
+
                 self.loaded = true;
                 for name in &names {
                     self.check(name, fresh);
                     self.restore(name);
                 }
+
                 next_scan_in = self.drop_missing(&names);
             }
         }
+
         let labels: Vec<String> = self
             .files
             .keys()
             .map(|name| name.to_string_lossy().into_owned())
             .collect();
+
         let found = labels
             .iter()
             .map(String::as_str)
             .zip(self.files.values().map(|file| file.valid.as_slice()));
         let (objects, duplicates) = merge(found);
+
         problems.extend(
             self.files
                 .values()
                 .flat_map(|file| file.problems.iter().cloned()),
         );
+
         problems.extend(duplicates);
         problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
+
         Scan {
             state: SourceState {
                 objects,
@@ -152,23 +164,28 @@ impl Reader {
         }
     }
 
-    /// Drops missing files: deleted ones at once, renamed ones after [`RENAMED_AWAY`]. Returns when to scan again.
+    /// Drops missing files: deleted ones at once, renamed ones after [`RENAMED_AWAY`]. Returns when
+    /// to scan again.
     fn drop_missing(&mut self, names: &BTreeSet<OsString>) -> Duration {
         let now = Instant::now();
+
         let mut next_scan_in = POLL;
         self.files.retain(|name, file| {
             if names.contains(name) {
                 file.missing = None;
                 return true;
             }
+
             let since = *file.missing.get_or_insert(now);
             let left = RENAMED_AWAY.saturating_sub(now.saturating_duration_since(since));
             let keep = self.marks.get(name) != Some(Mark::Removed) && !left.is_zero();
             if keep {
                 next_scan_in = next_scan_in.min(left);
             }
+
             keep
         });
+
         // A file that was written during this scan needs its mark for the next one.
         let is_new = |name: &OsStr| {
             is_manifest(name) && self.directory.join(name).symlink_metadata().is_ok()
@@ -185,10 +202,12 @@ impl Reader {
         let Some(file) = self.files.get_mut(name) else {
             return;
         };
+
         let is_invalid = file
             .problems
             .iter()
             .any(|problem| problem.severity == Severity::Error);
+
         if is_invalid && !std::mem::replace(&mut file.had_version, true) {
             let copy = self
                 .last_valid
@@ -206,8 +225,11 @@ impl Reader {
         let path = self.directory.join(name);
         let file = self.files.entry(name.to_owned()).or_default();
         let label = name.to_string_lossy();
-        // Taken before the metadata: a file that is renamed into place after this leaves a new mark, and is read again.
+
+        // Taken before the metadata: a file that is renamed into place after this leaves a new
+        // mark, and is read again.
         let marked = self.marks.take_complete(name);
+
         let before = match Stamp::of(&path) {
             Ok(Some(stamp)) => stamp,
             // Directories, sockets and the like are ignored whatever their names.
@@ -225,6 +247,7 @@ impl Reader {
                 );
             }
         };
+
         let quiet = before.age() >= POLL;
         let complete = marked || fresh || file.relinked(&path, &before);
         let changed = file.stamp.as_ref() != Some(&before);
@@ -233,6 +256,7 @@ impl Reader {
         {
             return;
         }
+
         if before.bytes > MAX_FILE_BYTES {
             let message = format!(
                 "has {} bytes, at most {MAX_FILE_BYTES} are allowed",
@@ -241,6 +265,7 @@ impl Reader {
             file.stamp = Some(before);
             return file.fail(Reason::TooLarge, message, &label);
         }
+
         let bytes = match federation_kit::files::read_bounded(&path, MAX_FILE_BYTES) {
             Ok(bytes) => bytes,
             Err(error) => {
@@ -248,7 +273,9 @@ impl Reader {
                 return file.fail(Reason::Unreadable, chain(&error).to_string(), &label);
             }
         };
-        // Checked again after reading: a write that began meanwhile left a mark or changed the metadata.
+
+        // Checked again after reading: a write that began meanwhile left a mark or changed the
+        // metadata.
         let after = Stamp::of(&path).ok().flatten();
         if after.as_ref() != Some(&before)
             || (self.marks.get(name) == Some(Mark::Writing) && !quiet)
@@ -258,6 +285,7 @@ impl Reader {
             }
             return;
         }
+
         file.stamp = Some(before);
         if file.read(&bytes, &label) {
             self.last_valid.save(name, &bytes);
@@ -271,8 +299,8 @@ impl File {
             vec![Diagnostic::whole(reason, message).into_problem(Severity::Error, label)];
     }
 
-    /// Whether `path` is a link to another file than before, or was a broken link. The files of a ConfigMap are
-    /// complete before they are linked.
+    /// Whether `path` is a link to another file than before, or was a broken link. The files of a
+    /// ConfigMap are complete before they are linked.
     fn relinked(&self, path: &Path, now: &Stamp) -> bool {
         let other_target = self
             .stamp
@@ -293,12 +321,17 @@ impl File {
         let (mut objects, problems) = contents.into_parts(label);
         objects.extend(replacements);
         self.problems = problems;
+
         if is_valid {
-            (self.valid, self.had_version, self.is_fail_closed) = (objects, true, false);
+            self.valid = objects;
+            self.had_version = true;
+            self.is_fail_closed = false;
         } else if !self.had_version || (self.is_fail_closed && !objects.is_empty()) {
             objects.retain(|found| found.is_security_policy);
-            (self.valid, self.is_fail_closed) = (objects, true);
+            self.valid = objects;
+            self.is_fail_closed = true;
         }
+
         is_valid
     }
 }
@@ -342,6 +375,7 @@ fn subdirectories(directory: &Path) -> Vec<String> {
     let with_manifests = visible.filter(|entry| {
         entry.path().is_dir() && names(&entry.path()).is_ok_and(|names| !names.is_empty())
     });
+
     let mut found: Vec<String> = with_manifests
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .collect();
@@ -358,8 +392,8 @@ fn names(directory: &Path) -> std::io::Result<BTreeSet<OsString>> {
     Ok(names)
 }
 
-/// `*.yaml`, `*.yml`, `*.json` in any letter case, not hidden. Hidden are temporary files of editors and the data
-/// directory of a mounted ConfigMap (`..data`), to which visible links lead.
+/// `*.yaml`, `*.yml`, `*.json` in any letter case, not hidden. Hidden are temporary files of
+/// editors and the data directory of a mounted ConfigMap (`..data`), to which visible links lead.
 fn is_manifest(name: &OsStr) -> bool {
     let extension = Path::new(name).extension().map(OsStr::to_ascii_lowercase);
     let hidden = name.as_encoded_bytes().first() == Some(&b'.');

@@ -33,9 +33,11 @@ impl Lab {
         for (name, text) in files {
             fs::write(directory.join(name), text).unwrap();
         }
+
         let copies = Some(root.path().join("copies"));
         let (source, states) = FilesSource::open(&directory, copies).unwrap();
         let (trigger, watcher) = drain::channel();
+
         Self {
             root,
             states,
@@ -51,7 +53,8 @@ impl Lab {
         let copies = Some(self.root.path().join("copies"));
         let (source, states) = FilesSource::open(&self.directory(), copies).unwrap();
         let (trigger, watcher) = drain::channel();
-        (self.states, self._drain) = (states, trigger);
+        self.states = states;
+        self._drain = trigger;
         self.running = tokio::spawn(source.run(watcher));
     }
 
@@ -136,16 +139,19 @@ async fn added_changed_and_deleted_files_are_followed() {
         (".hidden.yaml", "{"),
     ]);
     assert!(lab.services(&["a"]).await.ok());
+
     lab.write("b.yml", service("b"));
     lab.services(&["a", "b"]).await;
     lab.write("b.yml", format!("{}---\n{}", service("b"), service("c")));
     lab.services(&["a", "b", "c"]).await;
     fs::remove_file(lab.path("a.yaml")).unwrap();
     lab.services(&["b", "c"]).await;
+
     lab.write(
         "d.json",
         r#"{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "demo"}}"#,
     );
+
     lab.until("the namespace", |state| state.objects.namespaces.len() == 1)
         .await;
     fs::create_dir(lab.path("directory.yaml")).unwrap();
@@ -163,11 +169,13 @@ async fn files_in_subdirectories_are_reported() {
     fs::create_dir(lab.path("more")).unwrap();
     fs::write(lab.path("more/b.yaml"), service("b")).unwrap();
     lab.write("c.yaml", service("c"));
+
     let state = lab
         .until("the subdirectory is reported", |state| {
             !state.problems.is_empty()
         })
         .await;
+
     assert!(
         state.problems[0].message.contains("subdirectory more"),
         "{:?}",
@@ -191,13 +199,16 @@ async fn missing_directory_is_read_once_it_exists() {
     let (source, mut states) = FilesSource::open(&directory, None).unwrap();
     let (_trigger, watcher) = drain::channel();
     let running = tokio::spawn(source.run(watcher));
+
     let state = states
         .wait_for(|state| !state.problems.is_empty())
         .await
         .unwrap()
         .clone();
+
     assert!(!state.loaded && !state.ok());
     assert_eq!(state.problems[0].reason, crate::source::Reason::Unreadable);
+
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("a.yaml"), service("a")).unwrap();
     states

@@ -1,4 +1,5 @@
-//! The inotify watches: one of the directory, and one of its parent, which reports that the directory was replaced.
+//! The inotify watches: one of the directory, and one of its parent, which reports that the
+//! directory was replaced.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,8 @@ use super::marks::Marks;
 pub(super) struct Watcher {
     inner: Result<RecommendedWatcher, notify::Error>,
     directory: PathBuf,
-    /// Device and inode of the watched directory. A new directory of the same name needs a new watch.
+    /// Device and inode of the watched directory. A new directory of the same name needs a new
+    /// watch.
     watched: Option<(u64, u64)>,
     parent_watched: bool,
 }
@@ -28,6 +30,7 @@ impl Watcher {
                 wake.notify_one();
             }
         };
+
         let inner = RecommendedWatcher::new(handler, Config::default().with_follow_symlinks(true));
         Self {
             inner,
@@ -37,8 +40,9 @@ impl Watcher {
         }
     }
 
-    /// Watches the directory that has this name now. Must be called before each scan, so that no change is missed.
-    /// Returns whether it is a new directory. An error is the reason why changes are only found by polling.
+    /// Watches the directory that has this name now. Must be called before each scan, so that no
+    /// change is missed. Returns whether it is a new directory. An error is the reason why changes
+    /// are only found by polling.
     pub(super) fn renew(&mut self) -> Result<bool, String> {
         let inner = self.inner.as_mut().map_err(|error| error.to_string())?;
         if !self.parent_watched
@@ -49,6 +53,7 @@ impl Watcher {
                 .map_err(|error| error.to_string())?;
             self.parent_watched = true;
         }
+
         let present = self
             .directory
             .metadata()
@@ -57,16 +62,19 @@ impl Watcher {
         if present == self.watched {
             return Ok(false);
         }
+
         if self.watched.take().is_some() {
             // Usually the kernel has removed the watch with the directory.
             let _ = inner.unwatch(&self.directory);
         }
+
         if present.is_some() {
             inner
                 .watch(&self.directory, RecursiveMode::NonRecursive)
                 .map_err(|error| error.to_string())?;
             self.watched = present;
         }
+
         Ok(present.is_some())
     }
 }

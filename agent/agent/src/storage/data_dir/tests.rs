@@ -29,9 +29,11 @@ fn instance_id_survives_restart_and_directory_is_locked() {
     let first = open(&path, "east").unwrap();
     let instance = first.instance().clone();
     assert!(matches!(open(&path, "east"), Err(DataDirError::InUse(_))));
+
     let inherited_by_child = first._lock.0.try_clone().unwrap();
     drop(first);
     assert_eq!(open(&path, "east").unwrap().instance(), &instance);
+
     drop(inherited_by_child);
     assert_ne!(
         open(&root.path().join("other"), "east").unwrap().instance(),
@@ -43,16 +45,19 @@ fn instance_id_survives_restart_and_directory_is_locked() {
 fn directory_of_other_cluster_or_newer_version_is_rejected_unchanged() {
     let root = tempfile::tempdir().unwrap();
     drop(open(root.path(), "east").unwrap());
+
     let file = root.path().join("agent.json");
     let before = std::fs::read(&file).unwrap();
     let error = open(root.path(), "west").unwrap_err().to_string();
     assert!(error.contains("belongs to cluster east of lab"), "{error}");
     assert_eq!(std::fs::read(&file).unwrap(), before);
+
     std::fs::write(&file, r#"{"version": 9, "unknown": 1}"#).unwrap();
     assert!(matches!(
         open(root.path(), "east"),
         Err(DataDirError::NewerVersion { found: 9, .. })
     ));
+
     std::fs::write(&file, "{").unwrap();
     assert!(matches!(
         open(root.path(), "east"),
@@ -76,6 +81,7 @@ fn copy_replaces_all_files_of_another_installation() {
     let other = root.path().join("other");
     identity_of(&other);
     copy.remove("membership.json");
+
     let data = open_with(&other, "east", &copy).unwrap();
     assert_eq!(
         data.identity_files().unwrap(),
@@ -90,6 +96,7 @@ fn files_missing_in_copy_of_same_installation_are_kept() {
     let mut copy = identity_of(root.path());
     let membership = copy.remove("membership.json").unwrap();
     copy.insert("ca.pem".to_owned(), Zeroizing::new(b"copied".to_vec()));
+
     let files = open_with(root.path(), "east", &copy)
         .unwrap()
         .identity_files()
@@ -107,9 +114,11 @@ fn copy_of_other_cluster_or_newer_version_changes_nothing() {
         open_with(&path, "west", &copy),
         Err(DataDirError::CopyOfOtherCluster { .. })
     ));
+
     let agent = |text: &str| {
         IdentityFiles::from([(OWNER.to_owned(), Zeroizing::new(text.as_bytes().to_vec()))])
     };
+
     let newer = open_with(&path, "east", &agent(r#"{"version": 9}"#));
     assert!(matches!(newer, Err(DataDirError::NewerCopy { found: 9 })));
     assert!(matches!(
@@ -117,6 +126,7 @@ fn copy_of_other_cluster_or_newer_version_changes_nothing() {
         Err(DataDirError::DamagedCopy { .. })
     ));
     assert!(!DataDir::is_used(&path));
+
     // A copy without identity files is ignored.
     assert!(open_with(&path, "east", &IdentityFiles::new()).is_ok());
 }
@@ -130,12 +140,14 @@ fn only_a_new_installation_defaults_to_cluster_ips() {
             .unwrap()
             .defaults_to_cluster_ips()
     );
+
     let mut owner: serde_json::Value = serde_json::from_slice(&copy[OWNER]).unwrap();
     owner
         .as_object_mut()
         .unwrap()
         .remove("cluster_ips")
         .unwrap();
+
     copy.insert(OWNER.to_owned(), owner.to_string().into_bytes().into());
     assert!(
         !open_with(&root.path().join("upgraded"), "east", &copy)

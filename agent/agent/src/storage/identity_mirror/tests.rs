@@ -1,7 +1,7 @@
 use std::path::Path;
 use std::sync::Mutex;
 
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
@@ -68,7 +68,8 @@ fn mirror(data: &Arc<DataDir>, store: &Arc<MemoryStore>, stored: StoredIdentity)
 #[tokio::test]
 async fn mirror_copies_changes_and_skips_unchanged_files() {
     let root = tempfile::tempdir().unwrap();
-    let (data, store) = (data(root.path()), Arc::new(MemoryStore::default()));
+    let data = data(root.path());
+    let store = Arc::new(MemoryStore::default());
     let mirror = mirror(&data, &store, StoredIdentity::Known(None));
     mirror.sync().await.unwrap();
     assert_eq!(store.files().unwrap(), data.identity_files().unwrap());
@@ -92,8 +93,10 @@ async fn mirror_copies_changes_and_skips_unchanged_files() {
 #[tokio::test]
 async fn mirror_reports_unreachable_store_and_retries() {
     let root = tempfile::tempdir().unwrap();
-    let (data, store) = (data(root.path()), Arc::new(MemoryStore::default()));
+    let data = data(root.path());
+    let store = Arc::new(MemoryStore::default());
     *store.unreachable.lock().unwrap() = true;
+
     let mirror = mirror(&data, &store, StoredIdentity::Unknown);
     let mut problem = mirror.problem();
     let (trigger, drain) = federation_kit::drain::channel();
@@ -103,18 +106,22 @@ async fn mirror_reports_unreachable_store_and_retries() {
         reported.unwrap(),
         "cannot access the copy of the identity files: unreachable"
     );
+
     *store.unreachable.lock().unwrap() = false;
     problem.wait_for(Option::is_none).await.unwrap();
     assert_eq!(store.files().unwrap(), data.identity_files().unwrap());
+
     trigger.drain(LONG).await;
     task.await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn mirror_never_overwrites_files_of_another_installation() {
-    let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let own = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let store = Arc::new(MemoryStore::default());
     *store.files.lock().unwrap() = Some(data(other.path()).identity_files().unwrap());
+
     let before = store.files();
     let mirror = mirror(&data(own.path()), &store, StoredIdentity::Unknown);
     assert!(matches!(
@@ -122,6 +129,7 @@ async fn mirror_never_overwrites_files_of_another_installation() {
         Err(MirrorError::OtherInstallation)
     ));
     assert_eq!(store.files(), before);
+
     let (_trigger, drain) = federation_kit::drain::channel();
     let result = mirror.run(None, drain).await;
     assert!(
@@ -132,19 +140,20 @@ async fn mirror_never_overwrites_files_of_another_installation() {
 
 #[tokio::test]
 async fn replicas_converge_and_the_first_writer_of_a_file_wins() {
-    let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (a, store) = (data(a.path()), Arc::new(MemoryStore::default()));
+    let a = tempfile::tempdir().unwrap();
+    let b = tempfile::tempdir().unwrap();
+    let a = data(a.path());
+    let store = Arc::new(MemoryStore::default());
     std::fs::write(a.file("join.key"), "key").unwrap();
     let of_a = mirror(&a, &store, StoredIdentity::Known(None));
     of_a.sync().await.unwrap();
-    let (clusterset, cluster) = ("lab".parse().unwrap(), "east".parse().unwrap());
+    let clusterset = "lab".parse().unwrap();
+    let cluster = "east".parse().unwrap();
     let b = Arc::new(
         DataDir::open_with(b.path(), &clusterset, &cluster, store.files().as_ref()).unwrap(),
     );
-    let (of_b, restores) = (
-        mirror(&b, &store, StoredIdentity::Known(store.files())),
-        b.identity_restores(),
-    );
+    let of_b = mirror(&b, &store, StoredIdentity::Known(store.files()));
+    let restores = b.identity_restores();
 
     std::fs::remove_file(a.file("join.key")).unwrap();
     std::fs::write(a.file("ca-next.key"), "a").unwrap();

@@ -17,8 +17,9 @@ use tokio::net::TcpListener;
 
 use super::gateway::Edge;
 use crate::support::mesh::PORT;
+use crate::support::port;
 use crate::support::resources::settings;
-use crate::support::{port, unused_address};
+use federation_testkit::addresses::unused_address;
 
 fn ask(path: &str, provider: &str) -> Value {
     json!({
@@ -58,6 +59,7 @@ async fn refuse_grpc(request: Request) -> Response<Body> {
         request.uri().path(),
         "/envoy.service.auth.v3.Authorization/Check"
     );
+
     let message = Frame::data(axum::body::Bytes::from_static(&[
         0, 0, 0, 0, 4, 0x0a, 2, 8, 7,
     ]));
@@ -65,6 +67,7 @@ async fn refuse_grpc(request: Request) -> Response<Body> {
         "grpc-status".parse().unwrap(),
         HeaderValue::from_static("0"),
     )]);
+
     let frames = [message, Frame::trailers(trailers)].map(Ok::<_, Infallible>);
     let body = Body::new(StreamBody::new(stream::iter(frames)));
     Response::builder()

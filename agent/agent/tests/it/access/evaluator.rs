@@ -1,13 +1,14 @@
-//! The evaluator of [`ConnectionChecks`] agrees with a real Envoy, for random revocations, scopes, mTLS modes and policies.
+//! The evaluator of [`ConnectionChecks`] agrees with a real Envoy, for random revocations, scopes,
+//! mTLS modes and policies.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use agent_data_plane::ExportedPort;
 use agent_policy::{Call, Connection, ConnectionChecks, Request, Sent, Verdict};
-use federation_kit::testing::eventually;
 use federation_model::testing::parse;
 use federation_model::{ExportScope, Revoked, SpiffeId};
+use federation_testkit::eventually;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -53,6 +54,7 @@ fn entries(
             conditions.extend(values.iter().map(|value| (field.clone(), json!([value]))));
         }
     }
+
     vec(
         subsequence(conditions, 1..=2)
             .prop_map(move |fields| json!({name: Value::from_iter(fields)})),
@@ -78,6 +80,7 @@ fn policy() -> impl Strategy<Value = Value> {
             ("remoteIpBlocks", &["127.0.0.0/8"]),
         ],
     );
+
     let to = entries(
         "operation",
         &[
@@ -87,11 +90,13 @@ fn policy() -> impl Strategy<Value = Value> {
             ("hosts", &["web.*"]),
         ],
     );
+
     let when = vec![
         json!({"key": "connection.sni", "values": ["*.clusterset.local"]}),
         json!({"key": "request.headers[x-user]", "notValues": ["bob"]}),
         json!({"key": "destination.ip", "values": ["127.0.0.0/8"]}),
     ];
+
     let rule = (from, to, subsequence(when, 0..=1)).prop_map(|(from, to, when)| {
         Value::from_iter(
             [("from", from), ("to", to), ("when", when)]
@@ -99,6 +104,7 @@ fn policy() -> impl Strategy<Value = Value> {
                 .filter(|(_, list)| !list.is_empty()),
         )
     });
+
     (select(vec!["ALLOW", "DENY"]), vec(rule, 1..=2))
         .prop_map(|(action, rules)| json!({"action": action, "rules": rules}))
 }
@@ -111,11 +117,13 @@ fn case() -> impl Strategy<Value = Case> {
         only("west"),
         only("south"),
     ]);
+
     let modes = [
         vec!["STRICT", "PERMISSIVE"],
         vec!["STRICT", "PERMISSIVE", "UNSET"],
     ]
     .map(select);
+
     (scope, subsequence(CLIENTS.to_vec(), 0..=1), modes, vec(policy(), 0..=2)).prop_map(|(scope, revoked, [pod, port], policies)| {
         let mtls = json!({"selector": {"matchLabels": {"app": "client"}}, "mtls": {"mode": pod}, "portLevelMtls": {"15006": {"mode": port}}});
         let policies = policies.into_iter().zip(["a", "b"]).map(|(spec, name)| resource("AuthorizationPolicy", name, spec));
@@ -126,6 +134,7 @@ fn case() -> impl Strategy<Value = Case> {
 /// Returns the checks of the sidecar's pod.
 async fn apply(target: &mut Target, case: &Case, forward: &Value) -> ConnectionChecks {
     let clusterset = &mut target.sidecar.gateways;
+
     let export = case.scope.clone().map(|scope| {
         (
             port("demo/web", 80),
@@ -135,6 +144,7 @@ async fn apply(target: &mut Target, case: &Case, forward: &Value) -> ConnectionC
             },
         )
     });
+
     clusterset.exports = export.into_iter().collect();
     for (domain, bundle) in &mut Arc::make_mut(&mut clusterset.trust).bundles {
         let revoked = case
@@ -144,10 +154,12 @@ async fn apply(target: &mut Target, case: &Case, forward: &Value) -> ConnectionC
             .filter(|id| id.trust_domain() == domain);
         bundle.revoked = revoked.map(Revoked::Identity).collect();
     }
+
     target
         .sidecar
         .publish(&[case.resources.clone(), vec![forward.clone()]].concat())
         .await;
+
     let ir = target
         .sidecar
         .sender
@@ -172,7 +184,9 @@ fn evaluate(
         server_name: Some(server_name),
         serial: None,
     };
+
     let client = client.map(parse);
+
     checks
         .decide(
             checks.requested_export(server_name),
@@ -194,6 +208,7 @@ async fn send(target: &Target, client: Option<&str>, request: &Request) -> Verdi
             &target.sidecar.west
         }
     };
+
     let caller = client.map_or(Caller::Plain, |id| Caller::Workload(ca(id), id));
     match target
         .try_send(caller, &format!("{} {}", request.method, request.path))
@@ -219,14 +234,18 @@ async fn evaluator_agrees_with_envoy() {
         ..Request::default()
     });
 
-    let (mut target, mut runner) = (Target::start().await, TestRunner::deterministic());
+    let mut target = Target::start().await;
+    let mut runner = TestRunner::deterministic();
     for protocol in ["HTTP", "TCP"] {
         let port = json!({"number": INBOUND, "protocol": protocol, "name": "main"});
         let forward = json!({"workloadSelector": {"labels": {"app": "client"}}, "ingress": [{"port": port, "defaultEndpoint": application}]});
-        let (forward, mut verdicts) = (resource("Sidecar", "client", forward), Vec::new());
+        let forward = resource("Sidecar", "client", forward);
+        let mut verdicts = Vec::new();
+
         for _ in 0..CASES {
             let case = case().new_tree(&mut runner).unwrap().current();
             let checks = apply(&mut target, &case, &forward).await;
+
             for client in CLIENTS.map(Some).into_iter().chain([None]) {
                 for request in &requests {
                     let sent = if protocol == "HTTP" {
@@ -235,6 +254,7 @@ async fn evaluator_agrees_with_envoy() {
                         Sent::Tcp
                     };
                     let expected = evaluate(&target, &checks, client, sent);
+
                     // Envoy's worker gets a configuration shortly after the ACK.
                     let agreed = eventually(DEADLINE, async || {
                         send(&target, client, request).await == expected
@@ -244,10 +264,12 @@ async fn evaluator_agrees_with_envoy() {
                         agreed.is_ok(),
                         "expected {expected:?} for {client:?}, {sent:?}: {case:?}"
                     );
+
                     verdicts.push(expected);
                 }
             }
         }
+
         let allowed = verdicts
             .iter()
             .filter(|verdict| **verdict == Verdict::Allowed)

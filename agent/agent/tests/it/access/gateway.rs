@@ -33,12 +33,15 @@ impl Edge {
             if document["apiVersion"].is_null() {
                 document["apiVersion"] = "security.istio.io/v1".into();
             }
+
             document["metadata"] = json!({ "name": format!("p{index}") });
             if document["spec"]["selector"].is_null() {
                 document["spec"]["targetRefs"] = json!([target]);
             }
+
             document
         };
+
         let documents: Vec<Value> = documents.iter().enumerate().map(document).collect();
         self.gateway.apply_http(self.port, documents).await;
     }
@@ -58,6 +61,7 @@ impl Edge {
             .header("origin", "https://app.example.com")
             .header("access-control-request-method", "POST")
             .header(name, value);
+
         Answer::read(request.send().await.unwrap()).await
     }
 
@@ -69,6 +73,7 @@ impl Edge {
             .local_address(client)
             .build()
             .unwrap();
+
         client
             .get(format!("http://{HOST}:{}/", self.port))
             .send()

@@ -6,9 +6,11 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::ingress::{Gateway, edge, route, to, unused_port};
+use crate::support::ingress::{Gateway, edge, route, to};
 use crate::support::resources::resource;
-use crate::support::{unused_address, within_deadline};
+use crate::support::within_deadline;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::addresses::unused_port;
 
 pub async fn greeting_server() -> SocketAddr {
     let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
@@ -28,18 +30,22 @@ async fn is_greeted(address: &str, port: u16) -> bool {
 
 #[tokio::test]
 async fn denied_client_of_a_traffic_split_receives_no_greeting() {
-    let (mut gateway, port) = (Gateway::start().await, unused_port());
+    let mut gateway = Gateway::start().await;
+    let port = unused_port();
     for name in ["first", "second"] {
         gateway.add_endpoints(name, "tcp", &[greeting_server().await]);
     }
+
     gateway.cluster.extend([
         edge([json!({"port": port, "protocol": "TCP"})]),
         route("TCPRoute", "*", to(&[("first", 1), ("second", 1)])),
     ]);
+
     let many = |first: &str| -> Vec<String> {
         let others = (0..2_000).map(|index| format!("2001:db8:aaaa:bbbb:cccc:{index:x}::/96"));
         [first.to_owned()].into_iter().chain(others).collect()
     };
+
     // Whether the ranges contain 127.0.0.1 and ::1.
     for (ranges, contains) in [
         (json!(["127.0.0.9/27"]), [true, false]),
@@ -56,6 +62,7 @@ async fn denied_client_of_a_traffic_split_receives_no_greeting() {
                 .chunks(100)
                 .map(|some| json!({ "from": [{ "source": { "ipBlocks": some } }] }))
                 .collect();
+
             gateway
                 .apply(&[resource(
                     "AuthorizationPolicy",
@@ -63,10 +70,12 @@ async fn denied_client_of_a_traffic_split_receives_no_greeting() {
                     json!({ "action": action, "rules": rules }),
                 )])
                 .await;
+
             let greeted = [
                 is_greeted("127.0.0.1", port.get()).await,
                 is_greeted("::1", port.get()).await,
             ];
+
             assert_eq!(
                 greeted,
                 contains.map(|contains| contains == allows),

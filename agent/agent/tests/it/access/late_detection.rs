@@ -1,4 +1,5 @@
-//! Clients that pause before they send, at a real sidecar. The test has its own network, with the rules of a pod.
+//! Clients that pause before they send, at a real sidecar. The test has its own network, with the
+//! rules of a pod.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::{INBOUND, SNI};
-use crate::support::network::{in_network_namespace, shell};
 use crate::support::resources::{resource, service};
 use crate::support::sidecar::Sidecar;
 use crate::support::{bundles, within_deadline};
+use federation_testkit::namespace::{in_network_namespace, shell};
 
 /// The targets of the service ports 80, 80 and 7000.
 const WEB: u16 = 3_000;
@@ -51,6 +52,7 @@ async fn start_application(address: SocketAddr, greeting: &'static str) {
 async fn start() -> Sidecar {
     let mut sidecar = Sidecar::start().await;
     let pod = sidecar.pod;
+
     // The rules of a pod do not redirect its own connections.
     shell(&format!(
         "nft -f - <<'END'\n{}
@@ -62,6 +64,7 @@ async fn start() -> Sidecar {
         }}\nEND",
         agent_inject::capture::rules(&PodOptions::default(), 1337)
     ));
+
     for (name, cluster_ip, port, target, greeting) in [
         ("web", "10.96.0.1", 80, WEB, ""),
         ("chat", "10.96.0.3", 80, WEB_GREETING, "hello"),
@@ -75,6 +78,7 @@ async fn start() -> Sidecar {
             &[(pod, target).into()],
         ));
     }
+
     sidecar.apply(&[]).await;
     sidecar.envoy.wait_ready(3).await;
     sidecar
@@ -86,6 +90,7 @@ async fn connect(sidecar: &Sidecar, port: u16, is_mtls: bool) -> Box<dyn Stream>
     if !is_mtls {
         return Box::new(stream);
     }
+
     let tls = client_config(ClientTls {
         identity: Some(SharedIdentity::new(
             sidecar.east.identity("spiffe://east.lab/ns/shop/sa/web"),
@@ -96,6 +101,7 @@ async fn connect(sidecar: &Sidecar, port: u16, is_mtls: bool) -> Box<dyn Stream>
         },
         alpn: vec![b"istio".to_vec()],
     });
+
     Box::new(
         TlsConnector::from(tls.unwrap())
             .connect(SNI.try_into().unwrap(), stream)
@@ -106,7 +112,9 @@ async fn connect(sidecar: &Sidecar, port: u16, is_mtls: bool) -> Box<dyn Stream>
 
 /// Sends each part after a pause, and returns all that arrives.
 async fn send_slowly(sidecar: &Sidecar, is_mtls: bool, parts: &[&str], closes: bool) -> String {
-    let (mut stream, mut response) = (connect(sidecar, WEB, is_mtls).await, Vec::new());
+    let mut stream = connect(sidecar, WEB, is_mtls).await;
+    let mut response = Vec::new();
+
     for part in parts {
         let early = timeout(DETECTION_TIME * 3, stream.read_u8()).await;
         assert!(
@@ -115,9 +123,11 @@ async fn send_slowly(sidecar: &Sidecar, is_mtls: bool, parts: &[&str], closes: b
         );
         let _denied = stream.write_all(part.as_bytes()).await;
     }
+
     if closes {
         stream.shutdown().await.unwrap();
     }
+
     let _reset = within_deadline(stream.read_to_end(&mut response)).await;
     String::from_utf8(response).unwrap()
 }
@@ -161,6 +171,7 @@ fn sidecar_removes_the_identity_header_of_a_slow_client() {
 fn sidecar_forwards_other_protocols_on_undeclared_ports() {
     in_network_namespace(async {
         let sidecar = start().await;
+
         for is_mtls in [false, true] {
             for (message, closes) in [("\0binary", false), ("last words\n", true)] {
                 let response = send_slowly(&sidecar, is_mtls, &[message], closes).await;
@@ -169,11 +180,13 @@ fn sidecar_forwards_other_protocols_on_undeclared_ports() {
                     "{is_mtls} {message}: {response}"
                 );
             }
+
             for port in [GREETING, WEB_GREETING] {
                 let mut stream = connect(&sidecar, port, is_mtls).await;
                 assert_eq!(within_deadline(stream.read_u8()).await.unwrap(), b'h');
             }
         }
+
         // Returns only if Envoy closes the connection of a client that leaves without data.
         send_slowly(&sidecar, false, &[""], true).await;
     });

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::gateway::Edge;
 use super::{Caller, Target};
-use crate::support::unused_address;
+use federation_testkit::addresses::unused_address;
 
 fn policy(limits: &Value) -> Value {
     json!({
@@ -22,11 +22,13 @@ async fn requests_over_the_limit_are_refused() {
         "spiffe://east.lab/ns/shop/sa/other",
     ]
     .map(|id| Caller::Workload(&east, id));
+
     let limits = json!([
         { "requests": 3, "seconds": 3600, "perClient": true, "methods": ["GET"], "paths": ["/a*"] },
         { "requests": 2, "seconds": 3600, "paths": ["/sum"] },
     ]);
     target.apply_with(&[], &[policy(&limits)]).await;
+
     let accepted = async |caller, request: &str| {
         let mut accepted = 0;
         while !target
@@ -37,8 +39,10 @@ async fn requests_over_the_limit_are_refused() {
             accepted += 1;
             assert!(accepted < 10, "{request} has no limit");
         }
+
         accepted
     };
+
     for caller in [web, other, Caller::Plain] {
         assert_eq!(accepted(caller, "GET /a?b").await, 3);
         assert_eq!(
@@ -46,12 +50,14 @@ async fn requests_over_the_limit_are_refused() {
             0,
             "the limit is for all paths together"
         );
+
         for request in ["POST /a", "GET /b"] {
             for _ in 0..5 {
                 assert!(target.allows(caller, request).await, "{request}");
             }
         }
     }
+
     assert_eq!(accepted(web, "GET /sum").await, 2);
     assert_eq!(
         accepted(other, "GET /sum").await,
@@ -69,17 +75,21 @@ async fn agent_counts_requests_for_limits_of_several_pods() {
         "spiffe://east.lab/ns/shop/sa/other",
     ]
     .map(|id| Caller::Workload(&east, id));
+
     let limit = |scope: &str, path: &str, on_failure: &str| {
         json!({
             "requests": 2, "seconds": 60, "perClient": true, "paths": [path], "scope": scope, "onFailure": on_failure,
         })
     };
+
     let limits = json!([
         limit("Cluster", "/cluster", "Refuse"),
         limit("ClusterSet", "/all", "Allow"),
         limit("ClusterSet", "/strict", "Refuse"),
     ]);
+
     target.apply_with(&[], &[policy(&limits)]).await;
+
     for (caller, path) in [(web, "/cluster"), (other, "/cluster"), (web, "/all")] {
         for _ in 0..2 {
             assert!(
@@ -87,12 +97,14 @@ async fn agent_counts_requests_for_limits_of_several_pods() {
                 "{path}"
             );
         }
+
         let response = target.send(caller, &format!("GET {path}")).await;
         assert!(
             response.starts_with("HTTP/1.1 429") && response.contains("retry-after: 60"),
             "{response}"
         );
     }
+
     // No federation server runs.
     let response = target.send(web, "GET /strict").await;
     assert!(response.starts_with("HTTP/1.1 503"), "{response}");
@@ -103,16 +115,19 @@ async fn agent_counts_requests_for_limits_of_several_pods() {
 async fn gateways_limit_the_requests_of_each_address() {
     let mut edge = Edge::start().await;
     edge.gateway.add_service("web", &[("web", "v1")]).await;
+
     let limits = json!([
         { "requests": 3, "seconds": 3600, "perClient": true },
         { "requests": 2, "seconds": 60, "perClient": true, "paths": ["/all"], "scope": "Cluster" },
     ]);
     edge.apply(&[policy(&limits)]).await;
+
     for (path, expected) in [("/all", [200, 200, 429]), ("/", [429; 3])] {
         for status in expected {
             assert_eq!(edge.get_path(path).await.status, status, "{path}");
         }
     }
+
     assert_eq!(
         edge.status_for(unused_address()).await,
         200,

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use agent_data_plane::ExportedPort;
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
-use federation_kit::testing::eventually;
 use federation_model::ExportScope;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -17,7 +17,8 @@ use crate::support::envoy::Envoy;
 use crate::support::mesh::{Mesh, PORT};
 use crate::support::peers::{get_on, mtls_connect, start_backend};
 use crate::support::resources::resource;
-use crate::support::{DEADLINE, bundles, port, unused_address, within_deadline, workload};
+use crate::support::{DEADLINE, bundles, port, within_deadline, workload};
+use federation_testkit::addresses::unused_address;
 
 /// The regular expression for all its encodings exceeds the default limit of Envoy.
 const PATH: &str = "/administration/customers/accounts/permissions";
@@ -35,8 +36,10 @@ impl Server {
         protocol: XdsProtocol,
         omitted: &[&str],
     ) -> Self {
-        let (mut mesh, id) = (Mesh::start().await, port("demo/shop", PORT));
+        let mut mesh = Mesh::start().await;
+        let id = port("demo/shop", PORT);
         let listen = SocketAddr::new(unused_address(), 15_006);
+
         let route = ExportedPort {
             scope: ExportScope::All,
             end_to_end: true,
@@ -47,9 +50,11 @@ impl Server {
             proxy_protocol: false,
             traits: Default::default(),
         };
+
         mesh.gateways.exports.insert(id.clone(), route);
         mesh.add_endpoints("shop", port_name, &[listen]);
         mesh.translate(&[]);
+
         let inbound = Inbound {
             service: id.service.name,
             namespace: id.service.namespace,
@@ -57,10 +62,12 @@ impl Server {
             listen,
             backend,
         };
+
         let meta = NodeMeta {
             inbound: vec![inbound],
             ..workload()
         };
+
         let envoy = Envoy::start_without(
             omitted,
             &mesh.agent,
@@ -70,6 +77,7 @@ impl Server {
             &["lds", "ecds", "sds"],
         )
         .await;
+
         envoy.wait_ready(1).await;
         Self {
             mesh,
@@ -83,6 +91,7 @@ impl Server {
             .mesh
             .west
             .identity(&format!("spiffe://west.lab/ns/demo/sa/{account}"));
+
         mtls_connect(
             self.listen,
             "shop",
@@ -100,6 +109,7 @@ impl Server {
                 .unwrap()
                 .0
         };
+
         eventually(DEADLINE, async || status().await == expected)
             .await
             .unwrap();
@@ -111,6 +121,7 @@ impl Server {
                 .await
                 .is_ok()
         };
+
         eventually(DEADLINE, async || {
             [is_greeted("client").await, is_greeted("denied").await] == expected
         })

@@ -50,11 +50,13 @@ impl Issuer {
                 None,
             ),
         };
+
         let key = key.unwrap();
         let of_key =
             || serde_json::to_value(Jwk::from_encoding_key(&key, algorithm).unwrap()).unwrap();
         let mut public = public.unwrap_or_else(of_key);
         public["kid"] = format!("{algorithm:?}").into();
+
         Self {
             algorithm,
             key,
@@ -73,6 +75,7 @@ impl Issuer {
         all.as_object_mut()
             .unwrap()
             .extend(claims.as_object().unwrap().clone());
+
         let header = Header {
             kid: Some(self.id()),
             ..Header::new(self.algorithm)

@@ -15,17 +15,15 @@ use tonic::{Code, Request};
 
 use super::Cluster;
 use super::machines::machine;
-use crate::fake_api::FakeApi;
 use crate::support::Ca;
 use crate::support::tls_api::{ANY, start_with_nodes};
+use agent_testkit::fake_api::FakeApi;
 
 #[tokio::test]
 async fn node_gets_certificates_only_for_its_ambient_pods() {
-    let (ca, api, directory) = (
-        Ca::new("east"),
-        FakeApi::start().await,
-        tempfile::tempdir().unwrap(),
-    );
+    let ca = Ca::new("east");
+    let api = FakeApi::start().await;
+    let directory = tempfile::tempdir().unwrap();
     let options = ClientOptions {
         kubeconfig: Some(api.kubeconfig(directory.path())),
         context: None,
@@ -49,10 +47,12 @@ async fn node_gets_certificates_only_for_its_ambient_pods() {
         request
             .metadata_mut()
             .insert("authorization", format!("Bearer {token}").parse().unwrap());
+
         let issued = NodeControlClient::new(agent.connect(&ca))
             .issue(request)
             .await
             .map_err(|status| status.code())?;
+
         Ok(Identity::new(
             issued
                 .into_inner()
@@ -88,15 +88,14 @@ async fn node_gets_certificates_only_for_its_ambient_pods() {
 
 #[tokio::test]
 async fn node_and_machine_report_only_the_traffic_of_their_workloads() {
-    let (ca, api, directory) = (
-        Ca::new("east"),
-        FakeApi::start().await,
-        tempfile::tempdir().unwrap(),
-    );
+    let ca = Ca::new("east");
+    let api = FakeApi::start().await;
+    let directory = tempfile::tempdir().unwrap();
     let options = ClientOptions {
         kubeconfig: Some(api.kubeconfig(directory.path())),
         context: None,
     };
+
     let agent = start_with_nodes(
         &ca,
         ANY,
@@ -104,11 +103,13 @@ async fn node_and_machine_report_only_the_traffic_of_their_workloads() {
         None,
     )
     .await;
+
     let mut vm = machine("one", "192.0.2.1");
     vm["metadata"]["labels"][GROUP_LABEL] = "vm".into();
     agent
         .mesh
         .set(Cluster::new([vm]).translate(), 1, Instant::now());
+
     let edges = [
         ("demo/web@east", "demo/db@east"),
         ("shop/cart@east", "demo/web@east"),
@@ -117,10 +118,12 @@ async fn node_and_machine_report_only_the_traffic_of_their_workloads() {
         ("demo/web@west", "demo/vm@west"),
     ]
     .map(|(source, destination)| edge(source, "host", destination));
+
     let stats = TrafficStats {
         connections: 1,
         ..TrafficStats::default()
     };
+
     let report = TrafficReport {
         edges: edges
             .iter()
@@ -129,6 +132,7 @@ async fn node_and_machine_report_only_the_traffic_of_their_workloads() {
         imports: [((parse("shop/invented"), None), stats)].into(),
         ..TrafficReport::default()
     };
+
     for (token, expected) in [
         ("node@proxy-a", [true, true, false, false, false]),
         ("workload@machine:one", [false, false, true, false, false]),
@@ -142,6 +146,7 @@ async fn node_and_machine_report_only_the_traffic_of_their_workloads() {
             .called(request)
             .await
             .unwrap();
+
         let accepted = agent.api.traffic.take();
         assert_eq!(
             edges

@@ -61,6 +61,7 @@ fn base() -> Vec<Value> {
             json!({MANAGED_LABEL.0: MANAGED_LABEL.1, GATEWAY_LABEL: name}),
         )
     };
+
     let on_node = |node: &str, namespace: &str, name: &str, account: &str, host: u8| {
         let mut pod = in_namespace(
             namespace,
@@ -71,16 +72,20 @@ fn base() -> Vec<Value> {
                 json!({"app": name}),
             ),
         );
+
         pod["spec"]["nodeName"] = node.into();
         pod
     };
+
     let listeners = "[{name: mesh, port: 15008, protocol: HBONE}]";
     let mut gateway = object(
         "Gateway",
         "waypoint",
         &format!("{{gatewayClassName: istio-waypoint, listeners: {listeners}}}"),
     );
+
     gateway["apiVersion"] = "gateway.networking.k8s.io/v1".into();
+
     let mut all = vec![
         resources::resource(
             "GatewayClass",
@@ -97,14 +102,17 @@ fn base() -> Vec<Value> {
         on_node("a", "kube-system", "proxy-a", "isthmus-node", 3),
         on_node("b", "kube-system", "proxy-b", "isthmus-node", 4),
     ];
+
     all.extend(service(
         "waypoint",
         "10.96.0.9",
         ("tcp", 15_008),
         &[parse(ENVOY)],
     ));
+
     all.extend(service("api", "10.96.0.2", ("http", 80), &[]));
     all.extend(selecting("web", "10.96.0.1", "web", 80, "10.0.0.1:9080"));
+
     all.extend(selecting(
         "metrics",
         "10.96.0.3",
@@ -112,6 +120,7 @@ fn base() -> Vec<Value> {
         90,
         "10.0.0.1:9090",
     ));
+
     for (namespace, name, host) in [("other", "store", 5), ("sidecars", "till", 6)] {
         let service = selecting(
             name,
@@ -120,16 +129,19 @@ fn base() -> Vec<Value> {
             80,
             &format!("10.0.0.{host}:9080"),
         );
+
         all.extend(
             service
                 .into_iter()
                 .map(|resource| in_namespace(namespace, resource)),
         );
     }
+
     all
 }
 
-/// The namespace `demo` is ambient and uses the waypoint, `other` is only ambient, and `sidecars` has sidecars.
+/// The namespace `demo` is ambient and uses the waypoint, `other` is only ambient, and `sidecars`
+/// has sidecars.
 fn cluster(added: &[Value]) -> (Resources, Translator) {
     let mut all = Resources::decode(base().iter().chain(added));
     let without_sidecar: Vec<_> = all
@@ -137,20 +149,24 @@ fn cluster(added: &[Value]) -> (Resources, Translator) {
         .pods
         .extract_if(.., |key, _| &*key.namespace != "sidecars")
         .collect();
+
     for (key, pod) in without_sidecar {
-        let (uid, has_proxy) = (key.name.to_string(), pod.labels.contains_key(GATEWAY_LABEL));
+        let uid = key.name.to_string();
+        let has_proxy = pod.labels.contains_key(GATEWAY_LABEL);
         let network = PodNetwork {
             uid,
             has_proxy,
             condition: Some(true),
             ..PodNetwork::default()
         };
+
         let pod = MeshPod {
             network: Some(network.into()),
             ..Arc::unwrap_or_clone(pod)
         };
         all.mesh.pods_without_sidecar.insert(key, pod.into());
     }
+
     let mode = ("istio.io/dataplane-mode", "ambient");
     for (namespace, labels) in [
         ("demo", vec![mode, (LABEL, "waypoint")]),
@@ -163,13 +179,16 @@ fn cluster(added: &[Value]) -> (Resources, Translator) {
             .namespaces
             .insert(parse(namespace), Arc::new(labels.collect()));
     }
-    let (system, nodes) = (parse("isthmus-system"), parse("kube-system"));
+
+    let nodes = parse("kube-system");
+    let system = parse("isthmus-system");
     let ambient = AmbientSettings {
         system,
         nodes,
         reads_istio_label: true,
         has_machines: false,
     };
+
     all.mesh = ambient.enroll(&all.mesh, &all.objects.workload_entries);
     let aliases = TrustDomainAliases([parse("west.lab")].into());
     let settings = MeshSettings {
@@ -206,10 +225,12 @@ fn objects_of_the_waypoint_have_the_name_of_its_gateway() {
         .values()
         .find_map(|gateway| gateway.pods.as_ref())
         .unwrap();
+
     assert_eq!(
         [pods.deployment.as_str(), pods.account.as_str()],
         ["waypoint"; 2]
     );
+
     let ids: Vec<_> = ir
         .waypoints
         .values()
@@ -230,6 +251,7 @@ fn service_account_of_an_application_never_becomes_a_waypoint() {
 #[test]
 fn pod_has_the_waypoint_of_its_services_or_else_of_its_namespace() {
     let named = |service: &str, name: &str| labeled(service, json!({LABEL: name}));
+
     let shared = json!({LABEL: "waypoint", "istio.io/use-waypoint-namespace": "other"});
     for (services, expected) in [
         (vec![], Some("waypoint")),

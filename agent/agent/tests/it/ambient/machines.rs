@@ -38,15 +38,18 @@ fn machine_takes_no_address_that_is_in_use() {
         ("newer", "192.0.2.2", "2027", false),
         ("older", "192.0.2.2", "2026", true),
     ];
+
     let resources = machines.map(|(name, address, created, _)| {
         let mut entry = machine(name, address);
         entry["metadata"]["creationTimestamp"] = created.into();
         entry
     });
+
     let entries = Resources::decode(&resources).objects.workload_entries;
     let Translation { ir, mesh, .. } = Cluster::new(resources).translation(config([]));
     let service = json!({"metadata": {"name": "db"}, "spec": {"selector": {"app": "db"}, "ports": [{"port": 5432}]}});
     let service = serde_json::from_value(service).unwrap();
+
     for (name, .., is_accepted) in machines {
         let key = ObjectKey::from(format!("demo/{name}"));
         assert_eq!(
@@ -54,6 +57,7 @@ fn machine_takes_no_address_that_is_in_use() {
             is_accepted,
             "{name}"
         );
+
         assert_eq!(
             endpoint_slice(&mesh, &service, &key, &entries[&key], true).is_some(),
             is_accepted,
@@ -71,6 +75,7 @@ fn service_selects_only_the_redirected_ports_of_a_machine() {
         .translation(config([]))
         .mesh;
     let (key, entry) = entries.iter().next().unwrap();
+
     let port = |selector: Value, port: Value| {
         let service = serde_json::from_value(
             json!({"metadata": {"name": "db"}, "spec": {"selector": selector, "ports": [port]}}),
@@ -78,6 +83,7 @@ fn service_selects_only_the_redirected_ports_of_a_machine() {
         .unwrap();
         endpoint_slice(&mesh, &service, key, entry, true)?.ports?[0].port
     };
+
     for listed in [
         json!({"port": 5432}),
         json!({"name": "sql", "port": 1}),
@@ -89,5 +95,6 @@ fn service_selects_only_the_redirected_ports_of_a_machine() {
             [None; 2]
         );
     }
+
     assert_eq!(port(json!({"app": "db"}), json!({"port": 22})), None);
 }

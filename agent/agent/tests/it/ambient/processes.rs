@@ -1,6 +1,8 @@
-//! From resources to connections, with real node proxies, nftables and an east-west gateway in network namespaces. Requires root, and
-//! the binaries of `make programs`. The API server and its token review are fakes, and the pods are bare processes.
+//! From resources to connections, with real node proxies, nftables and an east-west gateway in
+//! network namespaces. Requires the binaries of `make programs`. The API server and its token
+//! review are fakes, and the pods are bare processes.
 
+mod certificates;
 mod host;
 mod istio_waypoint;
 mod late_detection;
@@ -22,11 +24,11 @@ use serde_json::{Value, json};
 
 use self::host::{Host, NODE};
 use super::{Cluster, WEB, policy};
-use crate::fake_api::FakeApi;
-use crate::support::network::{in_network_namespace, shell};
 use crate::support::resources::{resource, service};
 use crate::support::tls_api::{TlsServer, start_with_nodes};
 use crate::support::{Ca, config};
+use agent_testkit::fake_api::FakeApi;
+use federation_testkit::namespace::{in_node_namespaces, shell};
 
 const AGENT: &str = "127.0.0.1:15012";
 const AGENT_FOR_MACHINES: &str = "127.0.0.1:15016";
@@ -34,14 +36,17 @@ const AGENT_FOR_MACHINES: &str = "127.0.0.1:15016";
 const WEB_SERVICE: &str = "10.96.0.1:80";
 
 fn isolated(test: impl AsyncFnOnce(Mesh)) {
-    in_network_namespace(async {
+    let run = async {
         shell(&format!(
             "ip link add pods up type bridge; ip address add {NODE}/24 dev pods"
         ));
-        // Otherwise, a connection to a Service that no proxy has redirected would wait for its timeout.
+        // Otherwise, a connection to a Service that no proxy has redirected would wait for its
+        // timeout.
         shell("ip route add local 10.96.0.0/16 dev lo");
         test(Mesh::start().await).await;
-    });
+    };
+
+    in_node_namespaces(|| tokio::runtime::Runtime::new().unwrap().block_on(run));
 }
 
 /// The pods of [`Cluster`] with their two node proxies, and a host outside of the mesh.
@@ -61,16 +66,15 @@ struct Mesh {
 
 impl Mesh {
     async fn start() -> Self {
-        let (ca, api, directory) = (
-            Ca::new("east"),
-            FakeApi::start().await,
-            tempfile::tempdir().unwrap(),
-        );
+        let ca = Ca::new("east");
+        let api = FakeApi::start().await;
+        let directory = tempfile::tempdir().unwrap();
         let options = ClientOptions {
             kubeconfig: Some(api.kubeconfig(directory.path())),
             context: None,
         };
         let conditions = PodConditions(connect(&options).await.unwrap());
+
         let mut mesh = Self {
             web: Host::start("web", "10.0.0.1").await,
             db: Host::start("db", "10.0.0.2").await,
@@ -89,6 +93,7 @@ impl Mesh {
             ca,
             directory,
         };
+
         mesh.write("ca.pem", &bundle_to_pem(&mesh.ca.bundle()));
         mesh.apply([]);
         mesh.proxies = vec![mesh.start_proxy("a"), mesh.start_proxy("b")];
@@ -115,10 +120,8 @@ impl Mesh {
 
     /// The keys with which a node proxy or a gateway finds the agent.
     fn agent_keys(&self, token: &str) -> String {
-        let (ca, token) = (
-            self.directory.path().join("ca.pem"),
-            self.write(token, token),
-        );
+        let ca = self.directory.path().join("ca.pem");
+        let token = self.write(token, token);
         format!(
             "agent = 'https://{AGENT}'\nagent_ca = '{}'\nagent_token_file = '{}'",
             ca.display(),
@@ -126,7 +129,8 @@ impl Mesh {
         )
     }
 
-    /// The command for a binary of this build, with `config` in the file `name`. `ISTHMUS_NODE` names the node proxy of another release.
+    /// The command for a binary of this build, with `config` in the file `name`. `ISTHMUS_NODE`
+    /// names the node proxy of another release.
     fn command(&self, binary: &str, name: &str, config: &str) -> Command {
         let binary = match std::env::var_os("ISTHMUS_NODE") {
             Some(other) if binary == "isthmus-node" => PathBuf::from(other),
@@ -137,6 +141,7 @@ impl Mesh {
             "{} does not exist; run `make programs`",
             binary.display()
         );
+
         let mut command = Command::new(binary);
         command
             .arg("--config")
@@ -150,10 +155,8 @@ impl Mesh {
 
     /// `keys` are added to the table `host.kubernetes`.
     fn proxy_command(&self, node: &str, keys: &str) -> Command {
-        let (locks, agent) = (
-            self.directory.path().join(node),
-            self.agent_keys(&format!("node@proxy-{node}")),
-        );
+        let locks = self.directory.path().join(node);
+        let agent = self.agent_keys(&format!("node@proxy-{node}"));
         fs::create_dir_all(&locks).unwrap();
         let config = format!(
             "max_connections = 100\n[host.kubernetes]\n{agent}\nlock_dir = '{}'\n{keys}",

@@ -1,4 +1,5 @@
-//! The configuration of node proxies and machines is compatible with the previous release, in both directions.
+//! The configuration of node proxies and machines is compatible with the previous release, in both
+//! directions.
 
 use std::sync::Arc;
 
@@ -6,9 +7,9 @@ use agent_ambient::Changes;
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, ExportedPort, Via};
 use agent_ir::{Clusterset, RemoteEndpoint};
-use federation_kit::testing::fixtures;
 use federation_model::testing::{bundle, parse};
 use federation_model::{AppProtocol, EndpointId, ExportScope, Revoked};
+use federation_testkit::fixtures;
 
 use super::machines::machine;
 use super::{WEB, waypoints};
@@ -17,7 +18,8 @@ use crate::support::resources::{self, service};
 use crate::support::{config, egress, gateway_target, plain_target, port};
 
 fn clusterset() -> Clusterset {
-    let (mut clusterset, id) = (config([]), port("demo/web", 80));
+    let mut clusterset = config([]);
+    let id = port("demo/web", 80);
     let mut west = bundle("west.lab", 1, &[1]);
     west.revoked = [
         Revoked::Identity(parse("spiffe://west.lab/ns/a/sa/b")),
@@ -73,12 +75,20 @@ fn messages() -> Vec<Changes> {
         vec![machine("vm", "192.0.2.1")],
     ];
     let first = waypoints::cluster(all.concat()).translate_with(clusterset());
+
+    // The end of an export would also repeat its pods, whose exported ports version 1 leaves out.
+    let unexported = waypoints::cluster(all.concat()).translate_with(Clusterset {
+        exports: [].into(),
+        ..clusterset()
+    });
     let second = waypoints::cluster([all[0].clone(), web].concat()).translate();
+
     let updates = [
         (None, &first, "proxy-a"),
         (None, &first, "demo/machine:vm"),
-        (Some(&*first), &second, "proxy-a"),
+        (Some(&*unexported), &second, "proxy-a"),
     ];
+
     updates
         .map(|(last, ir, proxy)| Changes::between(last, ir, proxy).unwrap().in_version(1))
         .into()
@@ -92,12 +102,15 @@ fn node_configuration_equals_that_of_the_previous_release() {
             .map(|changes| serde_json::to_string(changes).unwrap() + "\n")
             .collect::<String>()
     };
+
     let recorded =
         String::from_utf8(fixtures::load("node-changes.jsonl", || lines().into())).unwrap();
+
     // The default timeout is a value, not part of the format.
     let timeout = serde_json::to_string(&agent_data_plane::DEFAULT_CONNECT_TIMEOUT).unwrap();
     let recorded = recorded.replace(r#"{"secs":1,"nanos":0}"#, &timeout);
     assert_eq!(lines(), recorded);
+
     assert_eq!(
         Vec::<Changes>::from_iter(
             recorded

@@ -20,12 +20,14 @@ pub(super) fn cluster(resources: Vec<Value>) -> Cluster {
         "way",
         json!({"gatewayClassName": "isthmus-waypoint", "listeners": [listener]}),
     );
+
     gateway["apiVersion"] = "gateway.networking.k8s.io/v1".into();
     let class = resource(
         "GatewayClass",
         "isthmus-waypoint",
         json!({"controllerName": "isthmus.dev/gateway"}),
     );
+
     let envoys = service("way-isthmus", "10.96.0.9", ("tcp", 15_008), &[parse(ENVOY)]);
     Cluster {
         labels: json!({"isthmus.dev/use-waypoint": "way"}),
@@ -93,6 +95,7 @@ fn clients_use_a_waypoint_only_if_it_serves_all_endpoints() {
             .config()
             .route("demo/web", parse("10.96.0.1:80"))
             .unwrap();
+
         route
             .http
             .as_ref()?
@@ -101,6 +104,7 @@ fn clients_use_a_waypoint_only_if_it_serves_all_endpoints() {
             .next()
             .map(|target| target.address)
     };
+
     assert_eq!(target("grpc", &[parse(WEB)]), Some(parse(ENVOY)));
     assert_eq!(target("grpc", &[parse(WEB), parse("10.0.0.2:8080")]), None);
     assert_eq!(target("grpc", &[]), None);
@@ -122,6 +126,7 @@ fn analysis_warns_about_a_waypoint_and_http_policies_on_an_undeclared_port() {
                 json!({"limits": [{"requests": 10}]}),
             ),
         ];
+
         let cluster = cluster(
             [
                 service("web", "10.96.0.1", (protocol, 80), &[parse(WEB)]),
@@ -129,20 +134,21 @@ fn analysis_warns_about_a_waypoint_and_http_policies_on_an_undeclared_port() {
             ]
             .concat(),
         );
-        let (objects, translation) = (
-            Resources::decode(&cluster.resources).objects,
-            cluster.translation(config([])),
-        );
+
+        let objects = Resources::decode(&cluster.resources).objects;
+        let translation = cluster.translation(config([]));
         let all = Analyzer::new(settings())
             .update(&objects, Inventory::new(&translation))
             .unwrap();
         let undeclared = all
             .into_iter()
             .filter(|finding| finding.reason == Reason::UndeclaredProtocol);
+
         undeclared
             .map(|finding| finding.kind.kind)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(
         findings("web"),
         [

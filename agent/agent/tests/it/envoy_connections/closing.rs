@@ -40,24 +40,29 @@ async fn read_to_end(mut stream: TcpStream) -> String {
 async fn client_without_keep_alive_can_pause_at_the_end_of_a_response() {
     // More than the kernel buffers, and less than Envoy does.
     const SIZE: usize = 8 * 1024 * 1024;
+
     let response = format!(
         "HTTP/1.1 200 OK\r\ncontent-length: {SIZE}\r\n\r\n{}",
         "~".repeat(SIZE)
     );
+
     let setup = respond_with(response.leak().as_bytes()).await;
     let mut stream = connect(&setup).await;
     stream
         .write_all(format!("GET / HTTP/1.1\r\n{HOST}\r\nconnection: close\r\n\r\n").as_bytes())
         .await
         .unwrap();
+
     setup
         .envoy
         .wait_stat("http.outbound_http.downstream_rq_completed", 1)
         .await;
+
     // Twice the default of Envoy's delayed close.
     let closed = setup
         .envoy
         .wait_stat("http.outbound_http.downstream_cx_active", 0);
+
     assert!(
         tokio::time::timeout(Duration::from_secs(2), closed)
             .await
@@ -70,10 +75,13 @@ async fn client_without_keep_alive_can_pause_at_the_end_of_a_response() {
 #[tokio::test]
 async fn client_can_finish_its_upload_after_an_early_response() {
     const SIZE: usize = 1024 * 1024;
+
     let with_body = b"HTTP/1.1 413 Too Large\r\ncontent-length: 2\r\n\r\nno";
+
     let without_body = b"HTTP/1.1 413 Too Large\r\ncontent-length: 0\r\n\r\n";
     for response in [&with_body[..], without_body] {
         let setup = respond_with(response).await;
+
         for framing in [
             format!("content-length: {SIZE}\r\n"),
             format!("transfer-encoding: chunked\r\n\r\n{SIZE:x}"),
@@ -85,6 +93,7 @@ async fn client_can_finish_its_upload_after_an_early_response() {
                 .unwrap();
             within_deadline(stream.peek(&mut [0])).await.unwrap();
             stream.write_all(&vec![0; SIZE]).await.unwrap();
+
             let mut status = [0; 12];
             stream.read_exact(&mut status).await.unwrap();
             assert_eq!(&status, b"HTTP/1.1 413", "{framing}");
@@ -100,15 +109,18 @@ async fn complete_upload_is_not_delayed() {
         service(AppProtocol::Http, [vec![backend.address()]]),
     )
     .await;
+
     let mut stream = connect(&setup).await;
     let head = format!(
         "POST /size HTTP/1.1\r\n{HOST}\r\nconnection: close\r\ncontent-length: 50000\r\n\r\n"
     );
+
     stream
         .write_all(&[head.as_bytes(), &[0; 50_000]].concat())
         .await
         .unwrap();
     assert!(read_to_end(stream).await.ends_with("50000"));
+
     assert_eq!(
         setup
             .envoy

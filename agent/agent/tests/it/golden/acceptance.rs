@@ -1,5 +1,5 @@
-//! A real Envoy accepts the resources of each case, also of generated ones. It runs in a network namespace, where it can bind any port and
-//! reach no server.
+//! A real Envoy accepts the resources of each case, also of generated ones. It runs in a network
+//! namespace, where it can bind any port and reach no server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,22 +19,24 @@ use super::{CASES, generated, mutated, resources};
 use crate::support::Ca;
 use crate::support::ads::AdsStream;
 use crate::support::certificates::WebCa;
-use crate::support::network::in_network_namespace;
+use federation_testkit::namespace::in_network_namespace;
 
-/// Sends a snapshot, also the clusters that Envoy would request on demand. Returns Envoy's first error. Filters and secrets that nothing
-/// refers to are not sent.
+/// Sends a snapshot, also the clusters that Envoy would request on demand. Returns Envoy's first
+/// error. Filters and secrets that nothing refers to are not sent.
 async fn apply(
     stream: &mut AdsStream<Delta>,
     snapshot: &Snapshot,
     certificates: &ByName,
 ) -> Result<(), String> {
-    // Envoy subscribes to what a resource refers to after its ACK. Each changed marker waits for one more level of references.
+    // Envoy subscribes to what a resource refers to after its ACK. Each changed marker waits for
+    // one more level of references.
     for level in 0..3 {
         let marker = Resource::new(&Cluster {
             name: "marker".into(),
             alt_stat_name: format!("{level}"),
             ..Cluster::default()
         });
+
         let mut awaited = vec![marker.version.to_string()];
         let listed = ResourceType::ALL.map(|kind| {
             let mut all: ByName = snapshot
@@ -42,14 +44,17 @@ async fn apply(
                 .iter()
                 .map(|(name, it)| (name.clone(), it.clone()))
                 .collect();
+
             match kind {
                 ResourceType::Cluster => all.extend([("marker".to_owned(), marker.clone())]),
                 ResourceType::Secret => all.extend(certificates.clone()),
                 ResourceType::Extension | ResourceType::Endpoint => {}
                 _ => awaited.extend(all.values().map(|resource| resource.version.to_string())),
             }
+
             (kind, Resources::shared(all.into()))
         });
+
         stream.set(Snapshot::new(listed));
         while !stream.session.is_accepted()
             || awaited.iter().any(|version| !stream.sent.contains(version))
@@ -59,6 +64,7 @@ async fn apply(
             }
         }
     }
+
     Ok(())
 }
 
@@ -73,37 +79,44 @@ fn with_certificates(mut resources: Vec<Value>, ca: &WebCa) -> Vec<Value> {
             resource["data"]["ca.crt"] = ca.pem().into();
         }
     }
+
     resources
 }
 
 /// Sends each case to an Envoy of each kind, with both semantics.
 fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
     in_network_namespace(async move {
-        let (ca, web_ca) = (Ca::new("east"), WebCa::new());
+        let ca = Ca::new("east");
+        let web_ca = WebCa::new();
         let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
         let certificates = certificates
             .iter()
             .map(|secret| (secret.name.clone(), Resource::new(secret)))
             .collect();
         let mut all = Vec::new();
+
         for (case, resources) in cases {
             let mut resources = with_certificates(resources, &web_ca);
+
             // The files of a DestinationRule do not exist here.
             resources.retain(|resource| {
                 resource
                     .pointer("/spec/trafficPolicy/tls/privateKey")
                     .is_none()
             });
+
             for semantics in [Semantics::Isthmus, Semantics::Istio] {
                 let mut agent = Agent::new(&resources, semantics);
                 agent.authorities = ca.bundle().authorities;
                 all.push((case.clone(), semantics, agent.apply(&resources)));
             }
         }
+
         let mut errors = BTreeMap::new();
         for (proxy, node) in nodes() {
-            let (mut stream, mut seen) =
-                (AdsStream::start(Snapshot::default()).await, BTreeSet::new());
+            let mut stream = AdsStream::start(Snapshot::default()).await;
+
+            let mut seen = BTreeSet::new();
             for (case, semantics, results) in all.iter() {
                 let snapshot = encode_fresh(results, proxy, &node);
                 let is_new =
@@ -120,11 +133,14 @@ fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
                     stream = AdsStream::start(Snapshot::default()).await;
                 }
             }
+
             if errors.is_empty() {
                 stream.envoy.assert_no_rejections().await;
             }
+
             stream.envoy.stop().await;
         }
+
         assert!(
             errors.is_empty(),
             "{}",
@@ -153,10 +169,12 @@ fn envoy_accepts_whatever_the_decoders_accept() {
 #[test]
 fn envoy_accepts_the_trust_bundle_whatever_a_cluster_publishes() {
     in_network_namespace(async {
-        let (ca, resources) = (Ca::new("east"), resources("sidecar/canary"));
+        let ca = Ca::new("east");
+        let resources = resources("sidecar/canary");
         let valid = ca.bundle().authorities.remove(0);
         let mut agent = Agent::new(&resources, Semantics::Isthmus);
         agent.authorities = vec![valid.clone()];
+
         for (position, byte) in valid.0.iter().enumerate() {
             for other in [0, 0x1e, 0x80, 0xff, byte ^ 1, byte ^ 0x20] {
                 let mut der = valid.0.clone();
@@ -164,10 +182,12 @@ fn envoy_accepts_the_trust_bundle_whatever_a_cluster_publishes() {
                 agent.authorities.push(CaCertificate(der));
             }
         }
+
         let (proxy, node) = nodes()
             .into_iter()
             .find(|(proxy, _)| *proxy == "sidecar")
             .unwrap();
+
         let snapshot = encode_fresh(&agent.apply(&resources), proxy, &node);
         let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
         let certificates = certificates
@@ -176,6 +196,7 @@ fn envoy_accepts_the_trust_bundle_whatever_a_cluster_publishes() {
             .collect();
         let mut stream = AdsStream::start(Snapshot::default()).await;
         assert_eq!(apply(&mut stream, &snapshot, &certificates).await, Ok(()));
+
         let bundle = snapshot.resources(ResourceType::Secret).get("ALL").unwrap();
         assert!(
             stream.sent.contains(&bundle.version.to_string()) && bundle.body.value.len() > 100_000
@@ -200,17 +221,20 @@ fn envoy_is_not_ready_while_it_rejects_its_route_configuration() {
                 .iter()
                 .next()
                 .unwrap();
+
             let domains = domains.iter().map(ToString::to_string).collect();
             let virtual_hosts = vec![VirtualHost {
                 name: "host".into(),
                 domains,
                 ..VirtualHost::default()
             }];
+
             let routes = Resource::new(&RouteConfiguration {
                 name: name.clone(),
                 virtual_hosts,
                 ..Default::default()
             });
+
             let others = [ResourceType::Listener, ResourceType::Extension]
                 .map(|kind| (kind, snapshot.resources(kind).clone()));
             Snapshot::new(others.into_iter().chain([(

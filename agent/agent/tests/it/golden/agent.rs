@@ -1,4 +1,5 @@
-//! The pure steps of the agent in `east`, with a federation that has accepted the exports of `east` and `west`.
+//! The pure steps of the agent in `east`, with a federation that has accepted the exports of `east`
+//! and `west`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,21 +78,26 @@ impl Agent {
             authorizer,
             ..
         } = Settings::find(resources);
+
         let mut settings = MeshSettings {
             semantics,
             outbound,
             cluster_local_failover,
             ..settings()
         };
+
         settings.envoy_filter_namespaces.insert("demo".to_owned());
         Arc::make_mut(&mut settings.telemetry)
             .by_name
             .insert("zipkin".to_owned(), Provider::Zipkin(parse("demo/db:9187")));
+
         if let Some(service) = authorizer {
-            let (protocol, timeout) = (AuthorizerProtocol::Grpc, Duration::from_secs(1));
+            let protocol = AuthorizerProtocol::Grpc;
+            let timeout = Duration::from_secs(1);
             let authorizer = Authorizer::new(service, protocol, timeout);
             settings.authorizers = Arc::new([("authorizer".to_owned(), authorizer)].into());
         }
+
         let translator = Translator::new(settings.clone());
         Self {
             settings,
@@ -157,6 +163,7 @@ impl Agent {
             zone: None,
             pod_vips: true,
         };
+
         let mut local = derive_local_view(&resources.objects, &facts);
         let input = ExportInput {
             facts: &facts,
@@ -164,6 +171,7 @@ impl Agent {
             mesh: Some(&resources.mesh.clone().into()),
             shared_policies: &resources.shared_policies,
         };
+
         self.translator
             .complete_exports(&mut local, &mut EndpointLister::default(), input);
         local
@@ -174,11 +182,13 @@ impl Agent {
             revision: Revision(1),
             ..FederationView::default()
         };
+
         for (name, region, gateway) in [
             ("east", "europe", "192.0.2.1:15443"),
             ("west", "america", "192.0.2.2:15443"),
         ] {
-            let (region, gateways) = (Some(parse(region)), vec![testing::gateway(gateway)]);
+            let region = Some(parse(region));
+            let gateways = vec![testing::gateway(gateway)];
             view.clusters.insert(
                 parse(name),
                 Cluster {
@@ -187,6 +197,7 @@ impl Agent {
                     ..testing::cluster(name)
                 },
             );
+
             let mut bundle = Bundle::new(trust_domain(name), self.authorities.clone(), 1, 60);
             let revoked = settings
                 .revoked
@@ -195,11 +206,13 @@ impl Agent {
             bundle.revoked = revoked.cloned().map(Revoked::Identity).collect();
             view.bundles.insert(trust_domain(name), bundle);
         }
+
         view
     }
 }
 
-/// Adds exports to the federation. `demo/web` comes first, so that it has the same VIP in all cases.
+/// Adds exports to the federation. `demo/web` comes first, so that it has the same VIP in all
+/// cases.
 fn accept(view: &mut FederationView, exports: &LocalView, settings: &Settings) {
     for id in [&parse("demo/web")]
         .into_iter()
@@ -210,6 +223,7 @@ fn accept(view: &mut FederationView, exports: &LocalView, settings: &Settings) {
             .unwrap();
         view.vips.get_or_insert_with(id, || next);
     }
+
     for (id, own) in &exports.exports {
         let mut export = own.export.as_ref().clone();
         if settings.omits_endpoint_lists {
@@ -220,13 +234,15 @@ fn accept(view: &mut FederationView, exports: &LocalView, settings: &Settings) {
     }
 }
 
-/// The resources of one cluster. The connections of its ambient pods are redirected, and their UID is their name.
+/// The resources of one cluster. The connections of its ambient pods are redirected, and their UID
+/// is their name.
 pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
     let mut resources = resources.to_vec();
     resources.retain_mut(|resource| {
         let named = resource.as_object_mut().unwrap().remove("cluster");
         resource["kind"] != "Settings" && named.unwrap_or_else(|| "east".into()) == cluster
     });
+
     let mut all = Resources::decode(&resources);
     all.objects
         .namespaces
@@ -234,9 +250,11 @@ pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
     all.mesh.zones = ["a", "b"]
         .map(|node| (node.into(), Arc::new(parse(&format!("zone-{node}")))))
         .into();
+
     let without_sidecar = all.mesh.pods.extract_if(.., |_, pod| {
         pod.labels.contains_key(MODE_LABEL) || pod.service_account == "isthmus-node"
     });
+
     for (key, mut pod) in without_sidecar {
         let network = PodNetwork {
             uid: key.name.to_string(),
@@ -246,18 +264,20 @@ pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
         Arc::make_mut(&mut pod).network = Some(network.into());
         all.mesh.pods_without_sidecar.insert(key, pod);
     }
-    let (grants, root) = (all.objects.reference_grants.clone(), settings().root);
+
+    let grants = all.objects.reference_grants.clone();
+    let root = settings().root;
     let filter = EndpointFilter::new(&all.mesh, [], &grants, &root);
-    (all.objects, all.mesh) = (
-        filter.filter_slices(&all.objects).into_owned(),
-        filter.filter_services(),
-    );
+    all.objects = filter.filter_slices(&all.objects).into_owned();
+    all.mesh = filter.filter_services();
+
     let ambient = AmbientSettings {
         system: parse("isthmus-system"),
         nodes: parse("kube-system"),
         reads_istio_label: false,
         has_machines: true,
     };
+
     all.mesh = ambient.enroll(&all.mesh, &all.objects.workload_entries);
     all
 }

@@ -32,6 +32,7 @@ async fn explain_finds_external_and_udp_backends_of_an_ingress_gateway() {
             explained["status"].is_null() && explained["targets"][0]["address"] == endpoint,
             "{explained}"
         );
+
         assert!(
             outputs[resource]
                 .to_string()
@@ -56,6 +57,7 @@ async fn unresolved_destination_fails_in_envoy_and_in_diagnostics() {
             outputs["explain web.demo.svc.cluster.local:80"][0]["status"], 503,
             "{case}"
         );
+
         let finding = outputs["analyze"][0].as_str().unwrap();
         assert!(
             finding.starts_with("Error") && finding.contains(field),
@@ -72,6 +74,7 @@ async fn unknown_provider_denies_in_envoy_and_in_diagnostics() {
             .to_string()
             .contains("policy[custom]")
     );
+
     assert_eq!(
         outputs["authz demo/web from shop/cart"][0]["decisions"][0]["verdict"],
         "refused"
@@ -118,6 +121,7 @@ async fn explain_shows_plaintext_for_a_host_that_the_sidecar_resource_leaves_out
         (&port["targets"][0]["address"], &port["targets"][0]["mtls"]),
         (&json!("ORIGINAL-DESTINATION:5432"), &Value::Null)
     );
+
     assert_eq!(port["sources"], json!(["Sidecar shop/default"]));
     assert!(
         explain("sidecar/egress_hosts", "demo/db", "shop/till").await["targets"][0]["mtls"]
@@ -131,6 +135,7 @@ async fn explain(case: &str, service: &str, pod: &str) -> Value {
     let translation = Agent::new(&resources, Semantics::Istio)
         .apply(&resources)
         .translation;
+
     pages(&translation)
         .await
         .get(service, &[("pod", pod)])

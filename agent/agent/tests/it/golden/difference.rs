@@ -7,7 +7,8 @@ use serde_json::Value;
 use super::outputs::Outputs;
 use super::render::print;
 
-/// The fields of an object, or the items of a list. Named items are listed by name, so that an inserted one does not change the others.
+/// The fields of an object, or the items of a list. Named items are listed by name, so that an
+/// inserted one does not change the others.
 fn children(value: &Value) -> BTreeMap<String, Value> {
     match value {
         Value::Object(fields) => fields.clone().into_iter().collect(),
@@ -16,6 +17,7 @@ fn children(value: &Value) -> BTreeMap<String, Value> {
             let names = items
                 .iter()
                 .filter_map(|item| item["name"].as_str()?.split('#').next());
+
             let names: Vec<String> = names.map(str::to_owned).collect();
             if items.len() > 1 && BTreeSet::from_iter(&names).len() == items.len() {
                 let order = ("order".to_owned(), names.join(" ").into());
@@ -25,6 +27,7 @@ fn children(value: &Value) -> BTreeMap<String, Value> {
                     .chain([order])
                     .collect();
             }
+
             items
                 .iter()
                 .enumerate()
@@ -37,14 +40,17 @@ fn children(value: &Value) -> BTreeMap<String, Value> {
 
 /// `after` without what is the same in `before`. A removed field is null.
 fn difference(before: &Value, after: &Value) -> Value {
-    let (old, new) = (children(before), children(after));
+    let old = children(before);
+    let new = children(after);
     if old.is_empty() || new.is_empty() {
         return after.clone();
     }
+
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let changed = names
         .into_iter()
         .filter(|name| old.get(*name) != new.get(*name));
+
     changed
         .map(|name| {
             (
@@ -63,11 +69,13 @@ fn kind(name: &str) -> Option<&str> {
     name.split(' ').nth(1)
 }
 
-/// Prints the outputs that differ. `A (like B)` shows how A differs from the current B, if that is much shorter.
+/// Prints the outputs that differ. `A (like B)` shows how A differs from the current B, if that is
+/// much shorter.
 pub(super) fn print_changes(before: &Outputs, after: &Outputs) -> String {
     let (mut known, changed): (Vec<_>, Vec<_>) = after
         .iter()
         .partition(|(name, value)| before.get(*name) == Some(value));
+
     let mut text = String::new();
     for (name, value) in changed {
         let old = before.get(name);
@@ -76,9 +84,11 @@ pub(super) fn print_changes(before: &Outputs, after: &Outputs) -> String {
             &difference(old.map_or(&Value::Null, AsRef::as_ref), value),
             0,
         );
+
         let similar = known
             .iter()
             .filter(|(other, like)| kind(other) == kind(name) && (old.is_none() || *like == value));
+
         let relative = similar.map(|(other, like)| {
             print(
                 &format!("{name} (like {other})"),
@@ -86,12 +96,14 @@ pub(super) fn print_changes(before: &Outputs, after: &Outputs) -> String {
                 0,
             )
         });
+
         let shortest = relative
             .filter(|text| text.len() * 2 < direct.len())
             .min_by_key(String::len);
         text += &shortest.unwrap_or(direct);
         known.push((name, value));
     }
+
     let removed = before.keys().filter(|name| !after.contains_key(*name));
     text.extend(removed.map(|name| format!("{name}: removed\n")));
     text

@@ -1,4 +1,5 @@
-//! Cases with generated ServiceEntries and regular expressions. They have only the resources that the decoders accept.
+//! Cases with generated ServiceEntries and regular expressions. They have only the resources that
+//! the decoders accept.
 
 use agent_objects::{Document, VirtualService, decode};
 use agent_policy::ServiceEntry;
@@ -34,23 +35,27 @@ const SYNTAX: &str = r"a . / | ( ) (?: (?i) (?x) (?u) (?R) (?-s: (?P<n> (?<a.b> 
 /// The same cases in each run.
 pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
     let mut runner = TestRunner::deterministic();
+
     let case = (vec(service_entry(), 12), vec(pattern(), 400));
     let generate = |index| {
         let (entries, patterns) = case.new_tree(&mut runner).unwrap().current();
         let entries = accepted::<ServiceEntry>("ServiceEntry", entries);
         let routes =
             accepted::<VirtualService>("VirtualService", patterns.iter().map(route).collect());
+
         assert!(
             !entries.is_empty() && routes.len() > 20,
             "{} entries, {} routes",
             entries.len(),
             routes.len()
         );
+
         (
             format!("generated {index}"),
             [super::resources("base"), entries, routes].concat(),
         )
     };
+
     (0..CASES).map(generate).collect()
 }
 
@@ -69,6 +74,7 @@ fn service_entry() -> impl Strategy<Value = Value> {
     let port = (select(&[80, 443, 5432][..]), select(&["HTTP", "GRPC", "TLS", "TCP"][..])).prop_map(
         |(number, protocol)| json!({"number": number, "name": format!("p{number}"), "protocol": protocol}),
     );
+
     let resolution = select(&["NONE", "STATIC", "DNS"][..]);
     (subsequence(&HOSTS[..], 1..3), vec(select(&ADDRESSES[..]), 0..3), vec(port, 1..3), resolution).prop_map(
         |(hosts, addresses, ports, resolution)| {

@@ -41,6 +41,7 @@ fn changes(snapshots: [&Snapshot; 2], kind: ResourceType) -> BTreeSet<&String> {
             .map(|(name, resource)| (name, (resource, resources.lists(name))))
             .collect::<BTreeMap<_, _>>()
     });
+
     before
         .keys()
         .chain(after.keys())
@@ -57,7 +58,10 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
             all.push((resource, true));
         }
     }
-    let (mut agent, mut last) = (Pipeline::new(semantics), <[Snapshot; 7]>::default());
+
+    let mut agent = Pipeline::new(semantics);
+
+    let mut last = <[Snapshot; 7]>::default();
     for step in steps {
         step.get_mut(&mut all).1 ^= true;
         let resources: Vec<_> = all
@@ -65,9 +69,11 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
             .filter(|(_, exists)| *exists)
             .map(|(resource, _)| resource.clone())
             .collect();
+
         let (results, snapshots) = agent.apply(&resources);
         let (fresh_results, fresh) = Pipeline::new(semantics).apply(&resources);
         assert_eq!(results, fresh_results);
+
         for ((snapshot, fresh), last) in snapshots.iter().zip(&fresh).zip(&last) {
             for kind in ResourceType::ALL {
                 assert_eq!(
@@ -75,16 +81,16 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
                     BTreeSet::new(),
                     "{kind:?}"
                 );
+
                 // A stream sends only what the version and the list of changes announce.
-                let (now, before, changed) = (
-                    snapshot.resources(kind),
-                    last.resources(kind),
-                    changes([snapshot, last], kind),
-                );
+                let now = snapshot.resources(kind);
+                let before = last.resources(kind);
+                let changed = changes([snapshot, last], kind);
                 assert!(
                     changed.is_empty() || now.version() != before.version(),
                     "{changed:?}"
                 );
+
                 assert!(
                     now.changed_since(before)
                         .is_none_or(|listed| changed.is_subset(&listed.collect())),
@@ -92,6 +98,7 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
                 );
             }
         }
+
         last = snapshots;
     }
 }
@@ -157,14 +164,17 @@ fn change_affects_one_type_of_resource() {
             &[ResourceType::Extension],
         ),
     ] {
-        let (mut agent, mut resources) = (Pipeline::new(Semantics::Isthmus), resources(case));
+        let mut agent = Pipeline::new(Semantics::Isthmus);
+        let mut resources = resources(case);
         let (_, before) = agent.apply(&resources);
+
         *resources
             .iter_mut()
             .rfind(|resource| resource["kind"] == kind && resource["cluster"].is_null())
             .unwrap()
             .pointer_mut(field)
             .unwrap() = value;
+
         let (_, after) = agent.apply(&resources);
         let is_changed = |kind: &ResourceType| {
             before
@@ -172,6 +182,7 @@ fn change_affects_one_type_of_resource() {
                 .zip(&after)
                 .any(|pair| !changes(pair.into(), *kind).is_empty())
         };
+
         assert_eq!(
             Vec::from_iter(ResourceType::ALL.into_iter().filter(is_changed)),
             expected,
@@ -190,6 +201,7 @@ fn sidecar_keeps_its_listeners_when_its_pod_leaves_a_service() {
     {
         service["spec"]["ports"] = json!([{"port": 80}]);
     }
+
     let is_service = |resource: &Value| resource["kind"] == "Service";
     let (_, node) = nodes()
         .into_iter()
@@ -197,6 +209,7 @@ fn sidecar_keeps_its_listeners_when_its_pod_leaves_a_service() {
         .unwrap();
     let Pipeline(mut agent, mut encoder) = Pipeline::new(Semantics::Isthmus);
     let mut envoy = encoder.connect(node);
+
     let mut has_late_chains = |resources: &[Value]| {
         let snapshot = encoder.encode(&agent.apply(resources).translation.ir, &mut envoy);
         let listeners = snapshot.resources(ResourceType::Listener);
@@ -207,11 +220,13 @@ fn sidecar_keeps_its_listeners_when_its_pod_leaves_a_service() {
             listeners.get("late_detection").is_some(),
         ]
     };
+
     let without_service: Vec<_> = resources
         .iter()
         .filter(|resource| !is_service(resource))
         .cloned()
         .collect();
+
     assert_eq!(has_late_chains(&without_service), [false; 2]);
     assert_eq!(has_late_chains(&resources), [true; 2]);
     assert_eq!(has_late_chains(&without_service), [true; 2]);

@@ -1,6 +1,8 @@
-//! Cases with resources of all kinds: those of the golden files and of `mutated.yaml`, with random changes that the decoders accept.
+//! Cases with resources of all kinds: those of the golden files and of `mutated.yaml`, with random
+//! changes that the decoders accept.
 //!
-//! `ISTHMUS_SEEDS=0..50` tries other seeds. Envoy alone validates EnvoyFilters, CEL expressions and files, so these stay as they are.
+//! `ISTHMUS_SEEDS=0..50` tries other seeds. Envoy alone validates EnvoyFilters, CEL expressions and
+//! files, so these stay as they are.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -18,7 +20,8 @@ use crate::support::resources::parse;
 const ATTEMPTS: usize = 12;
 /// Cases from `mutated.yaml` for each seed.
 const RICH_CASES: usize = 8;
-/// With a change of these fields, a resource would apply to no Envoy, or contain what only Envoy validates.
+/// With a change of these fields, a resource would apply to no Envoy, or contain what only Envoy
+/// validates.
 const KEPT: [&str; 9] = [
     "parentRefs",
     "parentRef",
@@ -137,6 +140,7 @@ pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
         let files = CASES
             .iter()
             .map(|(case, own)| (case.as_str(), resources(case), own));
+
         let for_rich = std::iter::repeat_n(
             (
                 "mutated.yaml",
@@ -145,15 +149,18 @@ pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
             ),
             RICH_CASES,
         );
+
         for (case, mut resources, own) in files.chain(for_rich) {
             let own = resources
                 .iter_mut()
                 .rev()
                 .take(own.len())
                 .filter(|resource| kind_of(resource).is_some());
+
             let changes: Vec<String> = own
                 .flat_map(|resource| mutate(resource, &mut random))
                 .collect();
+
             if !changes.is_empty() {
                 cases.push((
                     format!("{case} with seed {seed} ({})", changes.join("; ")),
@@ -180,6 +187,7 @@ fn kind_of(resource: &Value) -> Option<&'static AnyKind> {
         .iter()
         .map(|table| &table.kind)
         .filter(|kind| !OTHER_KINDS.contains(&kind.resource.kind));
+
     kinds.find(|kind| {
         resource["kind"] == kind.resource.kind
             && version.is_none_or(|it| it.starts_with(kind.resource.group))
@@ -200,10 +208,12 @@ fn mutate(resource: &mut Value, random: &mut StdRng) -> Vec<String> {
         let Some(pointer) = pointers.choose(random) else {
             break;
         };
+
         let mut changed = resource.clone();
         let field = changed.pointer_mut(pointer).unwrap();
         change(field, random);
         let text: String = field.to_string().chars().take(60).collect();
+
         if changed != *resource && is_valid(&changed) {
             changes.push(format!(
                 "{} {pointer} = {text}",
@@ -212,6 +222,7 @@ fn mutate(resource: &mut Value, random: &mut StdRng) -> Vec<String> {
             *resource = changed;
         }
     }
+
     changes
 }
 
@@ -228,6 +239,7 @@ fn list_fields(value: &Value, pointer: &str, all: &mut Vec<String>) {
             .collect(),
         _ => Vec::new(),
     };
+
     for (name, child) in children
         .into_iter()
         .filter(|(name, _)| !KEPT.contains(&name.as_str()))
@@ -239,6 +251,7 @@ fn list_fields(value: &Value, pointer: &str, all: &mut Vec<String>) {
 
 fn change(value: &mut Value, random: &mut StdRng) {
     let text = *TEXTS.choose(random).unwrap();
+
     match value {
         Value::String(old) => match random.random_range(0..10) {
             0 => *old = old.to_uppercase(),
@@ -260,6 +273,7 @@ fn change(value: &mut Value, random: &mut StdRng) {
                 .cloned()
                 .unwrap_or_default();
             let removed = fields.remove(&name);
+
             // The keys of some maps are names of headers.
             if random.random_bool(0.5) {
                 fields.extend(removed.map(|removed| (text.to_owned(), removed)));

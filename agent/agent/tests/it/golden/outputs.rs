@@ -26,8 +26,9 @@ type Output = (String, Value);
 /// One Envoy of each kind. Only `client` has telemetry, and `imports` is outside of the mesh.
 pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
     let node = |pod: &str, account, mut meta: Value| {
-        (meta["namespace"], meta["service_account"]) =
-            (json!(pod.split('/').next()), json!(account));
+        meta["namespace"] = json!(pod.split('/').next());
+        meta["service_account"] = json!(account);
+
         let meta = serde_json::from_value(meta).unwrap();
         NodeInfo {
             id: pod.to_owned(),
@@ -36,10 +37,12 @@ pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
             meta,
         }
     };
+
     let inbound = json!({"service": "web", "namespace": "demo", "port": 80, "listen": "127.0.0.1:8443", "backend": "127.0.0.1:80"});
     let standalone =
         json!({"outbound": "127.0.0.1:15001", "inbound": [inbound], "labels": {"app": "web"}});
     let gateway = json!({"pod_ips": "10.1.0.9", "gateway": true});
+
     [
         (
             "sidecar",
@@ -78,8 +81,10 @@ pub(super) fn encode(
     if name == "imports" {
         ir = Ir::without_mesh(Arc::clone(&ir.clusterset), &mut Default::default()).into();
     }
+
     let mut snapshot = encoder.encode(&ir, &mut envoy);
     envoy.customize(&ir, &mut snapshot.clone());
+
     envoy.acknowledge_listeners(
         &Acknowledgement::Ack {
             kind: ResourceType::Listener,
@@ -87,6 +92,7 @@ pub(super) fn encode(
         },
         Some(true),
     );
+
     envoy.customize(&ir, &mut snapshot);
     snapshot
 }
@@ -103,14 +109,17 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
     let mut agent = Agent::new(&resources, semantics);
     let results = agent.apply(&resources);
     let translation = &results.translation;
+
     let findings = analysis::check(
         &decode(&resources, "east").objects,
         &Inventory::new(translation),
         &agent.settings,
     );
+
     let findings = findings
         .into_iter()
         .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())));
+
     let others = [
         vec![("analyze".to_owned(), findings.collect())],
         clusterset(&results),
@@ -118,6 +127,7 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
         statuses(translation),
         explain(translation).await,
     ];
+
     others
         .into_iter()
         .flatten()
@@ -139,6 +149,7 @@ fn envoys(results: &Results) -> Outputs {
         {
             continue;
         }
+
         for kind in ResourceType::ALL {
             for (name, encoded) in snapshot.resources(kind).iter() {
                 outputs.insert(
@@ -148,6 +159,7 @@ fn envoys(results: &Results) -> Outputs {
             }
         }
     }
+
     outputs
 }
 
@@ -161,29 +173,34 @@ fn clusterset(
         "east-west gateway".to_owned(),
         json!(GatewayEncoder::default().encode(&desired.clusterset)),
     )];
+
     outputs.extend(
         exports
             .exports
             .iter()
             .map(|(id, own)| (format!("published export {id}"), json!(own.export))),
     );
+
     outputs.extend(
         exports
             .invalid
             .iter()
             .map(|(id, error)| (format!("invalid export {id}"), json!(error.to_string()))),
     );
+
     outputs.extend(
         exports
             .warnings
             .iter()
             .map(|(id, warning)| (format!("export warning {id}"), json!(warning))),
     );
+
     for (id, service) in &desired.dns.services {
         let ports = service
             .ports
             .iter()
             .map(|port| json!([port.name, port.protocol, port.port]));
+
         let addresses = format!("{:?}", service.kind)
             .replace('"', "")
             .replace(", ", ",");
@@ -192,6 +209,7 @@ fn clusterset(
             json!({"addresses": addresses, "ports": Value::from_iter(ports)}),
         ));
     }
+
     outputs
 }
 
@@ -202,11 +220,13 @@ fn node_proxies(Translation { ir, .. }: &Translation) -> Vec<Output> {
         let Value::Object(message) = json!(Changes::between(None, ir, proxy)) else {
             continue;
         };
+
         for (field, value) in message {
             let Value::Array(entries) = value else {
                 outputs.push((format!("{proxy} {field}"), value));
                 continue;
             };
+
             let name =
                 |key: &Value| format!("{proxy} {field} {}", key.to_string().replace('"', ""));
             outputs.extend(
@@ -216,6 +236,7 @@ fn node_proxies(Translation { ir, .. }: &Translation) -> Vec<Output> {
             );
         }
     }
+
     outputs
 }
 
@@ -225,17 +246,20 @@ fn statuses(translation: &Translation) -> Vec<Output> {
         ingresses: planned,
         ..
     } = translation;
+
     let statuses = RouteStatuses::new(translation);
     let now = serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
     let routes = mesh
         .routes
         .iter()
         .map(|(key, route)| (key, statuses.entries(key, route, &[], &now).into()));
+
     let others = planned
         .statuses
         .iter()
         .chain(&planned.policies)
         .map(|(key, planned)| (key, planned.status.clone()));
+
     routes
         .chain(others)
         .map(|((kind, key), status)| (format!("status {} {key}", kind.kind), status))
@@ -250,7 +274,9 @@ pub(super) async fn pages(translation: &Translation) -> RoutesPage {
 
 /// What `isthmus explain` and `isthmus authz check` show.
 async fn explain(translation: &Translation) -> Vec<Output> {
-    let (page, mut outputs) = (pages(translation).await, Vec::new());
+    let page = pages(translation).await;
+
+    let mut outputs = Vec::new();
     for path in [
         "routes/demo/web",
         "gateways/demo/edge",
@@ -262,11 +288,13 @@ async fn explain(translation: &Translation) -> Vec<Output> {
                 &[("header", "host: www.example.com"), ("pod", "10.1.0.5")],
             )
             .await;
+
         let ports: Vec<Value> = if status == 200 {
             serde_json::from_str(&text).unwrap()
         } else {
             Vec::new()
         };
+
         for port in ports {
             let name = format!(
                 "explain {}:{}",
@@ -276,6 +304,7 @@ async fn explain(translation: &Translation) -> Vec<Output> {
             outputs.push((name, port["request"]["destinations"].clone()));
         }
     }
+
     for service in ["demo/web", "demo/db"] {
         for client in ["shop/cart", "west/shop/cart", "none"] {
             let (_, text) = page
@@ -284,11 +313,13 @@ async fn explain(translation: &Translation) -> Vec<Output> {
                     &[("client", client), ("path", "/")],
                 )
                 .await;
+
             outputs.push((
                 format!("authz {service} from {client}"),
                 text.parse::<Value>().unwrap()["ports"].take(),
             ));
         }
     }
+
     outputs
 }

@@ -15,6 +15,7 @@ static ENVOY_API: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let files = std::fs::read_dir(directory)
         .unwrap()
         .map(|file| file.unwrap().path());
+
     protox::Compiler::new([directory])
         .unwrap()
         .open_files(files)
@@ -43,6 +44,7 @@ fn unpack(type_url: &str, bytes: &[u8]) -> Value {
 
 fn message(message: &DynamicMessage) -> Value {
     let get = |name| message.get_field_by_name(name).unwrap();
+
     match message
         .descriptor()
         .full_name()
@@ -96,10 +98,8 @@ fn field(value: &Field, kind: &Kind) -> Value {
 
 /// Prints a value with its name. The names of nested single fields are joined with dots.
 pub(super) fn print(name: &str, value: &Value, depth: usize) -> String {
-    let (indent, line) = (
-        "  ".repeat(depth),
-        value.to_string().replace('"', "").replace(',', ", "),
-    );
+    let indent = "  ".repeat(depth);
+    let line = value.to_string().replace('"', "").replace(',', ", ");
     let children: Vec<(String, &Value)> = match value {
         Value::Object(fields) if line.len() > WIDTH => fields
             .iter()
@@ -112,9 +112,11 @@ pub(super) fn print(name: &str, value: &Value, depth: usize) -> String {
             .collect(),
         _ => return format!("{indent}{name}: {line}\n"),
     };
+
     if let [(child, value)] = children.as_slice() {
         return print(&format!("{name}.{child}"), value, depth);
     }
+
     let children: String = children
         .iter()
         .map(|(name, value)| print(name, value, depth + 1))

@@ -9,12 +9,13 @@ use tokio::net::TcpStream;
 use crate::support::backend::Backend;
 use crate::support::certificates::{self, WebCa};
 use crate::support::ingress::{
-    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to, unused_port,
+    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to,
 };
 use crate::support::mesh::PORT;
 use crate::support::peers::{http_get, raw_server, remote_gateway};
 use crate::support::resources::{pod, resource, service};
 use crate::support::{bundles, egress, gateway_target, port, trust_domain, within_deadline};
+use federation_testkit::addresses::unused_port;
 
 #[tokio::test]
 async fn services_get_the_http_version_that_they_speak() {
@@ -23,18 +24,21 @@ async fn services_get_the_http_version_that_they_speak() {
     let backend = Backend::start("backend").await;
     gateway.add_endpoints("plain", "undeclared", &[backend.address()]);
     gateway.add_endpoints("modern", "http2", &[backend.address()]);
+
     gateway.cluster.extend(service(
         "headless",
         "None",
         ("undeclared", PORT),
         &[backend.address()],
     ));
+
     let names = ["plain", "modern", "headless"].map(|name| (format!("{name}.example.com"), name));
     let mut routes = hosts(
         &names
             .each_ref()
             .map(|(host, name)| (host.as_str(), to(&[(name, 1)]))),
     );
+
     routes.push(route("GRPCRoute", "grpc.example.com", to(&[("plain", 1)])));
     let ca = WebCa::new();
     gateway.cluster.extend([
@@ -42,6 +46,7 @@ async fn services_get_the_http_version_that_they_speak() {
         edge([tls_listener(number, "HTTPS", "*.example.com", "all")]),
     ]);
     gateway.apply(&routes).await;
+
     for (host, version) in [
         ("plain.example.com", "HTTP/1.1"),
         ("modern.example.com", "HTTP/2.0"),
@@ -55,15 +60,18 @@ async fn services_get_the_http_version_that_they_speak() {
             .build()
             .unwrap()
             .get(format!("https://{host}:{number}/version"));
+
         // A GRPCRoute matches only such requests.
         let response = request
             .header("content-type", "application/grpc")
             .send()
             .await
             .unwrap();
+
         assert_eq!(response.version(), reqwest::Version::HTTP_2);
         assert_eq!(response.text().await.unwrap(), version, "{host}");
     }
+
     gateway.envoy.assert_no_rejections().await;
 }
 
@@ -77,10 +85,12 @@ async fn websockets_reach_a_service() {
     gateway
         .apply_http(number, hosts(&[("*", to(&[("chat", 1)]))]))
         .await;
+
     let mut stream = TcpStream::connect(gateway.at(number)).await.unwrap();
     let request =
         "GET / HTTP/1.1\r\nhost: chat\r\nupgrade: websocket\r\nconnection: upgrade\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
+
     let mut response = String::new();
     within_deadline(stream.read_to_string(&mut response))
         .await
@@ -95,16 +105,20 @@ async fn websockets_reach_a_service() {
 async fn services_with_tls_must_have_the_expected_certificate() {
     let mut gateway = Gateway::start().await;
     let number = unused_port();
-    let (ca, other) = (WebCa::new(), WebCa::new());
+    let ca = WebCa::new();
+    let other = WebCa::new();
     let config = certificates::server(&ca.issue("db.example.com"), &["h2", "http/1.1"]);
     gateway.add_tls_service("secure", config).await;
+
     gateway.cluster.extend([
         ca_config_map("ca", &ca.pem()),
         ca_config_map("other", &other.pem()),
         route("HTTPRoute", "*", to(&[("secure", 1)])),
     ]);
+
     let [ca, other] =
         ["ca", "other"].map(|name| json!([{"group": "", "kind": "ConfigMap", "name": name}]));
+
     let names = json!([{"type": "Hostname", "hostname": "db.example.com"}]);
     for (case, expected) in [
         (
@@ -132,12 +146,14 @@ async fn services_with_tls_must_have_the_expected_certificate() {
         gateway
             .apply_http(number, vec![resource("BackendTLSPolicy", "secure", spec)])
             .await;
+
         let (status, version) = http_get(gateway.at(number), "any", "/version")
             .await
             .unwrap();
         assert_eq!(status, expected, "{case}: {version}");
         assert!(status != 200 || version == "HTTP/1.1");
     }
+
     gateway.envoy.assert_no_rejections().await;
 }
 
@@ -152,18 +168,21 @@ async fn endpoints_with_a_sidecar_and_other_clusters_get_mtls() {
         .cluster
         .push(pod("web", "web", address.ip(), json!({})));
     gateway.add_endpoints("web", "undeclared", &[address]);
+
     let west = infra::gateway_id(&trust_domain("west"));
     let (address, calls_to_west) = remote_gateway(&gateway.west, &west, trusted, "west").await;
     let imported = port("demo/web", 15_001);
     let targets = [vec![gateway_target(address, "west", &imported)]];
     let imported_port = egress("240.240.0.1", AppProtocol::Undeclared, targets);
     gateway.gateways.imports.insert(imported, imported_port);
+
     let import = json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "web", "port": 15001});
     let routes = hosts(&[
         ("here", to(&[("web", 1)])),
         ("all", json!([{"backendRefs": [import]}])),
     ]);
     gateway.apply_http(number, routes).await;
+
     for (host, name, calls) in [("here", "web", calls), ("all", "west", calls_to_west)] {
         assert_eq!(
             http_get(gateway.at(number), host, "/").await.unwrap(),

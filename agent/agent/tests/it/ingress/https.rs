@@ -14,9 +14,10 @@ use tokio_rustls::client::TlsStream;
 use super::istio;
 use crate::support::certificates::{self, WebCa};
 use crate::support::ingress::{
-    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to, unused_port,
+    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to,
 };
 use crate::support::peers::get_on;
+use federation_testkit::addresses::unused_port;
 
 pub(super) async fn connect(
     gateway: &Gateway,
@@ -132,9 +133,11 @@ async fn name_of_a_tls_connection_selects_certificate_and_rules() {
 #[tokio::test]
 async fn clients_need_certificates_only_if_required() {
     let (mut gateway, port) = Gateway::start_istio().await;
-    let (ca, other) = (WebCa::new(), WebCa::new());
+    let ca = WebCa::new();
+    let other = WebCa::new();
     let mut secret = secret("all", &ca.issue("*.example.com"));
     secret["stringData"]["ca.crt"] = ca.pem().into();
+
     let servers = [
         ("required.example.com", "MUTUAL"),
         ("optional.example.com", "OPTIONAL_MUTUAL"),
@@ -147,19 +150,23 @@ async fn clients_need_certificates_only_if_required() {
             json!({"mode": mode, "credentialName": "all"}),
         )
     });
+
     let routes = istio::service(
         "web",
         &["*"],
         json!({"http": [{"route": istio::to("web")}]}),
     );
+
     gateway
         .apply(&[secret.clone(), istio::gateway_with(&servers), routes])
         .await;
+
     // Only the Gateway API accepts invalid certificates.
     let (mut lenient, lenient_port) = Gateway::start_http().await;
     let mut edge = edge([tls_listener(lenient_port, "HTTPS", "*.example.com", "all")]);
     let validation = json!({"caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": "ca"}], "mode": "AllowInsecureFallback"});
     edge["spec"]["tls"]["frontend"]["default"]["validation"] = validation;
+
     lenient
         .apply(&[
             secret,
@@ -168,7 +175,9 @@ async fn clients_need_certificates_only_if_required() {
             route("HTTPRoute", "*", to(&[("web", 1)])),
         ])
         .await;
-    let (valid, invalid) = (ca.issue("client"), other.issue("client"));
+
+    let valid = ca.issue("client");
+    let invalid = other.issue("client");
     let cases: [(&str, Option<&Certificate>, Option<&str>); 8] = [
         ("required.example.com", Some(&valid), Some("web")),
         ("required.example.com", Some(&invalid), None),
@@ -179,12 +188,14 @@ async fn clients_need_certificates_only_if_required() {
         ("unverified.example.com", Some(&invalid), Some("web")),
         ("unverified.example.com", None, Some("web")),
     ];
+
     for (host, own, expected) in cases {
         let (gateway, port) = if host.starts_with("unverified") {
             (&lenient, lenient_port)
         } else {
             (&gateway, port)
         };
+
         // With TLS 1.3, the client learns of a refusal when it reads.
         let answer = async {
             get(
@@ -194,6 +205,7 @@ async fn clients_need_certificates_only_if_required() {
             .await
         }
         .await;
+
         assert_eq!(
             answer.ok().as_deref(),
             expected,
@@ -201,6 +213,7 @@ async fn clients_need_certificates_only_if_required() {
             own.is_some()
         );
     }
+
     let stream = connect(
         &gateway,
         port,
@@ -209,6 +222,7 @@ async fn clients_need_certificates_only_if_required() {
     )
     .await
     .unwrap();
+
     let (_, body) = get_on(stream, "required.example.com", "/").await.unwrap();
     assert!(
         body.contains("x-forwarded-client-cert") && body.contains("DNS=client"),
@@ -219,7 +233,9 @@ async fn clients_need_certificates_only_if_required() {
 #[tokio::test]
 async fn tls_is_forwarded_or_ends_before_a_tcp_service() {
     let (mut gateway, _) = Gateway::start_http().await;
-    let (port, ca, own) = (unused_port(), WebCa::new(), WebCa::new());
+    let port = unused_port();
+    let ca = WebCa::new();
+    let own = WebCa::new();
     gateway
         .add_tls_service(
             "secure",

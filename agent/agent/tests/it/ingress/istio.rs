@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use super::https::{connect, get};
 use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{Gateway, secret, unused_port};
+use crate::support::ingress::{Gateway, secret};
 use crate::support::mesh::PORT;
 use crate::support::peers::{get_on, http_get};
 use crate::support::sidecar::Sidecar;
+use federation_testkit::addresses::unused_port;
 
 fn document(kind: &str, name: &str, spec: &Value) -> Value {
     json!({ "apiVersion": "networking.istio.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec })
@@ -56,8 +57,10 @@ async fn virtual_services_for_one_host_apply_together() {
         path("prefix", "/static"),
         path("exact", "/login")
     ]);
+
     let delegate = json!({ "match": [path("prefix", "/api")], "delegate": { "name": "api" } });
     let rewrite = json!({ "match": [path("prefix", "/api/v1")], "rewrite": { "uri": "/" }, "route": to("other") });
+
     let documents = [
         gateway_with(&[server(port, "HTTP", &["*"], Value::Null)]),
         service(
@@ -77,7 +80,9 @@ async fn virtual_services_for_one_host_apply_together() {
             json!({ "http": [{ "directResponse": { "status": 204 } }] }),
         ),
     ];
+
     gateway.apply(&documents).await;
+
     for (host, path, expected) in [
         ("www.example.com", "/productpage", "web"),
         ("www.example.com", "/static/a.css", "web"),
@@ -93,17 +98,20 @@ async fn virtual_services_for_one_host_apply_together() {
             "{host}{path}"
         );
     }
+
     gateway.envoy.assert_no_rejections().await;
 }
 
 #[tokio::test]
 async fn https_replaces_http_and_can_need_certificates_of_clients() {
     let (mut gateway, http) = Gateway::start_istio().await;
-    let (https, ca) = (unused_port(), WebCa::new());
+    let https = unused_port();
+    let ca = WebCa::new();
     let clients = json!({"kind": "Secret", "metadata": {"name": "all-cacert"}, "stringData": {"ca.crt": ca.pem()}});
     gateway
         .cluster
         .extend([secret("all", &ca.issue("*.example.com")), clients]);
+
     let tls = |mode: &str, version: &str| json!({ "mode": mode, "credentialName": "all", "minProtocolVersion": version });
     let documents = [
         gateway_with(&[
@@ -138,12 +146,14 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
             json!({ "http": [{ "route": to("web") }] }),
         ),
     ];
+
     gateway.apply(&documents).await;
     let redirect = gateway.get(http, "www.example.com", "/a?b=c", &[]).await;
     assert_eq!(
         (redirect.status, &*redirect.headers["location"]),
         (301, "https://www.example.com:443/a?b=c")
     );
+
     let own = ca.issue("client");
     for (host, own, expected) in [
         ("www.example.com", None, Some("web")),
@@ -158,6 +168,7 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
             .await
         }
         .await;
+
         assert_eq!(
             answer.ok().as_deref(),
             expected,
@@ -165,29 +176,35 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
             own.is_some()
         );
     }
+
     assert!(
         connect(&gateway, https, "www.example.com", ca.old_client())
             .await
             .is_err()
     );
+
     assert!(
         connect(&gateway, https, "old.example.com", ca.old_client())
             .await
             .is_ok()
     );
+
     gateway.envoy.assert_no_rejections().await;
 }
 
 #[tokio::test]
 async fn connections_are_forwarded_by_name_or_port() {
     let (mut gateway, tcp) = Gateway::start_istio().await;
-    let (tls, ca) = (unused_port(), WebCa::new());
+    let tls = unused_port();
+    let ca = WebCa::new();
+
     gateway
         .add_tls_service(
             "secure",
             certificates::server(&ca.issue("db.example.com"), &[]),
         )
         .await;
+
     let sni = |name: &str| json!({ "match": [{ "port": tls, "sniHosts": [name] }], "route": to("secure") });
     let documents = [
         gateway_with(&[
@@ -210,7 +227,9 @@ async fn connections_are_forwarded_by_name_or_port() {
             json!({ "tcp": [{ "match": [{ "port": tcp }], "route": to("web") }] }),
         ),
     ];
+
     gateway.apply(&documents).await;
+
     let stream = connect(&gateway, tls, "db.example.com", ca.client(None, &[]))
         .await
         .unwrap();
@@ -218,13 +237,16 @@ async fn connections_are_forwarded_by_name_or_port() {
         get_on(stream, "any", "/").await.unwrap(),
         (200, "secure".to_owned())
     );
+
     assert!(
         connect(&gateway, tls, "other.example.com", ca.client(None, &[]))
             .await
             .is_err()
     );
+
     let (_, body) = http_get(gateway.at(tcp), "any", "/").await.unwrap();
     assert!(body.contains("\"web\""), "{body}");
+
     gateway.envoy.assert_no_rejections().await;
 }
 
@@ -234,6 +256,7 @@ async fn requests_of_sidecars_can_go_through_a_gateway() {
     let mut sidecar = Sidecar::start().await;
     sidecar.add_service("web", &[("direct", "v1")]).await;
     sidecar.add_endpoints("egress", "undeclared", &[gateway.at(port)]);
+
     let host = "web.demo.svc.cluster.local";
     let rule =
         |place: &str, service| json!({ "match": [{ "gateways": [place] }], "route": to(service) });
@@ -244,6 +267,7 @@ async fn requests_of_sidecars_can_go_through_a_gateway() {
     gateway
         .apply(&[gateway_with(&[server]), both.clone()])
         .await;
+
     sidecar.apply(&[both]).await;
     assert_eq!(
         sidecar
@@ -259,12 +283,14 @@ async fn requests_of_sidecars_can_go_through_a_gateway() {
 async fn requests_leave_the_mesh_through_a_gateway() {
     let (mut gateway, port) = Gateway::start_istio().await;
     let plain = gateway.start_pod("plain").await;
+
     let secure = gateway
         .add_tls_service(
             "secure",
             certificates::server(&WebCa::new().issue("secure"), &[]),
         )
         .await;
+
     let host = |name: &str, server: SocketAddr| {
         let entry = json!({
             "hosts": [name],
@@ -272,15 +298,18 @@ async fn requests_leave_the_mesh_through_a_gateway() {
             "resolution": "STATIC",
             "endpoints": [{ "address": server.ip(), "ports": { "http": server.port() } }],
         });
+
         // Only a root namespace can send the gateway of another namespace to a loopback address.
         let mut entry = document("ServiceEntry", name, &entry);
         entry["metadata"]["namespace"] = "isthmus-system".into();
         entry
     };
+
     let tls = json!({ "mode": "SIMPLE", "insecureSkipVerify": true });
     let rule = json!({ "host": "secure.example.com", "trafficPolicy": { "tls": tls } });
     let mut rule = document("DestinationRule", "secure", &rule);
     rule["metadata"]["namespace"] = "isthmus-system".into();
+
     let hosts = ["plain.example.com", "secure.example.com"];
     let route = |host: &str| service(host, &[host], json!({ "http": [{ "route": to(host) }] }));
     let documents = [
@@ -291,6 +320,7 @@ async fn requests_leave_the_mesh_through_a_gateway() {
         route(hosts[0]),
         route(hosts[1]),
     ];
+
     gateway.apply(&documents).await;
     assert_eq!(gateway.get(port, hosts[0], "/", &[]).await.pod(), "plain");
     assert_eq!(gateway.get(port, hosts[1], "/", &[]).await.body, "secure");
@@ -301,5 +331,6 @@ async fn requests_leave_the_mesh_through_a_gateway() {
             .status,
         404
     );
+
     gateway.envoy.assert_no_rejections().await;
 }

@@ -2,14 +2,15 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::routing::{SAMPLE, assert_share};
 use crate::support::ingress::{Gateway, edge, route, to};
 use crate::support::peers::{get_on, http_get};
-use crate::support::{DEADLINE, unused_address, within_deadline};
+use crate::support::{DEADLINE, within_deadline};
+use federation_testkit::addresses::unused_address;
 
 #[tokio::test]
 async fn tcp_connections_are_distributed_by_weight() {
@@ -40,10 +41,8 @@ async fn tcp_connections_are_distributed_by_weight() {
     assert_share(0.25, async || count(Some("web")).await).await;
 
     // Open connections continue.
-    let (open, before) = (
-        TcpStream::connect(address).await.unwrap(),
-        gateway.envoy.stats(listeners).await,
-    );
+    let open = TcpStream::connect(address).await.unwrap();
+    let before = gateway.envoy.stats(listeners).await;
     gateway.apply(&split(&[("web", 0), ("other", 1)])).await;
     for _ in 0..10 {
         assert_eq!(pod().await.as_deref(), Some("other"));
@@ -125,6 +124,7 @@ async fn datagrams_of_a_client_go_to_one_endpoint() {
                 .map(|(_, count)| count)
                 .sum()
         };
+
         lost = sum("errors");
         sum("rx_datagrams") + lost == 220
     };

@@ -11,6 +11,7 @@ async fn clients_cannot_set_headers_of_proxies() {
     gateway
         .apply_http(port, hosts(&[("*", to(&[("web", 1)]))]))
         .await;
+
     let internal = [
         "x-envoy-upstream-alt-stat-name",
         "x-envoy-decorator-operation",
@@ -19,6 +20,7 @@ async fn clients_cannot_set_headers_of_proxies() {
         "x-isthmus-destination",
         "x-forwarded-client-cert",
     ];
+
     let headers: Vec<_> = internal.iter().map(|name| (*name, "forged")).collect();
     let headers = [
         headers.as_slice(),
@@ -28,22 +30,26 @@ async fn clients_cannot_set_headers_of_proxies() {
         ],
     ]
     .concat();
+
     let request = gateway.get(port, "any", "/", &headers).await.request();
     for name in internal {
         assert_eq!(request["headers"][name], Value::Null, "{name}");
     }
+
     // Envoy writes its own address for clients on the same machine.
     let addresses: Vec<_> = request["headers"]["x-forwarded-for"]
         .as_str()
         .unwrap()
         .split(',')
         .collect();
+
     assert!(
         addresses.len() == 2 && addresses[0] == "192.0.2.7",
         "{addresses:?}"
     );
     assert_eq!(request["headers"]["x-envoy-external-address"], "127.0.0.1");
     assert_eq!(request["headers"]["x-forwarded-proto"], "http");
+
     let request = gateway
         .get(port, "any", "/", &[("x_forwarded_client_cert", "forged")])
         .await
@@ -61,6 +67,7 @@ async fn other_spellings_of_a_path_follow_its_rules() {
             hosts(&[("*", json!([rule("/admin", "other"), rule("/", "web")]))]),
         )
         .await;
+
     for path in [
         "/admin",
         "/a/../admin",
@@ -74,6 +81,7 @@ async fn other_spellings_of_a_path_follow_its_rules() {
             "{path}: {status} {body}"
         );
     }
+
     for path in ["/group%2Fproject", "/files//a"] {
         let (status, body) = http_get(gateway.at(port), "any", path).await.unwrap();
         assert!(

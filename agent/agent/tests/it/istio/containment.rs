@@ -1,7 +1,8 @@
-//! Resources that pass validation, and that Envoy rejects anyway. Here, its limit for regular expressions is below that of the agent.
+//! Resources that pass validation, and that Envoy rejects anyway. Here, its limit for regular
+//! expressions is below that of the agent.
 
 use agent_xds::XdsStatus;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 
 use super::*;
 use crate::support::DEADLINE;
@@ -92,6 +93,7 @@ async fn gateway_runs_without_the_rejected_routes_only() {
                 to(&[(backend, 1)])
             }
         };
+
         hosts(&Vec::from_iter(
             names.iter().map(|name| (name.as_str(), rules(name))),
         ))
@@ -123,13 +125,12 @@ async fn gateway_runs_without_the_rejected_routes_only() {
 /// The agent's reader of Secrets would reject these contents.
 #[tokio::test]
 async fn invalid_tls_settings_of_one_host_affect_no_other_host() {
-    let ((mut gateway, port), ca) = (Gateway::start_http().await, WebCa::new());
+    let (mut gateway, port) = Gateway::start_http().await;
+    let ca = WebCa::new();
     let mut mutual = secret("mutual", &ca.issue("mutual.test"));
     let mut broken = secret("broken", &ca.issue("broken.test"));
-    (
-        mutual["stringData"]["ca.crt"],
-        broken["stringData"]["tls.key"],
-    ) = ("no PEM".into(), "no PEM".into());
+    mutual["stringData"]["ca.crt"] = "no PEM".into();
+    broken["stringData"]["tls.key"] = "no PEM".into();
     let mut with_clients = tls_listener(port, "HTTPS", "mutual.test", "mutual");
     with_clients["tls"]["options"] = json!({"gateway.istio.io/tls-terminate-mode": "MUTUAL"});
     let mut own = edge([tls_listener(port, "HTTPS", "shop.test", "shop")]);

@@ -15,6 +15,7 @@ EnvoyFilter $0:
       value:
         name: envoy.filters.http.lua
         typed_config: {'@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, defaultSourceCode: {inlineString: $2}}";
+
     yaml(filter, &[&name, &matching, &json!(script)])
 }
 
@@ -46,10 +47,8 @@ EnvoyFilter istio-system/$0:
 #[tokio::test]
 async fn filters_apply_by_namespace_context_and_position() {
     let mut sidecar = sidecar().await;
-    let (application, inbound) = (
-        sidecar.start_pod("application").await,
-        (sidecar.pod, 15_006).into(),
-    );
+    let application = sidecar.start_pod("application").await;
+    let inbound = (sidecar.pod, 15_006).into();
     sidecar.cluster.extend(
         [
             yaml(INGRESS, &[&application]),
@@ -100,13 +99,13 @@ async fn merge_changes_the_connection_manager_and_keeps_policies_and_telemetry()
     let mut sidecar = Sidecar::start_with(Some(&[])).await;
     sidecar.translator = Translator::new(istio());
     sidecar.add_service("idle", &[("idle", "v1")]).await;
-    let (application, inbound) = (
-        sidecar.start_pod("application").await,
-        (sidecar.pod, 15_006).into(),
-    );
+
+    let application = sidecar.start_pod("application").await;
+    let inbound = (sidecar.pod, 15_006).into();
     let others = "
 AuthorizationPolicy closed: {}
 Telemetry logs: {accessLogging: [{providers: [{name: envoy-json}]}]}";
+
     let merge = yaml(
         MERGE,
         &[
@@ -114,6 +113,7 @@ Telemetry logs: {accessLogging: [{providers: [{name: envoy-json}]}]}";
             &"server_name: orchard, server_header_transformation: OVERWRITE, maxRequestHeadersKb: 1",
         ],
     );
+
     apply(
         &mut sidecar,
         &[
@@ -125,10 +125,12 @@ Telemetry logs: {accessLogging: [{providers: [{name: envoy-json}]}]}";
         .concat(),
     )
     .await;
+
     let response = exchange(inbound, "", "/logged", "").await;
     ["HTTP/1.1 403", "server: orchard", "x-stamp: a"]
         .iter()
         .for_each(|part| assert_has(&response, part));
+
     assert_has(
         &exchange(
             sidecar.address("idle"),
@@ -150,6 +152,7 @@ async fn rejected_patch_affects_nothing_else() {
         &lua("istio-system/edited", "", &stamp("last-valid")),
     )
     .await;
+
     sidecar.add_service("new", &[("new", "v1")]).await;
     let resources = [
         lua("istio-system/broken", "", "this is not Lua"),
@@ -159,6 +162,7 @@ async fn rejected_patch_affects_nothing_else() {
         yaml(MERGE, &[&"m1", &"strip_any_host_port: true"]),
         yaml(MERGE, &[&"m2", &"strip_matching_host_port: true"]),
     ];
+
     let (_, sequence) = sidecar.translate(&resources.concat());
     let status = within_deadline(
         sidecar
@@ -168,6 +172,7 @@ async fn rejected_patch_affects_nothing_else() {
     )
     .await;
     assert_has(&format!("{:?}", status.last_error), "istio-system/m2[0]");
+
     sidecar.envoy.wait_ready(2).await;
     exchange(sidecar.address("idle"), "", "/", "").await;
     assert_eq!(stamps(sidecar.address("new")).await, "last-valid good");

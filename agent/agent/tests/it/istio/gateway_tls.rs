@@ -24,30 +24,36 @@ async fn connect(
     )
     .await
     .ok()?;
+
     let (_, session) = stream.get_ref();
     let negotiated = (
         session.protocol_version()?,
         session.negotiated_cipher_suite()?.suite(),
     );
-    (peers::get_on(stream, HOST, "/").await.ok()?.0 == 200).then_some(negotiated)
+
+    if peers::get_on(stream, HOST, "/").await.ok()?.0 == 200 {
+        Some(negotiated)
+    } else {
+        None
+    }
 }
 
 fn secret_with_ca(namespace: &str, name: &str, ca: &WebCa) -> Value {
     let mut secret = secret(name, &ca.issue(HOST));
-    (
-        secret["metadata"]["namespace"],
-        secret["stringData"]["ca.crt"],
-    ) = (namespace.into(), ca.pem().into());
+    secret["metadata"]["namespace"] = namespace.into();
+    secret["stringData"]["ca.crt"] = ca.pem().into();
     secret
 }
 
 #[tokio::test]
 async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
-    let ((mut gateway, port), ca) = (declared(json!({})).await, WebCa::new());
+    let (mut gateway, port) = declared(json!({})).await;
+    let ca = WebCa::new();
     gateway.cluster.extend(
         ["shop", "istio-ingressgateway-certs"]
             .map(|name| secret_with_ca("istio-system", name, &ca)),
     );
+
     let mut negotiate = async |tls: &str| {
         gateway.apply(&yaml(EDGE, &[&80, &"HTTPS", &tls])).await;
         connect(
@@ -56,6 +62,7 @@ async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
         )
         .await
     };
+
     for (tls, succeeds) in [
         (
             "mode: SIMPLE, credentialName: shop, serverCertificate: sds, privateKey: sds",
@@ -76,6 +83,7 @@ async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
     ] {
         assert_eq!(negotiate(tls).await.is_some(), succeeds, "{tls}");
     }
+
     let limited = "mode: SIMPLE, credentialName: shop, maxProtocolVersion: TLSV1_2, cipherSuites: [ECDHE-ECDSA-AES256-GCM-SHA384, \
         UNKNOWN, ECDHE-RSA-AES128-GCM-SHA256, ECDHE-RSA-AES256-GCM-SHA384, ECDHE-RSA-CHACHA20-POLY1305, ECDHE-ECDSA-AES128-SHA, \
         ECDHE-RSA-AES128-SHA, ECDHE-ECDSA-AES256-SHA, ECDHE-RSA-AES256-SHA, AES128-GCM-SHA256, AES256-GCM-SHA384, AES128-SHA, AES256-SHA]";
@@ -90,14 +98,18 @@ async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
 
 #[tokio::test]
 async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
-    let ((mut gateway, port), ca) = (Gateway::start_http().await, WebCa::new());
+    let (mut gateway, port) = Gateway::start_http().await;
+    let ca = WebCa::new();
     let mut listener = tls_listener(port, "HTTPS", HOST, "shop");
     listener["tls"]["options"] = json!({"gateway.istio.io/tls-terminate-mode": "MUTUAL"});
-    let (mut secret, (revoked, list)) = (secret_with_ca("demo", "shop", &ca), ca.issue_revoked());
+    let mut secret = secret_with_ca("demo", "shop", &ca);
+    let (revoked, list) = ca.issue_revoked();
+
     // As the agent joins the keys `ca.crt` and `ca.crl`.
     secret["stringData"]["ca.crt"] = format!("{}{list}", ca.pem()).into();
     gateway.cluster.extend([secret, edge([listener])]);
     gateway.apply(&hosts(&[(HOST, to(&[("web", 1)]))])).await;
+
     for (certificate, succeeds) in [
         (Some(ca.issue("till")), true),
         (Some(revoked), false),
@@ -115,13 +127,15 @@ async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
 
 #[tokio::test]
 async fn gateway_authorizes_mesh_identities_and_originates_mutual_tls() {
-    let ((mut gateway, port), ca) = (declared(json!({})).await, WebCa::new());
+    let (mut gateway, port) = declared(json!({})).await;
+    let ca = WebCa::new();
     gateway
         .add_tls_service("vendor", ca.mutual_server(&ca.issue(HOST)))
         .await;
     gateway
         .cluster
         .push(secret_with_ca("istio-system", "client", &ca));
+
     let resources = "
 Gateway egress:
   selector: {istio: ingressgateway}
@@ -138,8 +152,10 @@ AuthorizationPolicy istio-system/egress:
   selector: {matchLabels: {istio: ingressgateway}}
   action: DENY
   rules: [{from: [{source: {principals: [cluster.local/ns/demo/sa/guest]}}]}]";
+
     for protocol in ["HTTPS", "TLS"] {
         gateway.apply(&yaml(resources, &[&protocol])).await;
+
         for (client, is_allowed) in [
             (
                 Some((&gateway.east, "spiffe://east.lab/ns/demo/sa/till")),

@@ -5,8 +5,9 @@ use std::num::NonZeroU16;
 use jsonwebtoken::{EncodingKey, Header, jwk::Jwk};
 
 use super::*;
-use crate::support::ingress::{Gateway, unused_port};
+use crate::support::ingress::Gateway;
 use crate::support::resources::{pod, service};
+use federation_testkit::addresses::unused_port;
 
 /// `$0` is the port of the server, `$1` its protocol, and `$2` has its TLS settings.
 pub(super) const EDGE: &str = "
@@ -23,6 +24,7 @@ pub(super) async fn declared(topology: Value) -> (Gateway, NonZeroU16) {
             .await
             .with_services()
             .await;
+
     let declared = json!({
         "name": "istio-ingressgateway", "namespace": "istio-system", "labels": {"istio": "ingressgateway"},
         "ports": [{"port": 80, "target_port": port}],
@@ -44,8 +46,10 @@ AuthorizationPolicy istio-system/office:
   selector: {matchLabels: {app: istio-ingressgateway}}
   rules: [{from: [{source: {remoteIpBlocks: [192.0.2.0/24]}}]}]
 ";
+
     let (mut gateway, port) = declared(json!({"trusted_proxies": 1})).await;
     gateway.apply(&http(policy)).await;
+
     for (chain, status) in [
         ("192.0.2.1", 200),
         ("198.51.100.1, 192.0.2.1", 200),
@@ -60,6 +64,7 @@ AuthorizationPolicy istio-system/office:
             "{chain}"
         );
     }
+
     let filter = "
 EnvoyFilter istio-system/balancer:
   workloadSelector: {labels: {istio: ingressgateway}}
@@ -68,9 +73,11 @@ EnvoyFilter istio-system/balancer:
     patch:
       operation: INSERT_FIRST
       value: {name: header, typed_config: {'@type': type.googleapis.com/envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol}}";
+
     for (setting, filter) in [(true, ""), (false, filter), (true, filter)] {
         let (mut gateway, port) = declared(json!({"proxy_protocol": setting})).await;
         gateway.apply(&http(&[policy, filter].concat())).await;
+
         for (client, status) in [
             ("192.0.2.1", "HTTP/1.1 200"),
             ("198.51.100.1", "HTTP/1.1 403"),
@@ -97,23 +104,28 @@ async fn gateway_of_a_user_has_its_ports_and_policies_but_no_secrets_of_other_na
         .with_services()
         .await;
     gateway.translator = Translator::new(istio());
+
     let mut own = vec![pod(
         "gateway",
         "default",
         gateway.address,
         json!({"istio": "ingressgateway", "tier": "public"}),
     )];
+
     own[0]["metadata"]["annotations"] = json!({"inject.istio.io/templates": "gateway", "proxy.istio.io/config": "gatewayTopology: {numTrustedProxies: 1}"});
     own.extend(service("public", "None", ("http", 80), &[gateway.at(port)]));
     own.iter_mut()
         .for_each(|resource| resource["metadata"]["namespace"] = "edge".into());
     gateway.cluster.extend(own);
+
     let policy = "
 AuthorizationPolicy edge/blocked:
   selector: {matchLabels: {tier: public}}
   action: DENY
   rules: [{from: [{source: {remoteIpBlocks: [192.0.2.1]}}]}]";
+
     gateway.apply(&http(policy)).await;
+
     for (client, expected) in [("192.0.2.1", "403"), ("192.0.2.2", "web")] {
         assert_eq!(
             gateway
@@ -128,6 +140,7 @@ AuthorizationPolicy edge/blocked:
             expected
         );
     }
+
     let (translation, _) = gateway.translate(&yaml(
         EDGE,
         &[
@@ -136,6 +149,7 @@ AuthorizationPolicy edge/blocked:
             &"mode: SIMPLE, credentialName: shop",
         ],
     ));
+
     assert_eq!(
         translation.ingresses.problems[0].message,
         "Secret edge/shop does not exist"
@@ -146,11 +160,10 @@ AuthorizationPolicy edge/blocked:
 #[tokio::test]
 async fn gateway_routes_by_verified_claims() {
     let (mut gateway, port) = declared(json!({})).await;
-    let (key, header) = (
-        EncodingKey::from_secret(b"a secret with at least 32 characters").unwrap(),
-        Header::default(),
-    );
+    let key = EncodingKey::from_secret(b"a secret with at least 32 characters").unwrap();
+    let header = Header::default();
     let keys = json!({"keys": [Jwk::from_encoding_key(&key, header.alg).unwrap()]});
+
     let resources = "
 RequestAuthentication istio-system/tokens: {jwtRules: [{issuer: doorman, jwks: '$0'}]}
 VirtualService shop:
@@ -161,9 +174,11 @@ VirtualService shop:
     route: [{destination: {host: other}}]
   - match: [{withoutHeaders: {'@request.auth.claims[org][Teams]': {prefix: guest}}}]
     route: [{destination: {host: web}}]";
+
     gateway
         .apply(&[http(""), yaml(resources, &[&keys])].concat())
         .await;
+
     for (team, expected) in [("pickers", "other"), ("packers", "web"), ("guests", "404")] {
         let token = jsonwebtoken::encode(
             &header,
@@ -171,6 +186,7 @@ VirtualService shop:
             &key,
         )
         .unwrap();
+
         assert_eq!(
             gateway
                 .get(

@@ -36,6 +36,7 @@ fn resources(text: &str, values: &[&dyn Display], more: &[Value]) -> Resources {
             resource["apiVersion"] = "v1".into();
         }
     }
+
     Resources::decode(all.iter().chain(more))
 }
 
@@ -63,6 +64,7 @@ fn is_served(Translation { ir, .. }: &Translation, account: &str) -> bool {
     let (namespace, name) = account.split_once('/').unwrap();
     let role = ir.gateway_role("none/none", namespace, name);
     assert!(!matches!(role, Role::Ingress(None)), "{account}");
+
     Proxy {
         ir,
         namespace: namespace.parse().ok().as_ref(),
@@ -113,6 +115,7 @@ fn unread_reference_holds_only_the_gateway_that_uses_it() {
     let set = "ListenerSet team/more: {parentRef: {name: own}, listeners: [{name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: slow}]}}]}";
     let policy = "BackendTLSPolicy team/web: {targetRefs: [{group: '', kind: Service, name: web}], validation: {hostname: a.com, caCertificateRefs: [{group: '', kind: ConfigMap, name: slow}]}}";
     let rule = "DestinationRule team/web: {host: web, trafficPolicy: {tls: {mode: SIMPLE, credentialName: slow}}}";
+
     for (fields, more, has_endpoints) in [
         (
             "tls: {backend: {clientCertificateRef: {name: slow}}}",
@@ -133,11 +136,13 @@ fn unread_reference_holds_only_the_gateway_that_uses_it() {
             &[&fields],
             &web("team", "10.1.0.1:80"),
         );
+
         let translator = &mut Translator::new(settings());
         let unread = all.translate_once(translator, &clusterset().into());
         for neighbor in ["shop/edge-isthmus", "shop/way-isthmus", "shop/old"] {
             assert!(is_served(&unread, neighbor), "{neighbor} {fields}{more}");
         }
+
         assert!(
             unread
                 .ingresses
@@ -146,6 +151,7 @@ fn unread_reference_holds_only_the_gateway_that_uses_it() {
                 .any(|(_, key)| key.to_string() == "shop/edge")
         );
         assert!(!is_served(&unread, "team/own-isthmus"), "{fields}{more}");
+
         let endpoints = backends(&unread, "team/own-isthmus")
             .into_iter()
             .flat_map(|it| it.port.endpoints());
@@ -164,14 +170,17 @@ fn unread_secret_holds_only_the_sidecars_that_use_it() {
         pod("a", "app", "10.1.0.2", json!({"app": "a"})),
         pod("b", "app", "10.1.0.3", json!({})),
     ];
+
     let all = resources(
         rule,
         &[],
         &[web("team", "10.1.0.1:80"), in_namespace("team", pods)].concat(),
     );
+
     let Translation { ir, .. } =
         &all.translate_once(&mut Translator::new(settings()), &clusterset().into());
     let namespace = "team".parse().ok();
+
     let is_served = |pod| {
         Proxy {
             ir,
@@ -180,6 +189,7 @@ fn unread_secret_holds_only_the_sidecars_that_use_it() {
         }
         .has_secrets()
     };
+
     assert_eq!(
         ["team/a", "team/b", "team/unknown"].map(is_served),
         [false, true, false]
@@ -193,11 +203,13 @@ Gateway shop/edge: {gatewayClassName: isthmus, listeners: [{name: a, port: $1, p
 ListenerSet team/own:
   parentRef: {name: edge, namespace: shop}
   listeners: [{name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: $0}]}}]";
+
     let of_istio = "
 Gateway shop/edge: {selector: {istio: ingressgateway}, servers: [{port: {number: $1, protocol: HTTP}, hosts: ['*']}]}
 Gateway team/own:
   selector: {istio: ingressgateway}
   servers: [{port: {number: 443, protocol: HTTPS}, hosts: ['*'], tls: {mode: SIMPLE, credentialName: $0}}]";
+
     for (text, name) in [
         (of_gateway_api, "shop/edge-isthmus"),
         (of_istio, "isthmus-system/istio-ingressgateway"),
@@ -257,6 +269,7 @@ fn only_gateways_of_the_operator_run_in_the_system_namespace_and_have_the_priori
             .gateways
             .values()
             .filter_map(|gateway| gateway.pods.as_ref());
+
         pods.map(|pods| {
             let ports: Vec<_> = pods.ports.iter().map(|(port, _)| port).collect();
             format!(
@@ -303,6 +316,7 @@ fn moved_gateway_is_reported_while_its_earlier_pods_run() {
         findings(all, &inventory, &settings(), Reason::GatewayMoved)
     };
     assert_eq!(moved(&all), [""; 0]);
+
     let labels = json!({"gateway.networking.k8s.io/gateway-name": "app_old", "app.kubernetes.io/managed-by": "isthmus-gateway"});
     let earlier = in_namespace(
         "isthmus-system",
@@ -320,14 +334,17 @@ Gateway team/foreign:
   selector: {istio: door}
   servers: [{port: {number: 443, protocol: HTTPS}, hosts: ['*'], tls: {mode: SIMPLE, credentialName: private}}]
 Secret shop/private: {tls.crt: chain, tls.key: key}";
+
     let mut door = pod(
         "door",
         "door",
         "10.1.0.9",
         json!({"istio": "door", "isthmus.dev/gateway": "envoy"}),
     );
+
     door["metadata"]["annotations"] = json!({"inject.istio.io/templates": "gateway"});
     let all = || resources(text, &[], &in_namespace("shop", vec![door.clone()]));
+
     for (settings, gateways, ports, certificates, moved) in [
         (
             settings(),
@@ -340,11 +357,13 @@ Secret shop/private: {tls.crt: chain, tls.key: key}";
     ] {
         let translation = all().translate(&mut Translator::new(settings.clone()), clusterset());
         assert_eq!(Vec::from_iter(translation.ir.ingresses.keys()), gateways);
+
         let listeners = &translation.ir.ingress("shop/door").unwrap().listeners;
         assert_eq!(
             (listeners.tcp.len(), listeners.certificates.len()),
             (ports, certificates)
         );
+
         assert_eq!(
             findings(
                 &all(),
@@ -363,11 +382,13 @@ fn destination_rule_loads_no_files_in_the_proxies_of_other_namespaces() {
 Gateway shop/edge: {gatewayClassName: isthmus, listeners: [{name: a, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
 HTTPRoute team/web: {parentRefs: [{name: edge, namespace: shop}], rules: [{backendRefs: [{name: web, port: 80}]}]}
 DestinationRule $0/web: {host: web.team.svc.cluster.local, trafficPolicy: {tls: {$1}}}";
+
     let loads_files = |backend: &Backend| {
         let has_files = *backend.policy.origination().unwrap().files != TlsFiles::default();
         assert_eq!(backend.port.endpoints().count() > 0, has_files);
         has_files
     };
+
     for tls in [
         "mode: MUTUAL, clientCertificate: /a, privateKey: /b",
         "mode: SIMPLE, caCertificates: /a",
@@ -389,12 +410,14 @@ DestinationRule $0/web: {host: web.team.svc.cluster.local, trafficPolicy: {tls: 
                 });
                 loads_files(view.backends().next().unwrap())
             };
+
             let of_gateway = loads_files(backends(&translation, "shop/edge-isthmus")[0]);
             assert_eq!(
                 [of_sidecar("team"), of_sidecar("shop"), of_gateway],
                 expected,
                 "{owner} {tls}"
             );
+
             let found = |reason| {
                 !findings(&all(), &Inventory::new(&translation), &settings, reason).is_empty()
             };
@@ -415,20 +438,19 @@ fn no_kind_of_backend_reaches_the_admin_interface_of_a_shared_gateway() {
 Gateway shop/edge: {gatewayClassName: isthmus, listeners: [{name: a, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
 HTTPRoute team/admin: {parentRefs: [{name: edge, namespace: shop}], rules: [{backendRefs: [{$0, port: 80}]}]}
 ";
-    let (host, local) = (
-        "group: networking.istio.io, kind: Hostname, name: a.example.com",
-        "name: web",
-    );
+    let host = "group: networking.istio.io, kind: Hostname, name: a.example.com";
+    let local = "name: web";
+
     let entry = |port: u16, fields: &str| {
         format!(
             "ServiceEntry team/a: {{hosts: [a.example.com], ports: [{{number: 80, name: http, protocol: HTTP, targetPort: {port}}}], {fields}}}\n"
         )
     };
+
     let passthrough = "DestinationRule team/a: {host: a.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
-    let (public, external_name) = (
-        "resolution: STATIC, endpoints: [{address: 198.51.100.1}]",
-        "Service team/web: {type: ExternalName, externalName: localhost, ports: [{port: 80, targetPort: 15000}]}",
-    );
+    let public = "resolution: STATIC, endpoints: [{address: 198.51.100.1}]";
+    let external_name = "Service team/web: {type: ExternalName, externalName: localhost, ports: [{port: 80, targetPort: 15000}]}";
+
     for (backend, more, slices, is_reachable) in [
         (host, entry(8_080, "resolution: DNS"), vec![], true),
         (host, entry(15_000, public), vec![], true),
@@ -473,6 +495,7 @@ HTTPRoute team/admin: {parentRefs: [{name: edge, namespace: shop}], rules: [{bac
             let has_target = |backend: &&Arc<Backend>| {
                 backend.discovery != Discovery::Static || backend.port.endpoints().count() > 0
             };
+
             assert_eq!(
                 backends(&translation, "shop/edge-isthmus")
                     .iter()

@@ -12,18 +12,22 @@ async fn destination_rule_comes_from_client_then_service_then_root_namespace() {
     }) {
         resource["metadata"]["namespace"] = "shop".into();
     }
+
     let route = yaml(
         "VirtualService shop/web: {hosts: [web], http: [{route: [{destination: {host: web, subset: chosen}}]}]}",
         &[],
     );
+
     let rule = |name: &str, fields: &str, version: &str| {
         yaml(
             "DestinationRule $0: {$1, subsets: [{name: chosen, labels: {version: $2}}]}",
             &[&name, &fields, &version],
         )
     };
+
     let root = rule("istio-system/all", "host: '*.local'", "v1");
     let of_service = rule("shop/web", "host: web", "v2");
+
     let selecting = |app| {
         rule(
             "demo/some",
@@ -31,6 +35,7 @@ async fn destination_rule_comes_from_client_then_service_then_root_namespace() {
             "v3",
         )
     };
+
     // The rules, and the pod with Istio's semantics and with ours.
     let cases = [
         (vec![root.clone()], "v1", "v1"),
@@ -87,11 +92,13 @@ async fn destination_rule_comes_from_client_then_service_then_root_namespace() {
         ),
         (vec![rule("demo/web", "host: web.shop", "v3")], "v3", "503"),
     ];
+
     for semantics in [Semantics::Istio, Semantics::Isthmus] {
         sidecar.translator = Translator::new(MeshSettings {
             semantics,
             ..istio()
         });
+
         for (rules, of_istio, ours) in &cases {
             apply(&mut sidecar, &[route.clone(), rules.concat()].concat()).await;
             let expected = if semantics.is_istio() { of_istio } else { ours };
@@ -114,6 +121,7 @@ async fn sidecar_follows_one_virtual_service_of_any_namespace() {
             &[&name, &export, &status],
         )
     };
+
     for (routes, status) in [
         (vec![route("a/web", "*", 201)], 201),
         (vec![route("a/web", ".", 201)], 200),
@@ -138,6 +146,7 @@ async fn sidecar_follows_one_virtual_service_of_any_namespace() {
             json!(routes)
         );
     }
+
     sidecar.translator = Translator::new(settings());
     apply(&mut sidecar, &route("a/web", "*", 201)).await;
     assert_eq!(sidecar.get("web", "/").await.status, 200);
@@ -146,6 +155,7 @@ async fn sidecar_follows_one_virtual_service_of_any_namespace() {
 #[tokio::test]
 async fn routes_rewrite_literally_and_set_headers() {
     let mut sidecar = sidecar().await;
+
     let route = "
 VirtualService web:
   hosts: [web]
@@ -158,11 +168,14 @@ VirtualService web:
     headers:
       request: {set: {x-copy: '%REQ(x-user)% 5%%', x-start: 't=%START_TIME(%s.%3f)%', x-peer: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'}}
     route: [{destination: {host: web}}]";
+
     apply(&mut sidecar, &yaml(route, &[])).await;
+
     let request = sidecar
         .send("GET", "web", "/books/7", &[("x-user", "ana")])
         .await
         .request();
+
     assert_eq!(
         [&request["path"], &request["headers"]["x-copy"]],
         ["//7", "ana 5%"]
@@ -182,6 +195,7 @@ async fn routes_apply_to_the_pods_of_a_headless_service() {
         ("http", PORT),
         &[(OUTSIDE, PORT).into()],
     ));
+
     apply(
         &mut sidecar,
         &yaml(
@@ -190,6 +204,7 @@ async fn routes_apply_to_the_pods_of_a_headless_service() {
         ),
     )
     .await;
+
     assert_eq!(
         pods(&sidecar, "outside", &[("host", "db-0.db")]).await,
         "v1 v2 v3"

@@ -4,7 +4,8 @@ use super::gateways::{EDGE, declared};
 use super::sidecar_resource::INGRESS;
 use super::*;
 
-/// Allows one request with a descriptor. `$0` is the context, `$1` what the patch applies to, `$2` the virtual host, and `$3` has actions.
+/// Allows one request with a descriptor. `$0` is the context, `$1` what the patch applies to, `$2`
+/// the virtual host, and `$3` has actions.
 const LIMIT: &str = "
 EnvoyFilter istio-system/limit:
   configPatches:
@@ -50,6 +51,7 @@ async fn routes_of_a_gateway_match_by_host_port_and_rule() {
         &EDGE.replace("[{route:", "[{name: all, route:"),
         &[&80, &"HTTP", &""],
     );
+
     for (apply_to, host, actions, expected) in [
         ("VIRTUAL_HOST", "name: ''", BY_HEADER, true),
         (
@@ -81,6 +83,7 @@ async fn routes_of_a_gateway_match_by_host_port_and_rule() {
                 .concat(),
             )
             .await;
+
         assert_eq!(is_limited(gateway.at(port)).await, expected, "{host}");
     }
 }
@@ -89,6 +92,7 @@ async fn routes_of_a_gateway_match_by_host_port_and_rule() {
 async fn rejected_patch_of_routes_does_not_block_new_routes() {
     let (mut gateway, port) = declared(json!({})).await;
     let edge = yaml(EDGE, &[&80, &"HTTP", &""]);
+
     let invalid = yaml(
         LIMIT,
         &[
@@ -98,6 +102,7 @@ async fn rejected_patch_of_routes_does_not_block_new_routes() {
             &"rate_limits: [{actions: 1}]",
         ],
     );
+
     let (_, sequence) = gateway.translate(&[edge, invalid].concat());
     let status = within_deadline(
         gateway
@@ -107,6 +112,7 @@ async fn rejected_patch_of_routes_does_not_block_new_routes() {
     )
     .await;
     assert_has(&format!("{:?}", status.last_error), "istio-system/limit[1]");
+
     gateway.envoy.wait_ready(1).await;
     assert!(!is_limited(gateway.at(port)).await);
 }
@@ -116,6 +122,7 @@ async fn inbound_route_gets_a_limit() {
     let mut sidecar = sidecar().await;
     let application = sidecar.start_pod("application").await;
     sidecar.cluster.extend(yaml(INGRESS, &[&application]));
+
     for (port, expected) in [(9080, false), (15_006, true)] {
         let host = format!("name: 'inbound|http|{port}'");
         apply(
@@ -126,6 +133,7 @@ async fn inbound_route_gets_a_limit() {
             ),
         )
         .await;
+
         assert_eq!(is_limited((sidecar.pod, 15_006).into()).await, expected);
     }
 }
@@ -150,13 +158,16 @@ EnvoyFilter istio-system/check:
         type: STRICT_DNS
         connect_timeout: 10s
         load_assignment: {endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {protocol: TCP, address: $0, port_value: $1}}}}]}]}";
+
     let mut sidecar = sidecar().await;
     let checker = sidecar.start_pod("checker").await;
+
     apply(
         &mut sidecar,
         &yaml(filter, &[&checker.ip(), &checker.port()]),
     )
     .await;
+
     assert_has(
         &exchange(sidecar.address("web"), "", "/429", "").await,
         "HTTP/1.1 429",

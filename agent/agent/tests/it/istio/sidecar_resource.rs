@@ -15,6 +15,7 @@ Sidecar client:
 #[tokio::test]
 async fn egress_hosts_have_ports_and_exclusions() {
     let mut sidecar = sidecar().await;
+
     // Addresses near those of pods are always reachable.
     let server = sidecar.start_pod("store").await;
     sidecar.cluster.extend(service(
@@ -23,6 +24,7 @@ async fn egress_hosts_have_ports_and_exclusions() {
         ("http", 15_001),
         &[server],
     ));
+
     for (egress, is_allowed) in [
         ("{hosts: ['*/*', '~other/*']}", true),
         (
@@ -50,6 +52,7 @@ async fn egress_hosts_have_ports_and_exclusions() {
             ),
         )
         .await;
+
         assert_eq!(
             exchange(sidecar.address("outside"), "", "/", "")
                 .await
@@ -63,10 +66,9 @@ async fn egress_hosts_have_ports_and_exclusions() {
 #[tokio::test]
 async fn ingress_forwards_a_port_within_the_inbound_limits() {
     let mut sidecar = sidecar().await;
-    let (backend, inbound) = (
-        Backend::start("application").await,
-        (sidecar.pod, 15_006).into(),
-    );
+    let backend = Backend::start("application").await;
+    let inbound = (sidecar.pod, 15_006).into();
+
     for (listens, reached) in [
         ("127.0.0.1", "127.0.0.1".to_owned()),
         ("0.0.0.0", sidecar.pod.to_string()),
@@ -76,11 +78,13 @@ async fn ingress_forwards_a_port_within_the_inbound_limits() {
             &yaml(INGRESS, &[&format!("{listens}:{}", backend.port)]),
         )
         .await;
+
         assert_has(
             &exchange(inbound, "", "/address", "").await,
             &format!("{reached}:{}", backend.port),
         );
     }
+
     let application = sidecar.start_pod("application").await;
     apply(
         &mut sidecar,
@@ -94,6 +98,7 @@ async fn ingress_forwards_a_port_within_the_inbound_limits() {
         ),
     )
     .await;
+
     tokio::spawn(exchange(inbound, "", "/slow", ""));
     while within_deadline(sidecar.received.recv()).await.unwrap().1 != "/slow" {}
     assert_has(&exchange(inbound, "", "/", "").await, "overflow");
@@ -102,15 +107,15 @@ async fn ingress_forwards_a_port_within_the_inbound_limits() {
 #[tokio::test]
 async fn policies_in_istio_system_apply_to_the_mesh() {
     let mut sidecar = sidecar().await;
-    let (application, inbound) = (
-        sidecar.start_pod("application").await,
-        (sidecar.pod, 15_006).into(),
-    );
+    let application = sidecar.start_pod("application").await;
+    let inbound = (sidecar.pod, 15_006).into();
     sidecar.cluster.extend(yaml(INGRESS, &[&application]));
+
     let policies = "
 AuthorizationPolicy istio-system/door: {action: DENY, rules: [{to: [{operation: {notPaths: [/door/*, /gate/**]}}]}]}
 RequestAuthentication istio-system/door: {jwtRules: [{issuer: doorman}]}";
     apply(&mut sidecar, &yaml(policies, &[])).await;
+
     // The issuer of this token is `doorman`.
     let token = "authorization: Bearer eyJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJkb29ybWFuIn0.c2ln\r\n";
     for (path, headers, status) in [
@@ -124,6 +129,7 @@ RequestAuthentication istio-system/door: {jwtRules: [{issuer: doorman}]}";
             &format!("HTTP/1.1 {status}"),
         );
     }
+
     apply(
         &mut sidecar,
         &yaml(
@@ -138,10 +144,9 @@ RequestAuthentication istio-system/door: {jwtRules: [{issuer: doorman}]}";
 #[tokio::test]
 async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
     let mut sidecar = sidecar().await;
-    let (application, inbound) = (
-        sidecar.start_pod("application").await,
-        (sidecar.pod, 15_006).into(),
-    );
+    let application = sidecar.start_pod("application").await;
+    let inbound = (sidecar.pod, 15_006).into();
+
     sidecar.cluster.extend(
         [
             yaml(INGRESS, &[&application]),
@@ -149,15 +154,16 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
         ]
         .concat(),
     );
+
     let exported = port("demo/own", 80);
     sidecar
         .gateways
         .exports
         .insert(exported.clone(), crate::access::exported_route());
-    let (west, gateway) = (
-        "spiffe://west.lab/ns/demo/sa/web",
-        federation_trust::infra::gateway_id(&"west.lab".parse().unwrap()).to_string(),
-    );
+
+    let gateway = federation_trust::infra::gateway_id(&"west.lab".parse().unwrap()).to_string();
+
+    let west = "spiffe://west.lab/ns/demo/sa/web";
     for (aliases, source, client, status) in [
         (
             json!([]),
@@ -201,6 +207,7 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
             aliases: serde_json::from_value(aliases).unwrap(),
             ..istio()
         });
+
         apply(
             &mut sidecar,
             &yaml(
@@ -209,11 +216,13 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
             ),
         )
         .await;
+
         let ca = if client.contains("west") {
             &sidecar.west
         } else {
             &sidecar.east
         };
+
         let response = peers::mtls_get(
             inbound,
             &exported.sni(),
@@ -228,10 +237,9 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
 #[tokio::test]
 async fn trust_domain_alias_admits_certificates_only_if_a_cluster_has_that_domain() {
     let mut sidecar = sidecar().await;
-    let (application, inbound) = (
-        sidecar.start_pod("application").await,
-        (sidecar.pod, 15_006).into(),
-    );
+    let application = sidecar.start_pod("application").await;
+    let inbound = (sidecar.pod, 15_006).into();
+
     sidecar.cluster.extend(
         [
             yaml(INGRESS, &[&application]),
@@ -239,20 +247,23 @@ async fn trust_domain_alias_admits_certificates_only_if_a_cluster_has_that_domai
         ]
         .concat(),
     );
+
     let exported = port("demo/own", 80);
     sidecar
         .gateways
         .exports
         .insert(exported.clone(), crate::access::exported_route());
+
     let aliases = serde_json::from_value(json!(["old.lab"])).unwrap();
     sidecar.translator = Translator::new(MeshSettings { aliases, ..istio() });
+
     let policy = "AuthorizationPolicy own: {rules: [{from: [{source: {namespaces: [demo]}}]}]}";
     let old = crate::support::Ca::new("old");
+
     for owner in ["none", "federated", "cluster"] {
-        let (trust, domain) = (
-            std::sync::Arc::make_mut(&mut sidecar.gateways.trust),
-            old.0.domain(),
-        );
+        let trust = std::sync::Arc::make_mut(&mut sidecar.gateways.trust);
+        let domain = old.0.domain();
+
         if owner == "federated" {
             trust.bundles.insert(domain.clone(), old.bundle());
         } else if owner == "cluster" {
@@ -260,6 +271,7 @@ async fn trust_domain_alias_admits_certificates_only_if_a_cluster_has_that_domai
                 .cluster_domains
                 .insert(domain.clone(), "north".parse().unwrap());
         }
+
         apply(&mut sidecar, &yaml(policy, &[])).await;
         let client = Some((&old, "spiffe://old.lab/ns/demo/sa/web"));
         let response =
@@ -281,6 +293,7 @@ async fn reset_behind_a_sidecar_is_retried_only_on_request() {
     sidecar
         .cluster
         .extend(yaml(INGRESS, &[&application.local_addr().unwrap()]));
+
     tokio::spawn(async move {
         for response in ["", "", "HTTP/1.1 204 No Content\r\n\r\n"] {
             let (mut stream, _) = application.accept().await.unwrap();
@@ -288,6 +301,7 @@ async fn reset_behind_a_sidecar_is_retried_only_on_request() {
             stream.write_all(response.as_bytes()).await.unwrap();
         }
     });
+
     let inbound = (sidecar.pod, 15_006).into();
     sidecar.cluster.extend(service(
         "store",
@@ -295,7 +309,9 @@ async fn reset_behind_a_sidecar_is_retried_only_on_request() {
         ("http", 15_001),
         &[inbound],
     ));
+
     let route = "VirtualService store: {hosts: [store], http: [{route: [{destination: {host: store}}], retries: {attempts: 3, retryOn: $0}}]}";
+
     for (condition, status) in [
         ("connect-failure", "HTTP/1.1 503"),
         ("reset", "HTTP/1.1 204"),

@@ -11,21 +11,23 @@ async fn connection_pool_sets_http_version_and_keepalive() {
     let mut sidecar = sidecar().await;
     let backend = Backend::start("backend").await;
     sidecar.add_endpoints("store", "http", &[backend.address()]);
+
     let rule = "
 DestinationRule store:
   host: store
   trafficPolicy:
     connectionPool: {http: {h2UpgradePolicy: $0}, tcp: {tcpKeepalive: {time: 900s}}}";
+
     for (policy, version) in [("DO_NOT_UPGRADE", "HTTP/1.1"), ("UPGRADE", "HTTP/2.0")] {
         apply(&mut sidecar, &yaml(rule, &[&policy])).await;
         assert_eq!(sidecar.get("store", "/version").await.body, version);
     }
-    // The kernel shows the keepalive timer as kind 2, in hundredths of a second. The default is 30 s.
-    federation_kit::testing::eventually(crate::support::DEADLINE, async || {
-        let (sockets, peer) = (
-            std::fs::read_to_string("/proc/net/tcp").unwrap(),
-            format!(":{:04X}", backend.port),
-        );
+
+    // The kernel shows the keepalive timer as kind 2, in hundredths of a second. The default is 30
+    // s.
+    federation_testkit::eventually(crate::support::DEADLINE, async || {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+        let peer = format!(":{:04X}", backend.port);
         let sockets = sockets
             .lines()
             .map(|line| Vec::from_iter(line.split_whitespace()))
@@ -45,12 +47,14 @@ async fn tcp_timeouts_close_only_the_connections_of_their_service() {
     for name in ["limited", "other"] {
         sidecar.add_endpoints(name, "tcp", &[backend.address()]);
     }
+
     apply(&mut sidecar, &[]).await;
     let mut open = TcpStream::connect(sidecar.address("other")).await.unwrap();
     open.write_all(b"GET / HTTP/1.1\r\nhost: other\r\n")
         .await
         .unwrap();
     let rule = "DestinationRule limited: {host: limited, trafficPolicy: {connectionPool: {tcp: {$0: 50ms}}}, $1}";
+
     for (field, scope, stat, count) in [
         ("idleTimeout", "", "idle_timeout", 1),
         (
@@ -76,6 +80,7 @@ async fn tcp_timeouts_close_only_the_connections_of_their_service() {
             .wait_stat(&format!("tcp.outbound.{stat}"), count)
             .await;
     }
+
     open.write_all(b"connection: close\r\n\r\n").await.unwrap();
     let mut response = String::new();
     within_deadline(open.read_to_string(&mut response))
@@ -89,6 +94,7 @@ async fn unanswered_ping_ends_the_requests_of_a_connection() {
     let mut sidecar = sidecar().await;
     let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     sidecar.add_endpoints("store", "http2", &[silent.local_addr().unwrap()]);
+
     let rule = "
 DestinationRule store:
   host: store
@@ -105,10 +111,12 @@ async fn retry_budget_limits_parallel_retries() {
     let mut sidecar = sidecar().await;
     let server = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     sidecar.add_endpoints("store", "http", &[server.local_addr().unwrap()]);
+
     let resources = "
 VirtualService store: {hosts: [store], http: [{retries: {attempts: 1, retryOn: 5xx}, route: [{destination: {host: store}}]}]}
 DestinationRule store: {host: store, trafficPolicy: {retryBudget: {percent: 1, minRetryConcurrency: 1}}}";
     apply(&mut sidecar, &yaml(resources, &[])).await;
+
     let fail_next_request = async || {
         let (mut stream, _) = within_deadline(server.accept()).await.unwrap();
         within_deadline(stream.read_u8()).await.unwrap();
@@ -118,8 +126,10 @@ DestinationRule store: {host: store, trafficPolicy: {retryBudget: {percent: 1, m
             .unwrap();
         stream
     };
+
     let _first = tokio::spawn(exchange(sidecar.address("store"), "", "/", ""));
     let _failed = fail_next_request().await;
+
     // The server responds to no retry.
     let _retry = within_deadline(server.accept()).await.unwrap();
     let (second, _) = tokio::join!(
@@ -132,10 +142,9 @@ DestinationRule store: {host: store, trafficPolicy: {retryBudget: {percent: 1, m
 #[tokio::test]
 async fn passthrough_keeps_the_address_of_the_client() {
     let mut sidecar = sidecar().await;
-    let (backend, listed) = (
-        Backend::start("backend").await,
-        sidecar.start_pod("listed").await,
-    );
+    let backend = Backend::start("backend").await;
+    let listed = sidecar.start_pod("listed").await;
+
     let resources = "
 ServiceEntry api:
   hosts: [shop.example.com]
@@ -143,11 +152,13 @@ ServiceEntry api:
   resolution: STATIC
   endpoints: [{address: $1}]
 DestinationRule api: {host: shop.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
+
     apply(
         &mut sidecar,
         &yaml(resources, &[&backend.port, &listed.ip()]),
     )
     .await;
+
     assert_has(
         &exchange(sidecar.address("outside"), "", "/address", "").await,
         &OUTSIDE.to_string(),
@@ -162,6 +173,7 @@ VirtualService web: {hosts: [web], http: [{route: [{destination: {host: web, sub
 DestinationRule web:
   host: web
   subsets: [{name: all, trafficPolicy: {loadBalancer: {consistentHash: {httpHeaderName: x-user, ringHash: {minimumRingSize: 64}}}}}]";
+
     apply(&mut sidecar, &yaml(resources, &[])).await;
     for user in ["ana", "bo", "cy"] {
         let pods = pods(&sidecar, "web", &[("x-user", user)]).await;
@@ -177,7 +189,9 @@ async fn locality_settings_prefer_the_zone_of_the_client() {
         region: None,
         zone: "a".parse().ok(),
     };
+
     sidecar.gateways.localities = std::sync::Arc::new([("east".parse().unwrap(), locality)].into());
+
     for slice in sidecar
         .cluster
         .iter_mut()
@@ -190,6 +204,7 @@ async fn locality_settings_prefer_the_zone_of_the_client() {
         }
         .into();
     }
+
     for (policy, expected) in [
         ("loadBalancer: {zoneAwareLbSetting: {enabled: true}}", "v2"),
         (

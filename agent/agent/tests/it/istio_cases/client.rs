@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::cluster::CLIENT_MARK;
 use anyhow::{Context, Result, bail, ensure};
 use axum::body::Bytes;
 use axum::http::{self, Uri, Version};
@@ -13,6 +14,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::pki_types::ServerName;
 use serde_json::{Value, json};
+use socket2::SockRef;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
@@ -141,6 +143,7 @@ impl<'a> Client<'a> {
                 .as_deref()
                 .filter(|name| !name.is_empty())
                 .unwrap_or(host);
+
             let config = cluster.credentials.client(request, &alpn)?;
             tls = Some((
                 TlsConnector::from(Arc::new(config)),
@@ -163,14 +166,13 @@ impl<'a> Client<'a> {
         })
     }
 
-    /// Sends the request on a new connection. Fails if the connection ends without a complete response.
+    /// Sends the request on a new connection. Fails if the connection ends without a complete
+    /// response.
     pub async fn send(&self) -> Result<Answer> {
-        let mut stream = self
-            .network
-            .enter(TcpSocket::new_v4)
-            .unwrap()
-            .connect(self.address)
-            .await?;
+        let socket = self.network.enter(TcpSocket::new_v4).unwrap();
+        SockRef::from(&socket).set_mark(CLIENT_MARK).unwrap();
+
+        let mut stream = socket.connect(self.address).await?;
         stream.set_nodelay(true)?;
         stream.write_all(self.prefix.as_bytes()).await?;
         let mut certificate = None;
@@ -207,10 +209,12 @@ async fn send_http(stream: Stream, request: HttpRequest) -> Result<Answer> {
         tokio::spawn(connection);
         sender.send_request(request).await?
     };
+
     let (head, body) = response.into_parts();
     let body = body.collect().await?;
     let mut headers = header_texts(&head.headers);
     headers.extend(body.trailers().map(header_texts).unwrap_or_default());
+
     let record = headers.get(RECORD).and_then(|number| number.parse().ok());
     let body = String::from_utf8_lossy(&body.to_bytes()).into_owned();
     Ok(Answer {
@@ -226,15 +230,18 @@ async fn send_http(stream: Stream, request: HttpRequest) -> Result<Answer> {
 async fn send_line(mut stream: Stream, line: &str) -> Result<Answer> {
     stream.write_all(line.as_bytes()).await?;
     stream.flush().await?;
+
     let mut body = String::new();
     ensure!(
         BufReader::new(stream).read_line(&mut body).await? > 0,
         "end of stream"
     );
+
     let (status, record) = match body.split(' ').nth(1) {
         Some(status) => (status.parse::<u16>()?, None),
         None => (200, Some(body.trim_end().parse::<usize>()?)),
     };
+
     Ok(Answer {
         status,
         record,

@@ -1,4 +1,5 @@
-//! The running topology: a network namespace for each host, with the capture rules and the Envoy of a pod, and the xDS server.
+//! The running topology: a network namespace for each host, with the capture rules and the Envoy of
+//! a pod, and the xDS server.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,7 +13,7 @@ use agent_translate::{MeshSettings, Translator};
 use agent_xds::{NodeMeta, NodeStatus};
 use anyhow::{Result, anyhow, bail};
 use federation_kit::netns::Network;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
@@ -21,12 +22,17 @@ use super::credentials::Credentials;
 use super::server::{Log, Server};
 use super::topology::{Host, Proxy, Topology};
 use crate::support::DEADLINE;
-use crate::support::envoy::{Envoy, POD_GROUP};
+use crate::support::envoy::Envoy;
 use crate::support::mesh::Mesh;
-use crate::support::network::shell;
 use crate::support::resources::Resources;
+use federation_testkit::namespace::shell;
 
-/// All hosts are on one bridge. The bridge refuses connections to the ranges of Services and ServiceEntries, so that they do not time out.
+const ENVOY_UID: u32 = 1_337;
+/// The `SO_MARK` of the sockets of applications that connect.
+pub const CLIENT_MARK: u32 = 1;
+
+/// All hosts are on one bridge. The bridge refuses connections to the ranges of Services and
+/// ServiceEntries, so that they do not time out.
 const BRIDGE: &str = "
 ip link add pods up type bridge
 ip address add 10.0.0.254/32 dev pods
@@ -46,18 +52,20 @@ pub struct Cluster {
     settings: Option<Option<Value>>,
     sequence: u64,
     /// They keep the network namespaces.
-    processes: Vec<Child>,
+    _processes: Vec<Child>,
 }
 
 impl Cluster {
     /// Must run in network and mount namespaces of its own.
     pub async fn start(topology: Topology) -> Self {
         let mesh = Mesh::start().await;
-        let (credentials, log) = (Credentials::new(&mesh.east), Log::default());
+        let credentials = Credentials::new(&mesh.east);
+        let log = Log::default();
         let machines = topology
             .hosts
             .iter()
             .filter(|(_, host)| host.namespace.is_none());
+
         let names: Vec<_> = machines
             .map(|(name, host)| format!("{} {name}.example.com\n", host.addresses[0]))
             .collect();
@@ -65,13 +73,17 @@ impl Cluster {
             ("hosts", names.concat() + "127.0.0.1 localhost\n"),
             ("resolv.conf", "nameserver 127.0.0.1\n".to_owned()),
         ];
+
         for (name, content) in files {
             let path = mesh.agent.dir.path().join(name);
             std::fs::write(&path, content).unwrap();
             shell(&format!("mount --bind {} /etc/{name}", path.display()));
         }
+
         shell(BRIDGE);
-        let (mut networks, mut processes) = (BTreeMap::new(), Vec::new());
+        let mut networks = BTreeMap::new();
+
+        let mut processes = Vec::new();
         for (name, host) in &topology.hosts {
             let (network, process) = create_network(host).await;
             if host.proxy != Some(Proxy::Gateway) {
@@ -80,6 +92,7 @@ impl Cluster {
             networks.insert(name.clone(), network);
             processes.push(process);
         }
+
         let envoys = BTreeMap::new();
         Self {
             topology,
@@ -90,7 +103,7 @@ impl Cluster {
             mesh,
             settings: None,
             sequence: 0,
-            processes,
+            _processes: processes,
         }
     }
 
@@ -105,6 +118,7 @@ impl Cluster {
             self.mesh.translator = Translator::new(settings);
             self.settings = Some(case.settings.clone());
         }
+
         let before = self.mesh.agent.status.nodes();
         let decoded = self.decode(resources)?;
         let translation = decoded.translate(&mut self.mesh.translator, self.mesh.gateways.clone());
@@ -113,6 +127,7 @@ impl Cluster {
             .sender
             .set(Arc::clone(&translation.ir), self.sequence, Instant::now());
         self.start_envoys(case);
+
         for envoy in self.envoys.values() {
             let rejected = before.get(&envoy.node).map_or(0, |status| status.rejected);
             if let Some(problem) = self.wait_applied(envoy, rejected).await.problem() {
@@ -122,6 +137,7 @@ impl Cluster {
                 );
             }
         }
+
         Ok(())
     }
 
@@ -131,11 +147,13 @@ impl Cluster {
             self.topology.derived_resources(resources),
         ]
         .concat();
+
         let decoded = catch_unwind(AssertUnwindSafe(|| {
             Resources::decode(derived.iter().chain(resources))
         }));
         let mut all = decoded
             .map_err(|panic| anyhow!("invalid resource: {:?}", panic.downcast_ref::<String>()))?;
+
         for (key, pod) in std::mem::take(&mut all.mesh.pods) {
             let has_sidecar =
                 self.topology.hosts[&key.name.to_string()].proxy == Some(Proxy::Sidecar);
@@ -146,6 +164,7 @@ impl Cluster {
             };
             pods.insert(key, pod);
         }
+
         Ok(all)
     }
 
@@ -154,6 +173,7 @@ impl Cluster {
             let (Some(proxy), Some(namespace)) = (host.proxy, &host.namespace) else {
                 continue;
             };
+
             let is_used = match proxy {
                 Proxy::Sidecar => case
                     .requests
@@ -164,9 +184,11 @@ impl Cluster {
                     .iter()
                     .any(|resource| resource["kind"] == "Gateway"),
             };
+
             if self.envoys.contains_key(name) || (host.on_demand && !is_used) {
                 continue;
             }
+
             let meta = NodeMeta {
                 pod_ips: Some(host.addresses[0].to_string()),
                 gateway: proxy == Proxy::Gateway,
@@ -174,9 +196,11 @@ impl Cluster {
                 service_account: Some(host.account().to_owned()),
                 ..NodeMeta::default()
             };
+
             // The capture rules leave this port alone.
             let admin = (host.addresses[0], METRICS_PORT).into();
             let node = format!("{namespace}/{name}");
+
             let envoy = Envoy::spawn_in_pod(
                 &self.networks[name],
                 admin,
@@ -188,7 +212,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until an Envoy uses only the last configuration, or has rejected more than `rejected` responses.
+    /// Waits until an Envoy uses only the last configuration, or has rejected more than `rejected`
+    /// responses.
     async fn wait_applied(&self, envoy: &Envoy, rejected: u64) -> NodeStatus {
         let status = || {
             self.mesh
@@ -198,16 +223,19 @@ impl Cluster {
                 .remove(&envoy.node)
                 .unwrap_or_default()
         };
+
         let is_applied = || {
             let status = status();
             status.synced && status.applied_sequence == self.sequence
         };
+
         let is_done = async || {
             let last = status();
             // A cluster or a listener that Envoy has accepted can make it request more resources.
             (last.rejected > rejected && last.problem().is_some())
                 || (is_applied() && envoy.is_settled().await && is_applied())
         };
+
         let waited = eventually(DEADLINE, is_done).await;
         assert!(
             waited.is_ok(),
@@ -215,6 +243,7 @@ impl Cluster {
             envoy.node,
             status()
         );
+
         status()
     }
 }
@@ -225,30 +254,38 @@ async fn create_network(host: &Host) -> (Network, Child) {
         .kill_on_drop(true)
         .spawn()
         .unwrap();
+
     let pid = process.id().unwrap();
     let has_namespace =
         async || std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
     eventually(DEADLINE, has_namespace).await.unwrap();
+
     let network = Network::at(format!("/proc/{pid}/ns/net").into()).unwrap();
     shell(&format!(
         "ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"
     ));
+
     let addresses: Vec<_> = host
         .addresses
         .iter()
         .map(|address| format!("address add {address}/32 dev eth0"))
         .collect();
+
     let script = format!(
         "ip -batch - <<END\nlink set lo up\nlink set eth0 up\n{}\nroute add default dev eth0\nEND",
         addresses.join("\n")
     );
     network.enter(|| Ok(shell(&script))).unwrap();
+
     if host.proxy == Some(Proxy::Sidecar) {
         let options = PodOptions::parse(&BTreeMap::new()).unwrap();
-        // The application and Envoy have the same user here.
-        network
-            .nft(&capture::rules(&options, POD_GROUP).replace("skuid", "skgid"))
-            .unwrap();
+        // A user namespace has only one user. So the clients mark their sockets, and all other
+        // sockets are Envoy's.
+        let is_envoy = format!("meta mark != {CLIENT_MARK}");
+        let rules = capture::rules(&options, ENVOY_UID)
+            .replace(&format!("meta skuid {ENVOY_UID}"), &is_envoy);
+        network.nft(&rules).unwrap();
     }
+
     (network, process)
 }

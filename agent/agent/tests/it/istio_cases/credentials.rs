@@ -20,7 +20,8 @@ use crate::support::certificates::{WebCa, chain, key, protocols};
 use crate::support::ingress::secret;
 
 pub struct Credentials {
-    /// For the servers of all hosts. It accepts clients with a certificate of its CA, and without one.
+    /// For the servers of all hosts. It accepts clients with a certificate of its CA, and without
+    /// one.
     pub server: Arc<ServerConfig>,
     /// By the name of their Secret, with the certificate of their CA.
     certificates: BTreeMap<&'static str, (Arc<Certificate>, String)>,
@@ -29,7 +30,9 @@ pub struct Credentials {
 
 impl Credentials {
     pub fn new(mesh: &Ca) -> Self {
-        let (ca, other) = (WebCa::new(), WebCa::new());
+        let ca = WebCa::new();
+
+        let other = WebCa::new();
         let certificates = BTreeMap::from([
             ("shop", (ca.issue("shop.example.com"), ca.pem())),
             ("wildcard", (ca.issue("*.example.com"), ca.pem())),
@@ -48,10 +51,12 @@ impl Credentials {
                 ),
             ),
         ]);
+
         let own = ca.issue_to(
             Some("server"),
             &["*.example.com", "*.demo.svc.cluster.local"],
         );
+
         let clients = WebPkiClientVerifier::builder(ca.roots().into())
             .allow_unauthenticated()
             .build()
@@ -59,6 +64,7 @@ impl Credentials {
         let server = ServerConfig::builder().with_client_cert_verifier(clients);
         let mut server = server.with_single_cert(chain(&own), key(&own)).unwrap();
         server.alpn_protocols = protocols(&["h2", "http/1.1"]);
+
         Self {
             server: Arc::new(server),
             certificates,
@@ -76,6 +82,7 @@ impl Credentials {
                 secrets.push(resource);
             }
         }
+
         secrets
     }
 
@@ -86,16 +93,19 @@ impl Credentials {
             .map(|(name, _)| *name)
     }
 
-    /// A client that accepts any server. It offers `alpn`, unless the request names other protocols.
+    /// A client that accepts any server. It offers `alpn`, unless the request names other
+    /// protocols.
     pub fn client(&self, request: &Request, alpn: &[&str]) -> Result<ClientConfig> {
         let builder = if request.tls12 {
             ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS12])
         } else {
             ClientConfig::builder()
         };
+
         let builder = builder
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(AcceptAll));
+
         let mut config = match request.certificate.as_deref() {
             None => builder.with_no_client_auth(),
             Some(id) if id.starts_with("spiffe://") => {
@@ -109,6 +119,7 @@ impl Credentials {
                 builder.with_client_auth_cert(chain(own), key(own))?
             }
         };
+
         config.enable_sni = request.sni.as_deref() != Some("");
         config.alpn_protocols = match &request.alpn {
             Some(names) => names.iter().map(|name| name.as_bytes().to_vec()).collect(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::Value;
 
 use super::case::{Request, text, texts};
@@ -13,7 +13,8 @@ use super::cluster::Cluster;
 
 /// Limits the wait for a response, and for mirrored requests.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of requests to see all expected pods and statuses. A share of 10 % is missed once in a billion runs.
+/// Maximum number of requests to see all expected pods and statuses. A share of 10 % is missed once
+/// in a billion runs.
 const MAX_REQUESTS: usize = 200;
 /// The default number of requests for [`Request::sticky`].
 const STICKY_REQUESTS: usize = 8;
@@ -30,7 +31,8 @@ pub async fn check(cluster: &Cluster, resources: &[Value], request: &Request) ->
         .count
         .unwrap_or(if request.sticky { STICKY_REQUESTS } else { 1 });
     let first_record = cluster.log.lock().unwrap().len();
-    let (mut statuses, mut pods) = (BTreeSet::<String>::new(), BTreeSet::<String>::new());
+    let mut statuses = BTreeSet::<String>::new();
+    let mut pods = BTreeSet::<String>::new();
     for sent in 1..=count.max(MAX_REQUESTS) {
         match tokio::time::timeout(TIMEOUT, client.send())
             .await
@@ -44,10 +46,12 @@ pub async fn check(cluster: &Cluster, resources: &[Value], request: &Request) ->
                 statuses.insert(CLOSED.to_owned());
             }
             Ok(answer) => {
-                let (status, response) = (answer.status.to_string(), answer.to_json());
+                let status = answer.status.to_string();
+                let response = answer.to_json();
                 let seen = answer
                     .record
                     .map(|record| cluster.log.lock().unwrap()[record].clone());
+
                 let pod = seen.as_ref().map(|seen| text(&seen["pod"]));
                 let origin = pod
                     .clone()
@@ -56,18 +60,22 @@ pub async fn check(cluster: &Cluster, resources: &[Value], request: &Request) ->
                     expected.contains(&status),
                     "status {status} ({origin}), expected {expected:?}"
                 );
+
                 if let Some(allowed) = &request.pods {
                     let is_allowed = pod.as_ref().is_none_or(|pod| allowed.contains(pod));
                     ensure!(is_allowed, "{origin} responds, expected {allowed:?}");
                 }
+
                 check_patterns("response", &request.response, &response)?;
                 if !request.seen.is_empty() {
                     check_patterns("seen", &request.seen, &seen.context("no server responds")?)?;
                 }
+
                 statuses.insert(status);
                 pods.extend(pod);
             }
         }
+
         if sent >= count
             && statuses == expected
             && request.pods.as_ref().is_none_or(|all| *all == pods)
@@ -119,6 +127,7 @@ fn check_patterns(name: &str, patterns: &BTreeMap<String, Value>, actual: &Value
             "{name}.{key} is {value}, expected {pattern}"
         );
     }
+
     Ok(())
 }
 

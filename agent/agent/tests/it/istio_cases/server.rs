@@ -1,7 +1,9 @@
-//! The application of each host. It records what it receives, and responds with the number of the record.
+//! The application of each host. It records what it receives, and responds with the number of the
+//! record.
 //!
-//! A connection can begin with a PROXY protocol header, and carries HTTP/1.1, HTTP/2 or other bytes. The query parameters `status`,
-//! `delay` (in milliseconds) and `header=NAME:VALUE` change the response. With `only=HOST`, other hosts ignore them.
+//! A connection can begin with a PROXY protocol header, and carries HTTP/1.1, HTTP/2 or other
+//! bytes. The query parameters `status`, `delay` (in milliseconds) and `header=NAME:VALUE` change
+//! the response. With `only=HOST`, other hosts ignore them.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -66,7 +68,9 @@ impl Server {
         for port in PLAIN_PORTS.into_iter().chain(TLS_PORTS).chain(others) {
             let socket = network.enter(TcpSocket::new_v4).unwrap();
             socket.bind((Ipv4Addr::UNSPECIFIED, port).into()).unwrap();
-            let (listener, server) = (socket.listen(128).unwrap(), self.clone());
+
+            let listener = socket.listen(128).unwrap();
+            let server = self.clone();
             tokio::spawn(async move {
                 while let Ok((stream, peer)) = listener.accept().await {
                     tokio::spawn(server.clone().serve(stream, peer, port));
@@ -81,14 +85,17 @@ impl Server {
             "pod": self.host, "port": port, "source": peer.ip(), "protocol": "TCP", "tls": TLS_PORTS.contains(&port), "client": false,
             "proxy": null, "sni": null, "method": null, "host": null, "path": null, "headers": null, "body": null,
         });
+
         let mut stream = BufReader::new(stream);
         if port == GREETING_PORT {
             return self
                 .send_line(BufReader::new(Either::Left(stream)), seen)
                 .await;
         }
+
         let proxy = read_proxy_header(&mut stream).await?;
         seen["proxy"] = json!(proxy);
+
         let mut stream: Stream = BufReader::new(if TLS_PORTS.contains(&port) {
             let stream = self.tls.accept(stream).await?;
             seen["sni"] = json!(stream.get_ref().1.server_name());
@@ -97,12 +104,15 @@ impl Server {
         } else {
             Either::Left(stream)
         });
+
         if !contains(stream.fill_buf().await?, b" HTTP/") {
             return self.send_line(stream, seen).await;
         }
+
         let router = Router::new()
             .fallback(move |request: Request| self.clone().respond(seen.clone(), port, request));
         let server = auto::Builder::new(TokioExecutor::new());
+
         // Fails if Envoy closes the connection.
         let _ = server
             .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
@@ -129,6 +139,7 @@ impl Server {
         let body = axum::body::to_bytes(body, usize::MAX)
             .await
             .unwrap_or_default();
+
         let headers = header_texts(&head.headers);
         let authority = head.uri.authority().map(ToString::to_string);
         seen["protocol"] = json!(format!("{:?}", head.version));
@@ -137,10 +148,12 @@ impl Server {
         seen["path"] = json!(head.uri.path_and_query().map(ToString::to_string));
         seen["headers"] = json!(headers);
         seen["body"] = json!(String::from_utf8_lossy(&body));
+
         let record = self.record(seen.clone());
         if port == HTTP_AUTHORIZER_PORT {
             return authorize(&text(&seen["path"]), &headers);
         }
+
         if port == GRPC_AUTHORIZER_PORT {
             // A `CheckResponse` with the code OK or PERMISSION_DENIED.
             let code = if contains(&body, b"let-me-in") { 0 } else { 7 };
@@ -150,26 +163,31 @@ impl Server {
                 vec![0, 0, 0, 0, 4, 0x0a, 2, 8, code],
             );
         }
+
         let query = head.uri.query().unwrap_or_default();
         let mut parameters: Vec<(&str, &str)> = query
             .split('&')
             .filter_map(|it| it.split_once('='))
             .collect();
+
         if parameters
             .iter()
             .any(|(name, value)| *name == "only" && *value != self.host.as_str())
         {
             parameters.clear();
         }
+
         let delay = parameters
             .iter()
             .find(|(name, _)| *name == "delay")
             .and_then(|(_, value)| value.parse().ok());
+
         if let Some(millis) = delay {
             let _ =
                 tokio::time::timeout(Duration::from_millis(millis), std::future::pending::<()>())
                     .await;
         }
+
         let mut response = Response::builder().header(RECORD, record);
         for (name, value) in parameters {
             response = match (name, value.split_once(':')) {
@@ -178,6 +196,7 @@ impl Server {
                 _ => response,
             };
         }
+
         match headers
             .get("content-type")
             .filter(|kind| kind.starts_with("application/grpc"))
@@ -199,6 +218,7 @@ async fn read_proxy_header(stream: &mut BufReader<TcpStream>) -> io::Result<Opti
             .iter()
             .position(|byte| *byte == b'\n')
             .map_or(first.len(), |end| end + 1);
+
         (
             length,
             String::from_utf8_lossy(&first[..length])
@@ -213,17 +233,20 @@ async fn read_proxy_header(stream: &mut BufReader<TcpStream>) -> io::Result<Opti
     } else {
         return Ok(None);
     };
+
     let mut skipped = vec![0; length];
     stream.read_exact(&mut skipped).await?;
     Ok(Some(header))
 }
 
-/// Allows the user `ana`. Like a login proxy, it turns a session cookie into a token. It returns each header as `x-got-NAME`.
+/// Allows the user `ana`. Like a login proxy, it turns a session cookie into a token. It returns
+/// each header as `x-got-NAME`.
 fn authorize(path: &str, headers: &BTreeMap<String, String>) -> Response<Body> {
     let mut response = Response::builder().header("x-decided", path);
     for (name, value) in headers {
         response = response.header(format!("x-got-{name}"), value.as_str());
     }
+
     if headers
         .get("cookie")
         .is_some_and(|cookies| cookies.contains("session=ana"))
@@ -235,6 +258,7 @@ fn authorize(path: &str, headers: &BTreeMap<String, String>) -> Response<Body> {
     } else if headers.get("x-user").is_none_or(|user| user != "ana") {
         return response.status(403).body(Body::from("denied")).unwrap();
     }
+
     response
         .header("x-login-user", "ana")
         .body(Body::empty())
@@ -245,6 +269,7 @@ fn authorize(path: &str, headers: &BTreeMap<String, String>) -> Response<Body> {
 fn grpc(response: Builder, content_type: &str, frame: Vec<u8>) -> Response<Body> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
+
     let frames =
         [Frame::data(Bytes::from(frame)), Frame::trailers(trailers)].map(Ok::<_, Infallible>);
     let body = Body::new(StreamBody::new(futures::stream::iter(frames)));
@@ -269,5 +294,6 @@ pub fn header_texts(headers: &HeaderMap) -> BTreeMap<String, String> {
             .collect();
         texts.insert(name.to_string(), values.join(","));
     }
+
     texts
 }

@@ -1,4 +1,5 @@
-//! The hosts, Services and settings of all cases, and what Kubernetes derives from them: EndpointSlices and DNS.
+//! The hosts, Services and settings of all cases, and what Kubernetes derives from them:
+//! EndpointSlices and DNS.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -89,6 +90,7 @@ impl Topology {
             ]
             .map(text)
         };
+
         let kept = self
             .resources
             .iter()
@@ -101,6 +103,7 @@ impl Topology {
         if let Some(patch) = patch {
             json_patch::merge(&mut settings, patch);
         }
+
         let file = format!("{AGENT}sidecars = {}", inline_toml(&settings));
         let config = Config::parse(Path::new("settings"), &file)
             .map_err(|problem| anyhow!("{problem:?}"))?;
@@ -121,6 +124,7 @@ impl Topology {
             resource["metadata"]["namespace"] = json!(host.namespace);
             derived.push(resource);
         }
+
         for service in resources
             .iter()
             .filter(|it| it["kind"] == "Service" && it["spec"]["selector"].is_object())
@@ -132,6 +136,7 @@ impl Topology {
             let endpoints: Vec<Value> = pods
                 .map(|host| json!({"addresses": host.addresses}))
                 .collect();
+
             let target = |port: &Value| json!({"name": port["name"], "port": target_port(port), "protocol": "TCP"});
             let targets: Vec<Value> = ports(service).map(target).collect();
             let mut metadata = service["metadata"].clone();
@@ -140,29 +145,38 @@ impl Topology {
                 "kind": "EndpointSlice", "metadata": metadata, "addressType": "IPv4", "ports": targets, "endpoints": endpoints,
             }));
         }
+
         derived
     }
 
-    /// Where a host connects for a name. No kube-proxy runs, so a host without a sidecar connects to the first pod of a Service.
+    /// Where a host connects for a name. No kube-proxy runs, so a host without a sidecar connects
+    /// to the first pod of a Service.
     ///
-    /// Other names than those of Services and hosts lead from `internet` to the gateway, and from the cluster to `external`.
+    /// Other names than those of Services and hosts lead from `internet` to the gateway, and from
+    /// the cluster to `external`.
     pub fn resolve(&self, resources: &[Value], from: &str, name: &str, port: u16) -> SocketAddr {
         if let Ok(address) = name.parse::<IpAddr>() {
             return (address, port).into();
         }
-        let (client, name) = (&self.hosts[from], name.trim_end_matches('.').to_lowercase());
+
+        let client = &self.hosts[from];
+
+        let name = name.trim_end_matches('.').to_lowercase();
         if let Some(service) = find_service(resources, client, &name) {
             if let Some(target) = service["spec"]["externalName"].as_str() {
                 return self.resolve(resources, from, target, port);
             }
+
             let first = self
                 .hosts
                 .values()
                 .find(|host| host.is_selected_by(service))
                 .map(|pod| pod.addresses[0]);
+
             let target = ports(service)
                 .find(|it| it["port"] == port)
                 .map(target_port);
+
             return match (
                 text(&service["spec"]["clusterIP"]).parse::<IpAddr>(),
                 first,
@@ -179,11 +193,13 @@ impl Topology {
                     .into(),
             };
         }
+
         let (label, domain) = name.split_once('.').unwrap_or((name.as_str(), ""));
         let has_domain = |host: &&Host| match host.namespace {
             Some(_) => domain.is_empty() || domain.ends_with("svc.cluster.local"),
             None => domain.is_empty() || domain == "example.com",
         };
+
         match self.hosts.get(label).filter(has_domain) {
             Some(host) => (host.addresses[0], port).into(),
             None if from == "internet" => {
@@ -198,6 +214,7 @@ fn find_service<'a>(resources: &'a [Value], client: &Host, name: &str) -> Option
     let name = name
         .trim_end_matches(".cluster.local")
         .trim_end_matches(".svc");
+
     let (name, namespaces) = match name.split_once('.') {
         Some((name, namespace)) => (name, [namespace; 2]),
         None => (
@@ -205,6 +222,7 @@ fn find_service<'a>(resources: &'a [Value], client: &Host, name: &str) -> Option
             [client.namespace.as_deref().unwrap_or("demo"), "demo"],
         ),
     };
+
     namespaces.into_iter().find_map(|namespace| {
         resources.iter().find(|it| {
             it["kind"] == "Service"

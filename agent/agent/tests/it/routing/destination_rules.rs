@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 
 use crate::support::DEADLINE;
@@ -20,6 +20,7 @@ async fn clients_use_a_service_as_its_destination_rule_says() {
     sidecar
         .add_service("web", &[("broken", "v1"), ("good", "v2")])
         .await;
+
     for simple in ["ROUND_ROBIN", "LEAST_REQUEST", "RANDOM"] {
         sidecar
             .apply(&policy(json!({"loadBalancer": {"simple": simple}})))
@@ -27,6 +28,7 @@ async fn clients_use_a_service_as_its_destination_rule_says() {
         let counts = count(&sidecar, 100).await;
         assert!(counts.keys().eq(["500", "good"]), "{simple}: {counts:?}");
     }
+
     outliers(&mut sidecar).await;
     limits(&mut sidecar).await;
 }
@@ -37,6 +39,7 @@ async fn outliers(sidecar: &mut Sidecar) {
     sidecar
         .apply(&policy(json!({"outlierDetection": outliers})))
         .await;
+
     let only_good = async || count(sidecar, 10).await == BTreeMap::from([("good".to_owned(), 10)]);
     eventually(DEADLINE, only_good).await.unwrap();
     let ejections =
@@ -50,10 +53,12 @@ async fn limits(sidecar: &mut Sidecar) {
     sidecar
         .apply(&policy(json!({"connectionPool": limits})))
         .await;
+
     // They would wait for a response.
     let requests: Vec<_> = (0..6)
         .map(|_| tokio::spawn(sidecar.request("GET", "web", "/slow", &[]).send()))
         .collect();
+
     let overflow = "cluster.local/demo/web_15001.upstream_rq_pending_overflow";
     let is_counted = async || {
         sidecar
@@ -62,6 +67,7 @@ async fn limits(sidecar: &mut Sidecar) {
             .await
             .is_some_and(|count| count > 0)
     };
+
     eventually(DEADLINE, is_counted).await.unwrap();
     for request in requests {
         request.abort();

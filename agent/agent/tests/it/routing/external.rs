@@ -1,6 +1,7 @@
 //! Hosts outside of the clusterset, through the Envoy of a sidecar.
 //!
-//! Clients connect to addresses that Envoy does not know. The host of a request or the SNI says where it goes.
+//! Clients connect to addresses that Envoy does not know. The host of a request or the SNI says
+//! where it goes.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,7 +16,8 @@ use crate::support::certificates::{WebCa, server};
 use crate::support::mesh::PORT;
 use crate::support::peers::remote_gateway;
 use crate::support::sidecar::{Answer, Sidecar};
-use crate::support::{bundles, unused_address, within_deadline};
+use crate::support::{bundles, within_deadline};
+use federation_testkit::addresses::unused_address;
 
 use super::{destination_rule, to, virtual_service};
 
@@ -89,8 +91,10 @@ async fn host_of_a_request_selects_the_service_entry() {
         json!({"weight": 3, "labels": {"version": "v1"}}),
     )
     .await;
+
     let second = server_at(&sidecar, "second", json!({"labels": {"version": "v2"}})).await;
     let broken = server_at(&sidecar, "broken", json!({})).await;
+
     let of = |endpoints: Value| {
         entry(
             HOST,
@@ -98,16 +102,19 @@ async fn host_of_a_request_selects_the_service_entry() {
             json!({"resolution": "STATIC", "endpoints": endpoints}),
         )
     };
+
     let both = of(json!([first, second]));
     sidecar.apply(std::slice::from_ref(&both)).await;
     let mut counts = BTreeMap::new();
     for _ in 0..40 {
         *counts.entry(get(HOST, "/").await.pod()).or_insert(0) += 1;
     }
+
     assert_eq!(
         counts,
         BTreeMap::from([("first".to_owned(), 30), ("second".to_owned(), 10)])
     );
+
     // Rules apply as for services.
     let subset = json!({"subsets": [{"name": "v2", "labels": {"version": "v2"}}]});
     let rules = json!([
@@ -115,6 +122,7 @@ async fn host_of_a_request_selects_the_service_entry() {
         {"match": [{"uri": {"prefix": "/web"}}], "route": to("web")},
         {"route": [{"destination": {"host": HOST, "subset": "v2"}}]},
     ]);
+
     sidecar
         .apply(&[
             both,
@@ -122,6 +130,7 @@ async fn host_of_a_request_selects_the_service_entry() {
             virtual_service(HOST, rules),
         ])
         .await;
+
     for (path, expected) in [
         ("/", "second"),
         ("/", "second"),
@@ -130,13 +139,16 @@ async fn host_of_a_request_selects_the_service_entry() {
     ] {
         assert_eq!(get(HOST, path).await.pod(), expected, "{path}");
     }
+
     let retries = json!([{"retries": {"attempts": 3, "retryOn": "5xx"}, "route": to(HOST)}]);
     sidecar
         .apply(&[of(json!([first, broken])), virtual_service(HOST, retries)])
         .await;
+
     for _ in 0..5 {
         assert_eq!(get(HOST, "/").await.pod(), "first");
     }
+
     // Services can forward requests to the host.
     sidecar
         .apply(&[
@@ -145,6 +157,7 @@ async fn host_of_a_request_selects_the_service_entry() {
         ])
         .await;
     assert_eq!(sidecar.get("web", "/").await.pod(), "first");
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
@@ -152,6 +165,7 @@ async fn host_of_a_request_selects_the_service_entry() {
 async fn dns_resolves_endpoints() {
     let mut sidecar = start().await;
     let backend = Backend::start("backend").await;
+
     for (host, requested, resolution) in [
         (HOST, HOST, "DNS"),
         ("*.example.com", "www.example.com", "DNS"),
@@ -166,6 +180,7 @@ async fn dns_resolves_endpoints() {
             "{host}, {resolution}"
         );
     }
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
@@ -173,33 +188,42 @@ async fn dns_resolves_endpoints() {
 async fn unknown_connections_keep_their_destination() {
     let mut sidecar = start().await;
     let server = sidecar.start_pod("server").await;
-    // Without a redirection, the port of Envoy is the only one that clients can call, so the server has another one.
+
+    // Without a redirection, the port of Envoy is the only one that clients can call, so the server
+    // has another one.
     let mut original = entry("*.example.com", "HTTP", json!({"resolution": "NONE"}));
     original["spec"]["ports"][0]["targetPort"] = server.port().into();
+
     let endpoints = json!({"resolution": "STATIC", "endpoints": [endpoint("127.0.0.1", 9)]});
     sidecar
         .apply(&[original, entry("tls.example.org", "TLS", endpoints)])
         .await;
+
     let request = client(HOST, server.ip())
         .get(format!("http://{HOST}:{PORT}/"))
         .send()
         .await
         .unwrap();
     assert_eq!(Answer::read(request).await.pod(), "server");
+
     // What the listener for TLS gets if no ServiceEntry has the SNI.
     let mut stream = TcpStream::connect("127.0.0.1:15002").await.unwrap();
+
     let origin = format!(
         "PROXY TCP4 127.0.0.1 {} 1 {}\r\n",
         server.ip(),
         server.port()
     );
+
     let request = format!("{origin}GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
+
     let mut answer = String::new();
     within_deadline(stream.read_to_string(&mut answer))
         .await
         .unwrap();
     assert!(answer.contains("\"server\""), "{answer}");
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
@@ -210,12 +234,14 @@ async fn workloads_of_the_mesh_get_mtls() {
     let trusted = bundles([&sidecar.east]);
     let id = "spiffe://east.lab/ns/demo/sa/vm".parse().unwrap();
     let (address, calls) = remote_gateway(&sidecar.east, &id, trusted, "vm").await;
+
     let workload = |account: &str| {
         let mut workload = endpoint(&address.ip().to_string(), address.port());
         workload["labels"] = json!({"app": "vm"});
         workload["serviceAccount"] = account.into();
         object("WorkloadEntry", "vm", workload)
     };
+
     let selector = json!({"labels": {"app": "vm"}});
     let internal = |fields: Value| {
         let mut fields = fields;
@@ -223,11 +249,13 @@ async fn workloads_of_the_mesh_get_mtls() {
         fields["resolution"] = "STATIC".into();
         entry(HOST, "HTTP", fields)
     };
+
     let selecting = internal(json!({"workloadSelector": selector}));
     let named = internal(json!({
         "endpoints": [endpoint(&address.ip().to_string(), address.port())],
         "subjectAltNames": [id.to_string()],
     }));
+
     for (documents, expected) in [
         (vec![selecting.clone(), workload("vm")], 200),
         (vec![selecting, workload("other")], 503),
@@ -236,6 +264,7 @@ async fn workloads_of_the_mesh_get_mtls() {
         sidecar.apply(&documents).await;
         assert_eq!(get(HOST, "/").await.status, expected, "{documents:?}");
     }
+
     let calls = calls.lock().unwrap();
     assert!(
         !calls.is_empty()
@@ -260,6 +289,7 @@ async fn sni_selects_the_service_entry() {
         tls_server(&mut sidecar, "one").await,
         tls_server(&mut sidecar, "other").await,
     ];
+
     let of = |host: &str, endpoint: &Value| {
         entry(
             host,
@@ -267,11 +297,13 @@ async fn sni_selects_the_service_entry() {
             json!({"resolution": "STATIC", "endpoints": [endpoint]}),
         )
     };
+
     sidecar
         .apply(&[of(HOST, &one), of("*.example.org", &other)])
         .await;
     assert_eq!(get_tls(HOST).await.unwrap(), "one");
     assert_eq!(get_tls("www.example.org").await.unwrap(), "other");
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
@@ -284,6 +316,7 @@ async fn sidecar_connects_with_tls_if_a_destination_rule_says_so() {
         "HTTP",
         json!({"resolution": "STATIC", "endpoints": [endpoint]}),
     );
+
     let tls = |fields: Value| destination_rule(HOST, json!({"trafficPolicy": {"tls": fields}}));
     sidecar
         .apply(&[
@@ -292,18 +325,22 @@ async fn sidecar_connects_with_tls_if_a_destination_rule_says_so() {
         ])
         .await;
     assert_eq!(get(HOST, "/").await.body, "secure");
+
     // Services can expect TLS too.
     sidecar
         .add_tls_service("service", server(&WebCa::new().issue(HOST), &[]))
         .await;
+
     let rule = json!({"trafficPolicy": {"tls": {"mode": "SIMPLE", "insecureSkipVerify": true}}});
     sidecar.apply(&[destination_rule("service", rule)]).await;
     assert_eq!(sidecar.get("service", "/").await.body, "service");
+
     // The system does not know the CA of the test.
     sidecar
         .apply(&[entry.clone(), tls(json!({"mode": "SIMPLE"}))])
         .await;
     assert_eq!(get(HOST, "/").await.status, 503);
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
@@ -316,15 +353,18 @@ async fn only_declared_hosts_are_reachable_with_registry_only() {
     let mut by_address = entry("db.example.com", "TCP", fields(&server));
     let database = unused_address();
     by_address["spec"]["addresses"] = json!([database.to_string()]);
+
     let documents = |hosts: Value| {
         let policy = json!({"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}, "egress": [{"hosts": hosts}]});
         let http = entry(HOST, "HTTP", fields(&server));
         let tls = entry("tls.example.com", "TLS", fields(&secure));
+
         let range = entry(
             "range.example.com",
             "TCP",
             json!({"resolution": "NONE", "addresses": ["192.0.2.0/24"]}),
         );
+
         [
             object("Sidecar", "default", policy),
             http,
@@ -333,33 +373,39 @@ async fn only_declared_hosts_are_reachable_with_registry_only() {
             range,
         ]
     };
+
     sidecar.apply(&documents(json!(["*/*"]))).await;
     assert_eq!(get(HOST, "/").await.pod(), "server");
     assert_eq!(get("unknown.example.com", "/").await.status, 502);
     assert_eq!(get_tls("tls.example.com").await.unwrap(), "secure");
     assert!(get_tls("unknown.example.com").await.is_err());
+
     let to_database =
         client("db.example.com", database).get(format!("http://db.example.com:{PORT}/"));
     assert_eq!(
         Answer::read(to_database.send().await.unwrap()).await.pod(),
         "server"
     );
+
     // The Service is no longer known, so that its address is like any other one.
     sidecar
         .apply(&documents(json!([format!("*/{HOST}")])))
         .await;
     let web = sidecar.address("web");
     assert_eq!(get(HOST, "/").await.pod(), "server");
+
     let answer = client("web", web.ip())
         .get(format!("http://web:{PORT}/"))
         .send()
         .await
         .unwrap();
     assert_eq!(answer.status(), 502);
+
     sidecar.envoy.assert_no_rejections().await;
 }
 
-/// An entry for TLS needs a listener of its own, and an inspector. Connections to services must not notice.
+/// An entry for TLS needs a listener of its own, and an inspector. Connections to services must not
+/// notice.
 #[tokio::test]
 async fn new_service_entry_closes_no_connection() {
     let mut sidecar = start().await;
@@ -373,12 +419,15 @@ async fn new_service_entry_closes_no_connection() {
         let length = within_deadline(stream.read(&mut answer)).await.unwrap();
         String::from_utf8_lossy(&answer[..length]).into_owned()
     };
+
     assert!(request().await.starts_with("HTTP/1.1 200"));
+
     for protocol in ["HTTP", "TLS"] {
         let fields = json!({"resolution": "STATIC", "endpoints": [endpoint("127.0.0.1", 9)]});
         sidecar.apply(&[entry(HOST, protocol, fields)]).await;
         assert!(request().await.starts_with("HTTP/1.1 200"), "{protocol}");
     }
+
     let stats = sidecar
         .envoy
         .stats("listener_manager.listener_(in_place_updated|modified)$")
@@ -386,5 +435,6 @@ async fn new_service_entry_closes_no_connection() {
     let [in_place, all] = ["in_place_updated", "modified"]
         .map(|name| stats[&format!("listener_manager.listener_{name}")]);
     assert!(in_place > 0 && in_place == all, "{stats:?}");
+
     sidecar.envoy.assert_no_rejections().await;
 }

@@ -38,11 +38,13 @@ async fn requests_follow_routes_of_the_gateway_api() {
     ] {
         let rules = json!([{"matches": [condition], "backendRefs": to("other")}, {"backendRefs": to("web")}]);
         sidecar.apply(&[route("HTTPRoute", &rules)]).await;
+
         let headers = if condition.get("headers").is_some() {
             [("x", "11")].as_slice()
         } else {
             &[]
         };
+
         assert_eq!(
             sidecar.send(method, "web", path, headers).await.pod(),
             "other",

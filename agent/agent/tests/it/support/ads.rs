@@ -70,11 +70,12 @@ pub struct AdsStream<S> {
 impl<S: Session<Request = DeltaDiscoveryRequest, Response = DeltaDiscoveryResponse>> AdsStream<S> {
     /// Starts a server and an Envoy, and waits for its stream.
     pub async fn start(snapshot: Snapshot) -> Self {
-        let (dir, (sender, mut streams)) =
-            (tempfile::tempdir().unwrap(), mpsc::unbounded_channel());
+        let dir = tempfile::tempdir().unwrap();
+        let (sender, mut streams) = mpsc::unbounded_channel();
         let server =
             Server::builder().add_service(AggregatedDiscoveryServiceServer::new(Service(sender)));
         tokio::spawn(server.serve_with_incoming(LocalIncoming::bind(&socket(&dir)).await.unwrap()));
+
         let no_stats = |bootstrap: &mut Value| bootstrap["stats_sinks"] = Value::Array(Vec::new());
         let envoy = Envoy::spawn(
             no_stats,
@@ -84,6 +85,7 @@ impl<S: Session<Request = DeltaDiscoveryRequest, Response = DeltaDiscoveryRespon
             NodeMeta::default(),
         )
         .await;
+
         let channels = within_deadline(streams.recv()).await.unwrap();
         Self {
             envoy,

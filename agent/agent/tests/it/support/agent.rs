@@ -9,12 +9,12 @@ use agent_agent::status::StatusPage;
 use federation_kit::daemon::Process;
 use federation_kit::drain::{DrainTrigger, Drained};
 use federation_kit::exit::Failure;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use federation_trust::JoinTokenText;
 use serde_json::Value;
 
 use super::DEADLINE;
-use crate::fake_federation::{FakeServer, Federation};
+use federation_testkit::fake_federation::{FakeServer, Federation};
 
 /// A configuration with all files under `root`, and with these additional settings.
 pub fn agent_config(root: &Path, server: &FakeServer, settings: &str) -> Config {
@@ -33,6 +33,7 @@ http.listen = '127.0.0.1:0'
         server.address,
         root = root.display()
     );
+
     Config::parse(Path::new("agent.toml"), &text).unwrap()
 }
 
@@ -51,7 +52,6 @@ pub fn export_state(page: &Value) -> Option<&str> {
         .as_str()
 }
 
-/// A running agent.
 pub struct RunningAgent {
     pub status: StatusPage,
     pub addresses: Addresses,
@@ -65,11 +65,13 @@ impl RunningAgent {
         let (trigger, process) = Process::new("agent");
         let started = async {
             let agent = Agent::bind(config, &process).await?;
-            let (status, addresses) = (agent.status(), agent.addresses());
+            let status = agent.status();
+            let addresses = agent.addresses();
             agent.run(&process).await?;
             process.readiness.ready().await;
             Ok((status, addresses))
         };
+
         // A debug build has a copy of this large future on the stack for each start in a test.
         match Box::pin(started).await {
             Ok((status, addresses)) => Ok(Self {
@@ -94,6 +96,7 @@ impl RunningAgent {
             Some(self.status.render()).filter(|page| condition(page))
         })
         .await;
+
         page.unwrap_or_else(|_| {
             panic!(
                 "expected status: {expected}, but it is {:#}",

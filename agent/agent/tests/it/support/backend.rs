@@ -26,6 +26,7 @@ impl Backend {
         let port = listener.local_addr().unwrap().port();
         let connections = Arc::new(AtomicUsize::new(0));
         let accepted = Arc::clone(&connections);
+
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 accepted.fetch_add(1, Ordering::Relaxed);
@@ -45,14 +46,16 @@ impl Backend {
     }
 }
 
-/// Serves one connection. The response to `/version`, `/address` and `/size` is the protocol, the address of the server,
-/// and the size of the request's body. The response to other paths is `name`.
+/// Serves one connection. The response to `/version`, `/address` and `/size` is the protocol, the
+/// address of the server, and the size of the request's body. The response to other paths is
+/// `name`.
 pub async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     name: &'static str,
     address: SocketAddr,
 ) {
     use axum::routing::any;
+
     let router = Router::new()
         .route(
             "/version",
@@ -65,18 +68,21 @@ pub async fn serve(
         )
         .fallback(any(move || async move { name }))
         .layer(axum::extract::DefaultBodyLimit::disable());
+
     let server = auto::Builder::new(TokioExecutor::new());
+
     // Fails if Envoy closes the connection.
     let _ = server
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
         .await;
 }
 
-/// Forwards connections to `server`, until `silent` is cancelled. After that, all connections stay open, and nothing is
-/// read from them.
+/// Forwards connections to `server`, until `silent` is cancelled. After that, all connections stay
+/// open, and nothing is read from them.
 pub async fn start_link(server: SocketAddr, silent: CancellationToken) -> SocketAddr {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
+
     tokio::spawn(async move {
         while let Ok((mut client, _)) = listener.accept().await {
             let silent = silent.clone();
@@ -89,5 +95,6 @@ pub async fn start_link(server: SocketAddr, silent: CancellationToken) -> Socket
             });
         }
     });
+
     address
 }

@@ -10,7 +10,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-/// A CA.
 pub struct WebCa {
     pem: String,
     issuer: Issuer<'static, KeyPair>,
@@ -43,11 +42,13 @@ impl WebCa {
         let key = KeyPair::generate().unwrap();
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).unwrap();
+
         // With the default, which the CA has, the certificate would look self-signed.
         params.distinguished_name = DistinguishedName::new();
         if let Some(name) = common_name {
             params.distinguished_name.push(DnType::CommonName, name);
         }
+
         let chain = params.signed_by(&key, &self.issuer).unwrap().pem();
         Arc::new(Certificate {
             chain,
@@ -57,13 +58,12 @@ impl WebCa {
 
     /// A client certificate, and the revocation list that has it.
     pub fn issue_revoked(&self) -> (Arc<Certificate>, String) {
-        let (key, serial_number) = (
-            KeyPair::generate().unwrap(),
-            rcgen::SerialNumber::from(7_u64),
-        );
+        let key = KeyPair::generate().unwrap();
+        let serial_number = rcgen::SerialNumber::from(7_u64);
         let mut params = CertificateParams::new(vec!["revoked.example.com".to_owned()]).unwrap();
         params.distinguished_name = DistinguishedName::new();
         params.serial_number = Some(serial_number.clone());
+
         let chain = params.signed_by(&key, &self.issuer).unwrap().pem();
         let revocation_time = rcgen::date_time_ymd(2020, 1, 1);
         let revoked = rcgen::RevokedCertParams {
@@ -72,6 +72,7 @@ impl WebCa {
             reason_code: None,
             invalidity_date: None,
         };
+
         let list = rcgen::CertificateRevocationListParams {
             this_update: revocation_time,
             next_update: rcgen::date_time_ymd(2100, 1, 1),
@@ -80,6 +81,7 @@ impl WebCa {
             revoked_certs: vec![revoked],
             key_identifier_method: rcgen::KeyIdMethod::Sha256,
         };
+
         let list = list.signed_by(&self.issuer).unwrap().pem().unwrap();
         (
             Arc::new(Certificate {
@@ -107,6 +109,7 @@ impl WebCa {
         roots
             .add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap())
             .unwrap();
+
         let clients = rustls::server::WebPkiClientVerifier::builder(roots.into())
             .build()
             .unwrap();

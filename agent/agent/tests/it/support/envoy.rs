@@ -9,7 +9,7 @@ use agent_xds::bootstrap::{Bootstrap, XdsProtocol, render};
 use agent_xds::node::TELEMETRY_KEY;
 use agent_xds::{NodeMeta, NodeStatus};
 use federation_kit::netns::Network;
-use federation_kit::testing::eventually;
+use federation_testkit::{cache_directory, eventually, path_variable};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -17,38 +17,20 @@ use tokio::process::{Child, Command};
 use super::peers::http_get;
 use super::{DEADLINE, LocalApiServer, socket, within_deadline};
 
-/// The group id of an Envoy in a pod. It keeps the user of the test, so that it can read the files of the test.
-pub const POD_GROUP: u32 = 1_337;
-
-/// The path in `ISTHMUS_ENVOY`, or the one where `make setup` installs Envoy.
-fn binary() -> PathBuf {
-    let var = |name| {
-        std::env::var_os(name)
-            .filter(|value| !value.is_empty())
-            .map(PathBuf::from)
-    };
-    let path = var("ISTHMUS_ENVOY").unwrap_or_else(|| {
-        let cache = || {
-            Some(
-                var("XDG_CACHE_HOME")
-                    .unwrap_or(var("HOME")?.join(".cache"))
-                    .join("isthmus"),
-            )
-        };
-        let cache = var("ISTHMUS_CACHE")
-            .or_else(cache)
-            .expect("HOME, or ISTHMUS_CACHE, is set");
-        cache.join("envoy-1.40.0").join("envoy")
-    });
+/// The path in `ISTHMUS_ENVOY`, or the one where `make envoy` installs Envoy.
+pub fn binary() -> PathBuf {
+    let path = path_variable("ISTHMUS_ENVOY")
+        .unwrap_or_else(|| cache_directory().join("envoy-1.40.0/envoy"));
     assert!(
         path.is_file(),
-        "no Envoy at {}: run `make setup`, or set ISTHMUS_ENVOY",
+        "no Envoy at {}: run `make envoy`, or set ISTHMUS_ENVOY",
         path.display()
     );
     path
 }
 
-/// Writes the bootstrap of an Envoy for the xDS server at the [`socket`] in `dir`, and returns its path.
+/// Writes the bootstrap of an Envoy for the xDS server at the [`socket`] in `dir`, and returns its
+/// path.
 fn write_bootstrap(
     edit: impl FnOnce(&mut Value),
     dir: &TempDir,
@@ -64,6 +46,7 @@ fn write_bootstrap(
         agent: socket(dir),
         protocol,
     };
+
     let mut bootstrap: Value = render(&bootstrap).parse().unwrap();
     edit(&mut bootstrap);
     let path = dir.path().join(format!("{node}.json").replace('/', "-"));
@@ -90,6 +73,7 @@ fn command(bootstrap: &Path) -> Command {
         .stdin(Stdio::null())
         .stdout(std::fs::File::create(bootstrap.with_extension("log")).unwrap())
         .kill_on_drop(true);
+
     command
 }
 
@@ -104,7 +88,8 @@ pub struct Envoy {
 impl Envoy {
     /// Starts an Envoy, and waits until it has accepted resources of these types from the agent.
     ///
-    /// It rejects unknown fields, because the field numbers in `agent-envoy-api` are written by hand.
+    /// It rejects unknown fields, because the field numbers in `agent-envoy-api` are written by
+    /// hand.
     pub async fn start(
         agent: &LocalApiServer,
         node: &str,
@@ -158,6 +143,7 @@ impl Envoy {
             .status
             .wait_for(|nodes| nodes.get(node).is_some_and(is_done));
         assert_eq!(within_deadline(nodes).await[node].last_error, None);
+
         envoy
     }
 
@@ -172,9 +158,11 @@ impl Envoy {
         Self::run(node, write_bootstrap(edit, dir, node, protocol, meta)).await
     }
 
-    /// Starts the Envoy of a pod with its own network, in the group [`POD_GROUP`]. It closes the connections of old listeners at once.
+    /// Starts the Envoy of a pod with its own network. It closes the connections of old listeners
+    /// at once.
     ///
-    /// Its worker forwards `admin` to the admin interface. So a response also shows that the worker has all earlier updates.
+    /// Its worker forwards `admin` to the admin interface. So a response also shows that the worker
+    /// has all earlier updates.
     pub fn spawn_in_pod(
         network: &Network,
         admin: SocketAddr,
@@ -184,11 +172,10 @@ impl Envoy {
     ) -> Self {
         let address =
             |ip: &str, port: u16| json!({"socket_address": {"address": ip, "port_value": port}});
+
         let edit = |bootstrap: &mut Value| {
-            let (inner, outer) = (
-                address("127.0.0.1", 15_000),
-                address(&admin.ip().to_string(), admin.port()),
-            );
+            let inner = address("127.0.0.1", 15_000);
+            let outer = address(&admin.ip().to_string(), admin.port());
             let kind = "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy";
             let proxy = json!({"@type": kind, "stat_prefix": "admin", "cluster": "admin"});
             let chain = json!({"filters": [{"name": "envoy.filters.network.tcp_proxy", "typed_config": proxy}]});
@@ -201,11 +188,11 @@ impl Envoy {
             bootstrap["admin"]["address"] = inner;
             bootstrap["stats_sinks"] = json!([]);
         };
+
         let bootstrap = write_bootstrap(edit, dir, node, XdsProtocol::Delta, meta);
         let mut envoy = command(&bootstrap);
-        envoy
-            .args(["--disable-hot-restart", "--drain-time-s", "0"])
-            .gid(POD_GROUP);
+        envoy.args(["--disable-hot-restart", "--drain-time-s", "0"]);
+
         let child = network.enter(|| envoy.spawn()).unwrap();
         Self {
             node: node.to_owned(),
@@ -215,7 +202,8 @@ impl Envoy {
         }
     }
 
-    /// Replaces it with a new Envoy with a changed bootstrap, as when its pod is replaced. It does not wait for the agent.
+    /// Replaces it with a new Envoy with a changed bootstrap, as when its pod is replaced. It does
+    /// not wait for the agent.
     pub async fn restart(&mut self, edit: impl FnOnce(&mut Value)) {
         self.child.kill().await.unwrap();
         let path = self.log.with_extension("json");
@@ -232,6 +220,7 @@ impl Envoy {
             .args(["--use-dynamic-base-id", "--drain-time-s", "1"])
             .spawn()
             .unwrap();
+
         let admin = eventually(DEADLINE, async || {
             std::fs::read_to_string(file("admin"))
                 .ok()?
@@ -239,6 +228,7 @@ impl Envoy {
                 .parse()
                 .ok()
         });
+
         let admin = admin.await.expect("Envoy writes its admin address");
         Self {
             node: node.to_owned(),

@@ -1,9 +1,8 @@
 //! An Envoy of an ingress gateway, and its clients.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::ops::{Deref, DerefMut};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use agent_objects::GATEWAY_CONTROLLER;
@@ -18,7 +17,8 @@ use super::envoy::Envoy;
 use super::mesh::{Mesh, PORT};
 use super::resources::resource;
 use super::sidecar::Answer;
-use super::{unused_address, within_deadline, workload};
+use super::{within_deadline, workload};
+use federation_testkit::addresses::{unused_address, unused_port};
 
 /// A running Gateway.
 pub struct Gateway {
@@ -42,25 +42,13 @@ impl DerefMut for Gateway {
     }
 }
 
-/// A TCP and UDP port that is free on all addresses.
-pub fn unused_port() -> NonZeroU16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Below the ports that the kernel selects for connections.
-    let first = 25_000 + (std::process::id() % 250) as u16 * 20;
-    let is_free = |port: &u16| {
-        let address = (Ipv4Addr::UNSPECIFIED, *port);
-        TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok()
-    };
-    let mut ports = std::iter::repeat_with(|| first + NEXT.fetch_add(1, Ordering::Relaxed));
-    ports.find(is_free).unwrap().try_into().unwrap()
-}
-
 /// The Gateway `demo/edge`. Its listeners get their names here.
 pub fn edge(listeners: impl IntoIterator<Item = Value>) -> Value {
     let mut listeners = Vec::from_iter(listeners);
     for (index, listener) in listeners.iter_mut().enumerate() {
         listener["name"] = format!("l{index}").into();
     }
+
     resource(
         "Gateway",
         "edge",
@@ -121,6 +109,7 @@ impl Gateway {
             "isthmus",
             json!({"controllerName": GATEWAY_CONTROLLER}),
         ));
+
         mesh.translate(&[]);
         let address = unused_address();
         let meta = NodeMeta {
@@ -130,6 +119,7 @@ impl Gateway {
             namespace: namespace.parse().ok(),
             ..workload()
         };
+
         let envoy = Envoy::start(
             &mesh.agent,
             &format!("{namespace}/gateway"),
@@ -138,6 +128,7 @@ impl Gateway {
             &["cds", "lds"],
         )
         .await;
+
         envoy.wait_ready(0).await;
         Self {
             mesh,
@@ -146,7 +137,8 @@ impl Gateway {
         }
     }
 
-    /// Starts a Gateway with one port for HTTP, and the services `web` and `other` with one pod each.
+    /// Starts a Gateway with one port for HTTP, and the services `web` and `other` with one pod
+    /// each.
     pub async fn start_http() -> (Self, NonZeroU16) {
         Self::start().await.with_services().await
     }
@@ -169,6 +161,7 @@ impl Gateway {
     pub async fn apply(&mut self, resources: &[Value]) {
         let translation = self.mesh.publish(&self.envoy, resources).await;
         assert_eq!(translation.ingresses.problems, []);
+
         let listeners = &translation
             .ingresses
             .gateways
@@ -176,9 +169,11 @@ impl Gateway {
             .next()
             .unwrap()
             .ingress;
+
         self.envoy
             .wait_ready((listeners.tcp.len() + listeners.udp.len()) as u64)
             .await;
+
         // Envoy's worker has received the configuration before these bytes, and uses it afterwards.
         for port in listeners.tcp.keys() {
             let mut stream =

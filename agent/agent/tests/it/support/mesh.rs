@@ -31,7 +31,8 @@ use tonic::transport::Server;
 use super::backend::serve;
 use super::envoy::Envoy;
 use super::resources::{Resources, pod, resource, service, settings};
-use super::{Ca, LocalApiServer, config, socket, unused_address, within_deadline};
+use super::{Ca, LocalApiServer, config, socket, within_deadline};
+use federation_testkit::addresses::unused_address;
 
 /// The port of all services: that of sidecars, because no connection is redirected.
 pub const PORT: u16 = 15_001;
@@ -67,17 +68,21 @@ pub fn request_limits(mesh: &MeshReceiver, registry: &mut Registry) -> RequestLi
 
 impl Mesh {
     pub async fn start() -> Self {
-        let (east, west) = (Ca::new("east"), Ca::new("west"));
+        let east = Ca::new("east");
+        let west = Ca::new("west");
         let dir = tempfile::tempdir().unwrap();
         let address = socket(&dir);
         let (sender, receiver) = agent_xds::config::channel();
         let gateway_config = config([("east", &east), ("west", &west)]);
         sender.set(gateway_config.clone());
+
         let mesh = MeshSender::default();
         let mesh_seen = mesh.subscribe();
-        let (status, stop) = (XdsStatus::default(), CancellationToken::new());
+        let status = XdsStatus::default();
+        let stop = CancellationToken::new();
         let registry = &mut Registry::default();
         let limits = request_limits(&mesh_seen, registry);
+
         let xds = XdsServer::new(
             receiver,
             east.issuer(),
@@ -85,21 +90,23 @@ impl Mesh {
             stop.clone(),
             registry,
         );
-        let (xds, traffic) = (
-            xds.with_standalone_mesh(mesh_seen),
-            TrafficCollector::default(),
-        );
+
+        let xds = xds.with_standalone_mesh(mesh_seen);
+        let traffic = TrafficCollector::default();
         let incoming = LocalIncoming::bind(&address).await.unwrap();
         let plain_text = PlaintextClients::default();
         let log = PlaintextLog::new(plain_text.clone(), stop.clone());
+
         let server = Server::builder()
             .add_service(MetricsServiceServer::new(xds.stats(traffic.clone())))
             .add_service(AdsService::new(xds, usize::MAX))
             .add_service(AccessLogServiceServer::new(log))
             .add_service(RateLimitServiceServer::new(limits));
+
         let serving = server.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
         let task = tokio::spawn(async move { serving.await.unwrap() });
         let gateways = Gateways::default();
+
         let agent = LocalApiServer {
             address,
             config: sender,
@@ -110,10 +117,13 @@ impl Mesh {
             task,
             dir,
         };
+
         let (report, received) = mpsc::unbounded_channel();
+
         // No sidecar runs in front of the servers.
         let plaintext =
             json!({"selector": {"matchLabels": {"app": "server"}}, "mtls": {"mode": "DISABLE"}});
+
         Self {
             agent,
             sender: mesh,
@@ -130,7 +140,8 @@ impl Mesh {
         }
     }
 
-    /// Adds a service with pods: their names and the value of their label `version`. A pod `broken` returns only errors.
+    /// Adds a service with pods: their names and the value of their label `version`. A pod `broken`
+    /// returns only errors.
     pub async fn add_service(&mut self, name: &str, pods: &[(&'static str, &str)]) {
         self.add_service_with(name, "http", pods).await;
     }
@@ -153,6 +164,7 @@ impl Mesh {
             ));
             endpoints.push(address);
         }
+
         self.add_endpoints(name, protocol, &endpoints);
     }
 
@@ -165,6 +177,7 @@ impl Mesh {
         let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(tls));
+
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 if let Ok(stream) = acceptor.accept(stream).await {
@@ -172,6 +185,7 @@ impl Mesh {
                 }
             }
         });
+
         self.add_endpoints(name, "undeclared", &[address]);
         address
     }
@@ -194,23 +208,28 @@ impl Mesh {
         let listener = TcpListener::bind((address, 0)).await.unwrap();
         let server = listener.local_addr().unwrap();
         let report = self.report.clone();
+
         let handler = async move |request: Request| {
             let text = |value: &axum::http::HeaderValue| {
                 String::from_utf8_lossy(value.as_bytes()).into_owned()
             };
+
             let headers: BTreeMap<String, String> = request
                 .headers()
                 .iter()
                 .map(|(name, value)| (name.to_string(), text(value)))
                 .collect();
+
             let path = request.uri().to_string();
             let _ = report.send((address, path.clone()));
             if path == "/slow" {
                 std::future::pending::<()>().await;
             }
+
             let status = path
                 .strip_prefix("/status/")
                 .and_then(|status| status.parse::<u16>().ok());
+
             match status.or_else(|| (name == "broken").then_some(500)) {
                 Some(status) => (status.try_into().unwrap(), String::new()),
                 None => {
@@ -219,12 +238,14 @@ impl Mesh {
                 }
             }
         };
+
         let router = Router::new().fallback(handler);
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         server
     }
 
-    /// Translates the cluster with these resources, and publishes the IR. Also returns its sequence number.
+    /// Translates the cluster with these resources, and publishes the IR. Also returns its sequence
+    /// number.
     pub fn translate(&mut self, resources: &[Value]) -> (Translation, u64) {
         // Only a new sequence number shows when Envoy has the IR.
         self.changes += 1;
@@ -232,6 +253,7 @@ impl Mesh {
         Arc::make_mut(&mut self.gateways.trust)
             .cluster_domains
             .insert(domain, "east".parse().unwrap());
+
         let sequence = self.agent.config.set(self.gateways.clone());
         let translation = Resources::decode(self.cluster.iter().chain(resources))
             .translate(&mut self.translator, self.gateways.clone());

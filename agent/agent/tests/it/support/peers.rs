@@ -49,6 +49,7 @@ pub async fn start_backend(name: &'static str) -> SocketAddr {
 pub async fn raw_server(response: &'static [u8]) -> SocketAddr {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
+
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
@@ -62,10 +63,12 @@ pub async fn raw_server(response: &'static [u8]) -> SocketAddr {
             });
         }
     });
+
     address
 }
 
-/// Starts a gateway that terminates mTLS and responds with `name`. Returns its address and the received calls.
+/// Starts a gateway that terminates mTLS and responds with `name`. Returns its address and the
+/// received calls.
 pub async fn remote_gateway(
     ca: &Ca,
     id: &SpiffeId,
@@ -80,18 +83,23 @@ pub async fn remote_gateway(
         authorize: Arc::new(AllowAll),
         alpn: vec![b"istio".to_vec()],
     });
+
     let acceptor = TlsAcceptor::from(tls.unwrap());
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     let calls = Arc::new(Mutex::new(Vec::new()));
     let received = Arc::clone(&calls);
+
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (acceptor, received) = (acceptor.clone(), Arc::clone(&received));
+            let acceptor = acceptor.clone();
+
+            let received = Arc::clone(&received);
             tokio::spawn(async move {
                 let Ok(stream) = acceptor.accept(stream).await else {
                     return;
                 };
+
                 let (_, session) = stream.get_ref();
                 let client = verify::peer_id(session.peer_certificates().unwrap()).unwrap();
                 received.lock().unwrap().push(ReceivedCall {
@@ -104,6 +112,7 @@ pub async fn remote_gateway(
             });
         }
     });
+
     (address, calls)
 }
 
@@ -123,10 +132,12 @@ pub async fn get_on(
     stream.write_all(request.as_bytes()).await?;
     let mut response = Vec::new();
     let mut chunk = [0; 4_096];
+
     // The test servers keep the connection open, so the length of the body shows the end.
     loop {
         let size = tokio::time::timeout(RESPONSE_TIMEOUT, stream.read(&mut chunk)).await??;
         response.extend_from_slice(&chunk[..size]);
+
         let text = String::from_utf8_lossy(&response);
         if let Some((head, body)) = text.split_once("\r\n\r\n") {
             let length = head
@@ -146,7 +157,8 @@ pub async fn get_on(
     }
 }
 
-/// Sends a GET request over mTLS. `identity` is the issuing CA and the SPIFFE id; `None` sends no certificate.
+/// Sends a GET request over mTLS. `identity` is the issuing CA and the SPIFFE id; `None` sends no
+/// certificate.
 pub async fn mtls_get(
     server: SocketAddr,
     sni: &str,
@@ -179,6 +191,7 @@ pub async fn mtls_connect(
             .map(|name| name.as_bytes().to_vec())
             .into(),
     });
+
     let stream = TcpStream::connect(server).await?;
     let name = sni
         .to_owned()

@@ -31,7 +31,8 @@ pub fn resource(kind: &str, name: &str, spec: Value) -> Value {
     json!({"kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
-/// A Service with one port, and an EndpointSlice for each endpoint. `protocol` is the name of the port.
+/// A Service with one port, and an EndpointSlice for each endpoint. `protocol` is the name of the
+/// port.
 pub fn service(
     name: &str,
     cluster_ip: &str,
@@ -45,6 +46,7 @@ pub fn service(
             "addressType": "IPv4", "ports": ports(endpoint.port()), "endpoints": [{"addresses": [endpoint.ip()]}],
         })
 });
+
     slices
         .chain([resource(
             "Service",
@@ -56,10 +58,8 @@ pub fn service(
 
 /// A pod with a sidecar.
 pub fn pod(name: &str, account: &str, address: impl ToString, labels: Value) -> Value {
-    let (spec, status) = (
-        json!({"serviceAccountName": account}),
-        json!({"podIP": address.to_string()}),
-    );
+    let spec = json!({"serviceAccountName": account});
+    let status = json!({"podIP": address.to_string()});
     json!({"kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec, "status": status})
 }
 
@@ -100,6 +100,7 @@ impl Resources {
             }
             all.add(&resource);
         }
+
         all.mesh.services = MeshObjects::from_files(&all.objects).services;
         all
     }
@@ -107,6 +108,7 @@ impl Resources {
     /// Translates until it has answered all references. Those without a resource do not exist.
     pub fn translate(mut self, translator: &mut Translator, federation: Clusterset) -> Translation {
         let federation = federation.into();
+
         loop {
             let translation = self.translate_once(translator, &federation);
             if translation
@@ -116,6 +118,7 @@ impl Resources {
             {
                 return translation;
             }
+
             self.add_missing(translation.references);
         }
     }
@@ -140,6 +143,7 @@ impl Resources {
     fn add_missing(&mut self, references: References) {
         for (_, reference) in references {
             let missing = "does not exist".to_owned();
+
             match reference {
                 Reference::Certificate(key) => {
                     _ = self
@@ -169,10 +173,12 @@ impl Resources {
         let document = Document::from_value(resource).unwrap();
         let key: ObjectKey = document.key().clone();
         let text = |pointer| Some(resource.pointer(pointer)?.as_str()?.to_owned());
+
         match resource["kind"].as_str().unwrap() {
             "Pod" => {
                 let [labels, annotations] =
                     ["labels", "annotations"].map(|field| agent_inject::texts(resource, field));
+
                 let pod = MeshPod {
                     namespace: key.namespace.parse().unwrap(),
                     service_account: text("/spec/serviceAccountName").unwrap(),
@@ -188,6 +194,7 @@ impl Resources {
                             .topology
                     }),
                 };
+
                 if pod.gateway.is_some() {
                     &mut self.mesh.pods_without_sidecar
                 } else {
@@ -221,6 +228,7 @@ impl Resources {
                 let object = (kind.decode)(&document)
                     .unwrap_or_else(|finding| panic!("{name} {key}: {finding}"));
                 object.store(&key, &mut self.objects);
+
                 let route = RouteObject::read(&kind.resource, &document, None);
                 self.mesh
                     .routes

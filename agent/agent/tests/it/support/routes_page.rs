@@ -26,6 +26,7 @@ impl RoutesPage {
         let address = listener.local_addr().unwrap();
         let pages = diagnostics::pages(mesh, PlaintextClients::default());
         tokio::spawn(async move { axum::serve(listener, pages).await.unwrap() });
+
         Self {
             address,
             client: reqwest::Client::builder()

@@ -13,6 +13,7 @@ pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[Scrap
         "cluster": "east", "trust_domain": "east.lab", "agent": "agent:15012", "ca_config_map": "", "proxy_image": "",
         "telemetry": true,
     });
+
     let text = render(
         &serde_json::from_value(settings).unwrap(),
         &Pod {
@@ -20,16 +21,19 @@ pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[Scrap
             ..Pod::default()
         },
     );
+
     // Each test has its own address.
     let text = text
         .replace("$(POD_IP)", &pod.to_string())
         .replace("127.0.0.1", &pod.to_string());
     let injected: Value = text.parse().unwrap();
+
     let named = |kind: &str, prefixes: &[&str]| -> Vec<Value> {
         let all = injected["static_resources"][kind]
             .as_array()
             .unwrap()
             .iter();
+
         all.filter(|one| {
             prefixes
                 .iter()
@@ -38,12 +42,14 @@ pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[Scrap
         .cloned()
         .collect()
     };
+
     bootstrap["static_resources"]["listeners"] = named("listeners", &["metrics"]).into();
     bootstrap["static_resources"]["listeners"][0]["additional_addresses"] = json!([]);
     bootstrap["static_resources"]["clusters"]
         .as_array_mut()
         .unwrap()
         .extend(named("clusters", &["admin", "application"]));
+
     bootstrap["admin"] = injected["admin"].clone();
     bootstrap["stats_eviction_interval"] = injected["stats_eviction_interval"].clone();
     bootstrap["node"]["metadata"]["isthmus_telemetry"] =
@@ -65,6 +71,7 @@ impl Page {
         let text =
             String::from_utf8(request.send().await.unwrap().bytes().await.unwrap().into()).unwrap();
         let mut series = BTreeMap::new();
+
         for line in text
             .lines()
             .filter(|line| !line.is_empty() && !line.starts_with('#'))
@@ -76,6 +83,7 @@ impl Page {
                 "{line}"
             );
         }
+
         Self(series)
     }
 

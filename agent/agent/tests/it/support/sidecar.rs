@@ -1,7 +1,7 @@
 //! An Envoy that is configured as a sidecar, with services at loopback addresses.
 //!
-//! No connection is redirected to it. A client connects to its port at the address of a service, which Envoy then takes for the
-//! original destination.
+//! No connection is redirected to it. A client connects to its port at the address of a service,
+//! which Envoy then takes for the original destination.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,9 +13,9 @@ use agent_inject::scrape::ScrapeTarget;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_model::AppProtocol;
+use federation_testkit::addresses::{PortLock, lock_port};
 use federation_trust::infra;
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, MutexGuard};
 
 use super::envoy::Envoy;
 use super::mesh::{Mesh, PORT};
@@ -23,12 +23,14 @@ use super::peers::{ReceivedCall, http_get, remote_gateway};
 use super::routes_page::RoutesPage;
 use super::scrape::add_metrics_listener;
 use super::{
-    bundles, egress, gateway_target, plain_target, port, resources, trust_domain, unused_address,
-    workload,
+    bundles, egress, gateway_target, plain_target, port, resources, trust_domain, workload,
 };
+use federation_testkit::addresses::unused_address;
 
-/// Held by the test whose sidecar uses the port.
-static PORT_IN_USE: Mutex<()> = Mutex::const_new(());
+/// Waits until no other test runs a sidecar, whose ports are fixed.
+pub async fn lock_sidecar_ports() -> PortLock {
+    lock_port(PORT).await
+}
 
 /// A sidecar of the pod `demo/client`, which has the labels `app=client`.
 pub struct Sidecar {
@@ -37,7 +39,7 @@ pub struct Sidecar {
     pub pod: IpAddr,
     pub envoy: Envoy,
     client: reqwest::Client,
-    _port: MutexGuard<'static, ()>,
+    _port: PortLock,
 }
 
 impl Deref for Sidecar {
@@ -67,6 +69,7 @@ impl Answer {
         let text = |value: &reqwest::header::HeaderValue| {
             String::from_utf8_lossy(value.as_bytes()).into_owned()
         };
+
         Self {
             status: response.status().as_u16(),
             headers: response
@@ -99,7 +102,8 @@ impl Sidecar {
         Self::start_with(None).await
     }
 
-    /// With `telemetry`, Envoy has the metrics listener of a pod, and merges the metrics of these targets.
+    /// With `telemetry`, Envoy has the metrics listener of a pod, and merges the metrics of these
+    /// targets.
     pub async fn start_with(telemetry: Option<&[ScrapeTarget]>) -> Self {
         Self::start_edited(telemetry, |_| {}).await
     }
@@ -109,21 +113,25 @@ impl Sidecar {
         telemetry: Option<&[ScrapeTarget]>,
         change: impl FnOnce(&mut Value),
     ) -> Self {
-        let port = PORT_IN_USE.lock().await;
+        let port = lock_sidecar_ports().await;
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
         let meta = NodeMeta {
             pod_ips: Some(pod.to_string()),
             ..workload()
         };
+
         mesh.cluster.push(resources::pod(
             "client",
             "client",
             pod,
             json!({"app": "client"}),
         ));
+
         mesh.translate(&[]);
-        let (node, types) = ("demo/client", ["cds", "lds", "rds", "vhds"]);
+
+        let node = "demo/client";
+        let types = ["cds", "lds", "rds", "vhds"];
         let envoy = match telemetry {
             Some(targets) => {
                 let edit = |bootstrap: &mut Value| {
@@ -134,6 +142,7 @@ impl Sidecar {
             }
             None => Envoy::start(&mesh.agent, node, XdsProtocol::Delta, meta, &types).await,
         };
+
         envoy.wait_ready(2 + u64::from(telemetry.is_some())).await;
         let client = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
@@ -141,6 +150,7 @@ impl Sidecar {
             .timeout(Duration::from_secs(20))
             .build()
             .unwrap();
+
         Self {
             mesh,
             pod,
@@ -150,7 +160,8 @@ impl Sidecar {
         }
     }
 
-    /// Adds a service of the clusterset with one pod here, and the gateway of `west`. Returns the calls that the gateway gets.
+    /// Adds a service of the clusterset with one pod here, and the gateway of `west`. Returns the
+    /// calls that the gateway gets.
     pub async fn add_import(
         &mut self,
         name: &str,
@@ -166,6 +177,7 @@ impl Sidecar {
         self.addresses
             .entry(name.to_owned())
             .or_insert(listener.port.vip[0]);
+
         self.gateways.imports.insert(id, listener);
         calls
     }

@@ -33,6 +33,7 @@ impl ReviewToken for FakeReviewer {
         let (token, pod) = token
             .split_once('@')
             .map_or((token, None), |(token, pod)| (token, Some(pod.to_owned())));
+
         let result = match self.0.lock().unwrap().get(token).copied() {
             Some(Ok(account)) => Ok(TokenOwner {
                 account: account.parse().unwrap(),
@@ -63,6 +64,7 @@ impl TlsServer {
             bundles: bundles([trusted]),
             authorize,
         };
+
         client_config(ClientTls {
             identity: None,
             server,
@@ -100,6 +102,7 @@ pub async fn start_with_nodes(
     let (config, receiver) = agent_xds::config::channel();
     let mut registry = Registry::default();
     let reviewer = Arc::new(FakeReviewer::default());
+
     reviewer.0.lock().unwrap().extend([
         ("gateway".to_owned(), Ok(GATEWAY_ACCOUNT)),
         ("node".to_owned(), Ok("kube-system/isthmus-node")),
@@ -109,9 +112,11 @@ pub async fn start_with_nodes(
             Err("the API server is unreachable"),
         ),
     ]);
+
     let mesh = MeshSender::default();
     let mesh_seen = mesh.subscribe();
     let limits = request_limits(&mesh_seen, &mut registry);
+
     let tls = TlsListener {
         machines,
         listen,
@@ -122,11 +127,13 @@ pub async fn start_with_nodes(
         pod_conditions,
         node_namespace: "kube-system".to_owned(),
     };
+
     let api = LocalApi::bind(&socket(&dir), receiver, ca.issuer(), &mut registry)
         .await
         .unwrap();
     let api = api.with_tls(tls, &mut registry).await.unwrap();
     let address = api.tls_addr().unwrap();
+
     TlsServer {
         api: LocalApiServer::run(api, config, dir),
         address,

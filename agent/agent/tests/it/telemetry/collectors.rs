@@ -7,7 +7,7 @@ use agent_policy::telemetry::{Collector, CollectorProtocol, LogFormat, Provider,
 use agent_translate::{MeshSettings, Translator};
 use axum::body::Bytes;
 use axum::http::Uri;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -16,26 +16,29 @@ use crate::support::mesh::PORT;
 use crate::support::resources::settings;
 use crate::support::scrape::Page;
 use crate::support::sidecar::{Answer, Sidecar};
-use crate::support::{DEADLINE, port, unused_address};
+use crate::support::{DEADLINE, port};
+use federation_testkit::addresses::unused_address;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
 /// The bodies by path.
 type Received = Arc<Mutex<BTreeMap<String, String>>>;
 
-/// A sidecar whose provider `collector` has a protocol. The collector never responds, and has no endpoint unless it `is_up`.
+/// A sidecar whose provider `collector` has a protocol. The collector never responds, and has no
+/// endpoint unless it `is_up`.
 async fn with_collector(protocol: CollectorProtocol, is_up: bool) -> (Sidecar, Received) {
-    let (listener, received) = (
-        TcpListener::bind((unused_address(), 0)).await.unwrap(),
-        Received::default(),
-    );
+    let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
+    let received = Received::default();
     let mut sidecar = start().await;
+
     let endpoint = if is_up {
         listener.local_addr().ok()
     } else {
         None
     };
+
     sidecar.add_endpoints("collector", "undeclared", endpoint.as_slice());
+
     let bodies = Arc::clone(&received);
     let record = async move |uri: Uri, body: Bytes| {
         bodies
@@ -46,11 +49,13 @@ async fn with_collector(protocol: CollectorProtocol, is_up: bool) -> (Sidecar, R
             .push_str(&String::from_utf8_lossy(&body));
         std::future::pending::<()>().await;
     };
+
     tokio::spawn(async move {
         axum::serve(listener, axum::Router::new().fallback(record))
             .await
             .unwrap()
     });
+
     let service = port("demo/collector", PORT);
     let provider = match protocol {
         CollectorProtocol::Zipkin => Provider::Zipkin(service),
@@ -59,6 +64,7 @@ async fn with_collector(protocol: CollectorProtocol, is_up: bool) -> (Sidecar, R
             LogFormat::Fields(BTreeMap::new()),
         ),
     };
+
     let providers = Providers {
         by_name: [("collector".to_owned(), provider)].into(),
         ..Providers::default()
@@ -67,6 +73,7 @@ async fn with_collector(protocol: CollectorProtocol, is_up: bool) -> (Sidecar, R
         telemetry: providers.into(),
         ..settings()
     });
+
     let to_collector = json!([{ "name": "collector" }]);
     let tags = json!({ "user": { "header": { "name": "x-user" } } });
     let spec = json!({
@@ -86,6 +93,7 @@ async fn send_traced(sidecar: &Sidecar) -> Value {
         &[("traceparent", parent.as_bytes()), ("x-user", b"user-ana")],
     )
     .await;
+
     let headers = Answer::read(response).await.request()["headers"].take();
     assert!(
         headers["traceparent"]
@@ -93,6 +101,7 @@ async fn send_traced(sidecar: &Sidecar) -> Value {
             .is_some_and(|sent| sent.contains(TRACE) && sent != parent),
         "{headers}"
     );
+
     headers
 }
 
@@ -119,6 +128,7 @@ async fn otlp_collector_receives_spans_and_logs() {
     ] {
         let (sidecar, received) = with_collector(protocol, true).await;
         send_traced(&sidecar).await;
+
         wait_received(
             &received,
             spans,
@@ -126,6 +136,7 @@ async fn otlp_collector_receives_spans_and_logs() {
         )
         .await;
         wait_received(&received, logs, &["client.demo", "/orders", TRACE]).await;
+
         // The collector hangs, and the percentage applies to a request without a parent.
         let request = Answer::read(get(&sidecar, "/", &[]).await).await.request();
         assert!(
@@ -149,10 +160,12 @@ async fn zipkin_continues_a_w3c_trace_with_b3_headers() {
 async fn batches_for_a_stopped_collector_are_counted() {
     let (sidecar, _) = with_collector(CollectorProtocol::OtlpGrpc, false).await;
     send_traced(&sidecar).await;
+
     let labels = [
         r#"envoy_cluster_name="telemetry/demo/collector_"#,
         r#"envoy_response_code_class="5""#,
     ];
+
     let is_counted = async || {
         Page::scrape(sidecar.pod)
             .await

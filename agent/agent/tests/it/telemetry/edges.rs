@@ -5,11 +5,11 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::Path;
 use axum::routing::any;
-use federation_kit::testing::eventually;
 use federation_model::AppProtocol;
 use federation_model::edge::{Edge, Security, TrafficProtocol};
 use federation_model::testing::edge;
 use federation_model::traffic::{Edges, TrafficReport, TrafficStats};
+use federation_testkit::eventually;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -17,7 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{apply, get, start, telemetry};
 use crate::support::mesh::PORT;
 use crate::support::sidecar::Sidecar;
-use crate::support::{DEADLINE, egress, plain_target, port, unused_address};
+use crate::support::{DEADLINE, egress, plain_target, port};
+use federation_testkit::addresses::unused_address;
 
 fn to(service: &str, server: &str, protocol: TrafficProtocol, security: Security) -> Edge {
     Edge {
@@ -49,23 +50,28 @@ async fn wait_edge(
 
 #[tokio::test]
 async fn edges_have_requests_failures_and_latencies() {
-    let (mut sidecar, mut sum) = (start().await, Edges::new());
+    let mut sidecar = start().await;
+    let mut sum = Edges::new();
     sidecar.add_endpoints("empty", "http", &[]);
+
     let custom = json!({ "tagOverrides": { "user": { "value": "request.headers['x-user']" } } });
     apply(
         &mut sidecar,
         &[telemetry(json!({ "metrics": [{ "overrides": [custom] }] }))],
     )
     .await;
+
     for path in ["/", "/status/404", "/status/500"] {
         get(&sidecar, path, &[("x-user", b"$;\xff")]).await;
     }
+
     let web = to(
         "web",
         "demo/web-0@east",
         TrafficProtocol::Http,
         Security::Plaintext,
     );
+
     let samples = |stats: &TrafficStats| {
         stats
             .latencies
@@ -74,8 +80,10 @@ async fn edges_have_requests_failures_and_latencies() {
             .sum::<u32>()
     };
     wait_edge(&sidecar, &mut sum, &web, |stats| samples(stats) == 3).await;
+
     // A later flush repeats nothing.
     sidecar.get("empty", "/").await;
+
     wait_edge(
         &sidecar,
         &mut sum,
@@ -83,6 +91,7 @@ async fn edges_have_requests_failures_and_latencies() {
         |stats| stats.failed_calls() == 1,
     )
     .await;
+
     let web = &sum[&web];
     assert_eq!((web.calls(), web.failed_calls(), samples(web)), (3, 1, 3));
     assert!(web.bytes_sent > 0 && web.bytes_received > 0, "{web:?}");
@@ -91,17 +100,21 @@ async fn edges_have_requests_failures_and_latencies() {
 #[tokio::test]
 async fn edge_counts_the_bytes_of_an_open_connection_once() {
     let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
-    let (mut sidecar, mut sum) = (start().await, Edges::new());
+    let mut sidecar = start().await;
+    let mut sum = Edges::new();
     sidecar.add_endpoints("db", "tcp", &[listener.local_addr().unwrap()]);
     apply(&mut sidecar, &[]).await;
+
     let mut client = TcpStream::connect(sidecar.address("db")).await.unwrap();
     client.write_all(&[0; 100]).await.unwrap();
+
     let (mut server, _) = listener.accept().await.unwrap();
     let db = to("db", "@east", TrafficProtocol::Tcp, Security::Plaintext);
     wait_edge(&sidecar, &mut sum, &db, |stats| stats.bytes_sent == 100).await;
     client.write_all(&[0; 20]).await.unwrap();
     server.read_exact(&mut [0; 120]).await.unwrap();
     drop((client, server));
+
     wait_edge(&sidecar, &mut sum, &db, |stats| {
         (stats.calls(), stats.failed_calls(), stats.bytes_sent) == (1, 0, 120)
     })

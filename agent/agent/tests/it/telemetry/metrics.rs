@@ -2,16 +2,17 @@
 
 use agent_inject::scrape::ScrapeTarget;
 use axum::routing;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{apply, get, start, telemetry, wait_sum};
-use crate::support::ingress::unused_port;
+use crate::support::DEADLINE;
 use crate::support::scrape::Page;
 use crate::support::sidecar::Sidecar;
-use crate::support::{DEADLINE, unused_address};
+use federation_testkit::addresses::unused_address;
+use federation_testkit::addresses::unused_port;
 
 const REQUESTS: &str = "istio_requests_total";
 
@@ -91,10 +92,12 @@ async fn overrides_change_labels_and_keep_request_text_as_text() {
         "port": { "value": "string(destination.port)" },
         "response_code": { "operation": "REMOVE" },
     });
+
     let overrides = json!([
         { "disabled": true },
         { "match": { "metric": "REQUEST_COUNT" }, "disabled": false, "tagOverrides": tags },
     ]);
+
     apply(
         &mut sidecar,
         &[telemetry(
@@ -102,16 +105,20 @@ async fn overrides_change_labels_and_keep_request_text_as_text() {
         )],
     )
     .await;
+
     for path in ["/", "/status/404"] {
         get(&sidecar, path, &[("x-user", b"a\"} 1 $\" \xff")]).await;
     }
+
     get(&sidecar, "/", &[]).await;
+
     let page = wait_sum(&sidecar, REQUESTS, &[r#"port="15001""#], 3).await;
     assert_eq!(
         page.sum(REQUESTS, &[r#"user="a\"} 1 $\" %FF""#]),
         2,
         "{page:#?}"
     );
+
     assert_eq!(page.sum(REQUESTS, &[r#"user="unknown""#]), 1);
     assert_eq!(
         page.sum(REQUESTS, &["response_code"]) + page.sum("istio_request_bytes_count", &[]),
@@ -130,9 +137,11 @@ async fn series_are_bounded_and_drops_are_counted() {
         )],
     )
     .await;
+
     for number in 0..1_005 {
         sidecar.get("web", &format!("/{number}")).await;
     }
+
     let page = wait_sum(&sidecar, "envoy_server_stats_overflow_counter", &[], 5).await;
     assert_eq!(page.series(REQUESTS, &[]).count(), 1_000);
 }
@@ -145,11 +154,13 @@ async fn idle_series_expire() {
     .await;
     sidecar.add_service("web", &[("web", "v1")]).await;
     apply(&mut sidecar, &[]).await;
+
     let is_counted = async || {
         get(&sidecar, "/", &[]).await;
         Page::scrape(sidecar.pod).await.sum(REQUESTS, &[]) > 0
     };
     eventually(DEADLINE, is_counted).await.unwrap();
+
     let is_empty = async || {
         !Page::scrape(sidecar.pod)
             .await
@@ -167,11 +178,13 @@ async fn page_has_the_metrics_of_the_application() {
         port,
         path: "/own?a=1".to_owned(),
     });
+
     let sidecar = Sidecar::start_with(Some(&targets)).await;
     let listener = TcpListener::bind((sidecar.pod, up)).await.unwrap();
     let application =
         axum::Router::new().route("/own", routing::get(async || "orders_total 7\n# EOF\n"));
     tokio::spawn(async move { axum::serve(listener, application).await.unwrap() });
+
     let page = Page::scrape(sidecar.pod).await;
     assert_eq!(
         (
@@ -180,6 +193,7 @@ async fn page_has_the_metrics_of_the_application() {
         ),
         (7, 1)
     );
+
     let states = page
         .series("isthmus_application_scrape_up", &[])
         .map(|(_, state)| *state);

@@ -54,6 +54,7 @@ async fn ask_tcp(stream: &mut TcpStream, name: &str) -> String {
         )
         .await
         .unwrap();
+
     let mut response = vec![
         0;
         timeout(DEADLINE, stream.read_u16())
@@ -62,6 +63,7 @@ async fn ask_tcp(stream: &mut TcpStream, name: &str) -> String {
             .unwrap()
             .into()
     ];
+
     stream.read_exact(&mut response).await.unwrap();
     summary(&Message::from_vec(&response).unwrap())
 }
@@ -74,6 +76,7 @@ async fn server_follows_its_table_on_all_addresses() {
         ..options()
     };
     let (addresses, metrics) = start(&options, &table).await;
+
     for expected in ["ServFail", "192.0.2.1 192.0.2.2"] {
         for &address in &addresses {
             assert_eq!(
@@ -84,8 +87,10 @@ async fn server_follows_its_table_on_all_addresses() {
             assert_eq!(ask_tcp(&mut stream, "www.g.test").await, expected);
             assert_eq!(ask_tcp(&mut stream, "www.other.test").await, "Refused");
         }
+
         table.set(hosts());
     }
+
     assert_eq!(metrics.queries(Outcome::servfail, Transport::Udp), 2);
     assert_eq!(metrics.queries(Outcome::refused, Transport::Tcp), 4);
 }
@@ -94,6 +99,7 @@ async fn server_follows_its_table_on_all_addresses() {
 async fn limited_client_continues_over_tcp() {
     let table = HostTable::default();
     table.set(hosts());
+
     let (addresses, metrics) = start(
         &AuthoritativeOptions {
             responses_per_second: 1,
@@ -103,6 +109,7 @@ async fn limited_client_continues_over_tcp() {
     )
     .await;
     let socket = udp_client(addresses[0]).await;
+
     // The second query within one second slips.
     timeout(DEADLINE, async {
         while !ask_udp(&socket, "dual.g.test").await.truncation {}
@@ -110,6 +117,7 @@ async fn limited_client_continues_over_tcp() {
     .await
     .unwrap();
     assert_eq!(metrics.queries(Outcome::slipped, Transport::Udp), 1);
+
     let mut stream = TcpStream::connect(addresses[0]).await.unwrap();
     for _ in 0..5 {
         assert_eq!(ask_tcp(&mut stream, "dual.g.test").await, "192.0.2.1");
@@ -120,6 +128,7 @@ async fn limited_client_continues_over_tcp() {
 async fn connections_of_one_prefix_do_not_evict_another() {
     let table = HostTable::default();
     table.set(hosts());
+
     let (addresses, _) = start(&options(), &table).await;
     let connect = async |from: &str| {
         let socket = TcpSocket::new_v4().unwrap();
@@ -128,14 +137,40 @@ async fn connections_of_one_prefix_do_not_evict_another() {
         assert_eq!(ask_tcp(&mut stream, "dual.g.test").await, "192.0.2.1");
         stream
     };
+
     let mut other = connect("127.0.1.1:0").await;
     let mut crowd = Vec::new();
     for n in 0..MAX_CONNECTIONS {
         crowd.push(connect(&format!("127.0.0.{}:0", n % 250 + 1)).await);
         assert_eq!(ask_tcp(&mut other, "dual.g.test").await, "192.0.2.1");
     }
+
     assert_eq!(
         timeout(DEADLINE, crowd[0].read(&mut [0]))
+            .await
+            .unwrap()
+            .unwrap(),
+        0
+    );
+}
+
+#[tokio::test]
+async fn silent_clients_do_not_lock_out_a_resolver_with_the_same_address() {
+    let table = HostTable::default();
+    table.set(hosts());
+    let (addresses, _) = start(&options(), &table).await;
+
+    let mut silent = Vec::new();
+    for number in 0..MAX_CONNECTIONS + 16 {
+        let mut stream = TcpStream::connect(addresses[0]).await.unwrap();
+        stream.write_all(&[0, 30, 1][..number % 4]).await.unwrap();
+        silent.push(stream);
+
+        let mut resolver = TcpStream::connect(addresses[0]).await.unwrap();
+        assert_eq!(ask_tcp(&mut resolver, "dual.g.test").await, "192.0.2.1");
+    }
+    assert_eq!(
+        timeout(DEADLINE, silent[0].read(&mut [0]))
             .await
             .unwrap()
             .unwrap(),
@@ -150,6 +185,7 @@ async fn incomplete_query_ends_its_connection() {
         .await
         .unwrap();
     client.write_all(&[0, 30, 1]).await.unwrap();
+
     let serving = serve_connection(
         listener.accept().await.unwrap().0,
         Arc::new(responder(&options(), hosts())),

@@ -30,6 +30,7 @@ fn edit() -> impl Strategy<Value = Edit> {
 
 fn apply_edit(objects: &mut LocalObjects, edit: &Edit) {
     let id = |index: &usize| -> ServiceId { format!("demo/s{index}").parse().unwrap() };
+
     match edit {
         Edit::Exported(index, true) => drop(objects.exports.insert(id(index), Arc::default())),
         Edit::Exported(index, false) => drop(objects.exports.remove(&id(index))),

@@ -79,17 +79,24 @@ impl Dice {
         bundle.revoked = revoked
             .map(|path| Revoked::Identity(parse(&format!("spiffe://{name}.lab/{path}"))))
             .collect();
-        let internal_addresses =
-            has_gateways.then(|| SocketAddr::from(([10, 0, number, 99], 15444)));
+
+        let internal_addresses = if has_gateways {
+            Some(SocketAddr::from(([10, 0, number, 99], 15444)))
+        } else {
+            None
+        };
+
         let paths = LocalPaths {
             internal_addresses: internal_addresses.into_iter().collect(),
             uses_http_proxy: false,
         };
+
         let objects = if self.chance(80) {
             self.objects(name, number, headless_percent)
         } else {
             LocalObjects::default()
         };
+
         Member {
             cluster,
             objects,
@@ -105,6 +112,7 @@ impl Dice {
         if self.chance(10) {
             cluster.lease = Lease::Expired { at: UnixMillis(0) };
         }
+
         cluster.connectivity = self.chance(85).then(|| Connectivity {
             no_inbound: self.chance(25),
             accepts_reverse_sessions: self.chance(80),
@@ -112,10 +120,12 @@ impl Dice {
             relays: self.subset(&CLUSTERS, 40).into_iter().map(parse).collect(),
             private_gateways: Vec::new(),
         });
+
         if has_gateways && !cluster.has_no_inbound() {
             cluster.gateways = Vec::from(
                 [1, 2].map(|last| testing::gateway(&format!("192.0.{number}.{last}:15443"))),
             );
+
             let drained = self.subset(
                 &[cluster.gateways[0].address, cluster.gateways[1].address],
                 20,
@@ -125,6 +135,7 @@ impl Dice {
                 .map(|address| (address, Traffic::NONE))
                 .collect();
         }
+
         cluster
     }
 
@@ -142,6 +153,7 @@ impl Dice {
             } else {
                 Recovery::Stable
             };
+
             let relays = self.subset(&CLUSTERS, 6).into_iter().map(parse).collect();
             inputs.links.insert(
                 parse(other),
@@ -152,12 +164,19 @@ impl Dice {
                 },
             );
         }
-        let allowed_regions = self.chance(20).then(|| [parse(self.pick(&REGIONS))].into());
+
+        let allowed_regions = if self.chance(20) {
+            Some([parse(self.pick(&REGIONS))].into())
+        } else {
+            None
+        };
+
         let policy = FailoverPolicy {
             allowed_regions,
             min_clusters: self.pick(&[1, 1, 3]),
             ..FailoverPolicy::default()
         };
+
         inputs.policies.insert(parse("*"), policy);
         inputs
     }
@@ -169,32 +188,38 @@ impl Dice {
             .chain(self.subset(&[("TCP", 443), ("UDP", 80)], 25));
         let port = |(protocol, port): (&str, u16)| json!({"name": format!("{}-{port}", protocol.to_lowercase()), "protocol": protocol, "port": port});
         let ports: Vec<Value> = ports.map(port).collect();
+
         let cluster_ip = if self.chance(headless_percent) {
             "None"
         } else {
             "10.96.0.1"
         };
+
         let service = json!({"metadata": {}, "spec": {"clusterIP": cluster_ip, "ports": ports}});
         let endpoints = (0..self.pick(&[1, 1, 2, 3])).map(|index| {
             let conditions = json!({"ready": self.chance(85)});
             let zone = self.pick(&["a", "a", "b"]);
             json!({"addresses": [format!("10.0.{number}.{index}")], "zone": zone, "conditions": conditions})
         });
+
         let endpoints: Vec<Value> = endpoints.collect();
         let slice =
             json!({"metadata": {}, "addressType": "IPv4", "ports": ports, "endpoints": endpoints});
         let mut export = ServiceExport::default();
+
         let mut annotate = |key: &str, value: String| {
             export
                 .annotations
                 .insert(format!("isthmus.dev/{key}"), value)
         };
+
         if self.chance(25) {
             annotate(
                 "scope",
                 [vec![name], self.subset(&CLUSTERS, 50)].concat().join(","),
             );
         }
+
         if self.chance(25) {
             annotate("mtls", "EndToEnd".to_owned());
             if self.chance(70) {
@@ -204,6 +229,7 @@ impl Dice {
                 );
             }
         }
+
         let slices = [(
             "web".to_owned(),
             Arc::new(serde_json::from_value(slice).unwrap()),
@@ -213,6 +239,7 @@ impl Dice {
             parse(SERVICE),
             Arc::new(serde_json::from_value(service).unwrap()),
         );
+
         objects
             .slices
             .insert(parse(SERVICE), Arc::new(slices.into()));

@@ -1,9 +1,10 @@
 //! The writer with a fake API server, whose watch a task of the test replaces.
 
 use agent_objects::{Document, HttpRoute, Kind, ObjectKey};
+use agent_testkit::fake_api::objects::put;
 use agent_translate::testing::{clusterset, translate};
 use federation_kit::drain::{self, DrainTrigger};
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use http::Method;
 
 use super::*;
@@ -22,17 +23,21 @@ struct Harness {
 impl Harness {
     /// Another controller has an entry in the status.
     fn new() -> Self {
-        let (fake, path) = (FakeApiServer::new(), key("httproutes", "demo/a"));
+        let fake = FakeApiServer::new();
+        let path = key("httproutes", "demo/a");
         let gateway =
             json!({ "parentRef": { "name": "gateway" }, "controllerName": "example.com/gateways" });
         let service = json!({ "group": "", "kind": "Service", "name": "web" });
         let spec = json!({ "parentRefs": [{ "name": "gateway" }, service] });
+
         fake.edit(|store| {
-            store.put(
+            put(
+                store,
                 &path,
                 json!({ "metadata": {}, "spec": spec, "status": { "parents": [gateway] } }),
             );
         });
+
         let (mesh, routes) = watch::channel(Some(Arc::new(observe(&fake, &path))));
         let (trigger, watcher) = drain::channel();
         tokio::spawn(run(
@@ -42,13 +47,16 @@ impl Harness {
             WriteErrors::default().reporter("test"),
             watcher,
         ));
-        let (server, watched) = (fake.clone(), path.clone());
+
+        let server = fake.clone();
+        let watched = path.clone();
         tokio::spawn(async move {
             let mut changes = server.observed();
             while changes.changed().await.is_ok() {
                 mesh.send_replace(Some(Arc::new(observe(&server, &watched))));
             }
         });
+
         Self {
             fake,
             path,
@@ -87,6 +95,7 @@ fn observe(fake: &FakeApiServer, path: &str) -> Translation {
         &Document::from_json(key.clone(), &json),
         None,
     );
+
     let routes = route.map(|route| ((&HttpRoute::RESOURCE, key), Arc::new(route)));
     let mesh = MeshObjects {
         routes: routes.into_iter().collect(),
@@ -103,11 +112,13 @@ async fn entries_of_others_are_kept_and_nothing_is_written_twice() {
         .await;
     tokio::time::sleep(LONG).await;
     assert_eq!(harness.patches(), 1);
+
     harness.fake.edit(|store| {
         store.change(&harness.path, |route| {
             route["spec"]["parentRefs"] = json!([{ "name": "gateway" }])
         });
     });
+
     harness.until(&["example.com/gateways"]).await;
     tokio::time::sleep(LONG).await;
     assert_eq!(harness.patches(), 2);
@@ -129,7 +140,9 @@ async fn failed_write_is_repeated() {
 #[tokio::test(start_paused = true)]
 async fn writer_gives_way_to_controller_that_removes_its_entries() {
     let harness = Harness::new();
-    let (fake, path) = (harness.fake.clone(), harness.path.clone());
+    let fake = harness.fake.clone();
+    let path = harness.path.clone();
+
     tokio::spawn(async move {
         let mut changes = fake.observed();
         while changes.changed().await.is_ok() {
@@ -145,6 +158,7 @@ async fn writer_gives_way_to_controller_that_removes_its_entries() {
             }
         }
     });
+
     tokio::time::sleep(LONG).await;
     assert!(
         (5..40).contains(&harness.patches()),

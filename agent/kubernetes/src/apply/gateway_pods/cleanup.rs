@@ -13,15 +13,18 @@ use crate::apply::outcome::{Outcome, classify};
 use crate::apply::target::Part;
 use crate::call;
 
-/// Number of Deployments in one response. It fits into the limit for responses, even if each has the maximum size of 1.5 MiB.
+/// Number of Deployments in one response. It fits into the limit for responses, even if each has
+/// the maximum size of 1.5 MiB.
 const PAGE: usize = 5;
 
 type Desired = watch::Receiver<Option<Arc<GatewayObjects>>>;
 
-/// Periodically deletes the objects of removed Istio Gateways, and of Gateways that another controller manages now. Never returns.
+/// Periodically deletes the objects of removed Istio Gateways, and of Gateways that another
+/// controller manages now. Never returns.
 pub(super) async fn run(client: Client, mut desired: Desired) {
     // Fails only when the agent stops.
     let _ = desired.wait_for(Option::is_some).await;
+
     loop {
         if let Err(message) = search(&client, &desired).await {
             tracing::warn!(
@@ -36,7 +39,9 @@ pub(super) async fn run(client: Client, mut desired: Desired) {
 /// Returns the first error after it has tried all Deployments.
 async fn search(client: &Client, desired: &Desired) -> Result<(), String> {
     let (label, value) = MANAGED_LABEL;
-    let (mut next, mut result) = (String::new(), Ok(()));
+    let mut next = String::new();
+    let mut result = Ok(());
+
     loop {
         let page = format!(
             "/apis/apps/v1/deployments?labelSelector={label}%3D{value}&limit={PAGE}&continue={next}"
@@ -47,6 +52,7 @@ async fn search(client: &Client, desired: &Desired) -> Result<(), String> {
         if !response.status.is_success() {
             return Err(response.error_status().message);
         }
+
         let list: Value = response.object().map_err(|error| error.to_string())?;
         for deployment in list
             .get("items")
@@ -62,6 +68,7 @@ async fn search(client: &Client, desired: &Desired) -> Result<(), String> {
                 result = result.and(delete_unused(client, deployment, &wanted).await);
             }
         }
+
         text(&list, "/metadata/continue").clone_into(&mut next);
         if next.is_empty() {
             return result;
@@ -84,15 +91,15 @@ async fn delete_unused(
             .flat_map(|(_, objects)| objects)
             .any(|object| fields.map(|field| text(object, field)) == [kind, namespace, name])
     };
+
     if wanted.iter().any(|(key, (own, objects))| {
         objects.is_empty() && (&*key.namespace, own.as_str()) == (namespace, name)
     }) {
         return Ok(());
     }
-    let (internal, account) = (
-        internal_name(name),
-        text(deployment, "/spec/template/spec/serviceAccountName"),
-    );
+
+    let internal = internal_name(name);
+    let account = text(deployment, "/spec/template/spec/serviceAccountName");
     let name_of = |kind| {
         if kind == "ServiceAccount" && !account.is_empty() {
             account
@@ -100,13 +107,16 @@ async fn delete_unused(
             name
         }
     };
+
     let mut unused = Vec::new();
     if !is_wanted("Service", &internal) {
         unused.push(("Service", internal.as_str()));
     }
+
     if !is_wanted("Deployment", name) {
         unused.extend(RESOURCES.map(|(kind, _)| (kind, name_of(kind))));
     }
+
     for (kind, name) in unused {
         let Some(path) = path(kind, namespace) else {
             continue;
@@ -114,6 +124,7 @@ async fn delete_unused(
         let deleted = delete_managed(client, &format!("{path}/{name}")).await;
         deleted.map_err(|message| format!("{kind} {name}: {message}"))?;
     }
+
     Ok(())
 }
 
@@ -125,10 +136,12 @@ pub(super) async fn delete_managed(client: &Client, path: &str) -> Result<(), St
     if !current.status.is_success() {
         return Ok(());
     }
+
     let current: Value = current.object().map_err(|error| error.to_string())?;
     if !is_managed(&current) {
         return Ok(());
     }
+
     let options =
         json!({ "preconditions": { "uid": text(&current, "/metadata/uid") } }).to_string();
     let deleted = call::call(
@@ -140,6 +153,7 @@ pub(super) async fn delete_managed(client: &Client, path: &str) -> Result<(), St
         options.into_bytes(),
     )
     .await;
+
     match classify(Part::deletion, deleted) {
         Outcome::Done(_) | Outcome::Gone | Outcome::Conflict => Ok(()),
         other => Err(message(other)),

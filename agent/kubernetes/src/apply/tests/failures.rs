@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_kit::testing::eventually;
+use agent_testkit::fake_api::objects::put;
+use federation_testkit::eventually;
 use serde_json::json;
 
 use super::fixture;
@@ -31,22 +32,26 @@ async fn rejected_write_is_reported_and_not_retried_until_it_changes() {
         1,
         respond(422, "spec.ports[0]: Forbidden"),
     );
+
     harness.input.send_replace(Arc::new(fixture::input(2, 80)));
     harness
         .until(|status| !status.failing.is_empty() && status.in_flight == 0 && status.pending == 1)
         .await;
+
     let failing = harness.status().failing.clone();
     assert_eq!(
         (failing[0].reason, failing[0].object.as_str()),
         (FailureReason::Refused, "ServiceImport demo/s0")
     );
     assert_eq!(failing[0].message, "spec.ports[0]: Forbidden");
+
     tokio::time::sleep(LONG).await;
     assert_eq!(writes_of(&harness, "serviceimports/s0").len(), 1);
     assert!(
         !harness.fake.calls_of("serviceimports/s1").is_empty(),
         "other objects are written"
     );
+
     harness.input.send_replace(Arc::new(fixture::input(2, 81)));
     harness.settled().await;
     assert!(harness.status().ok());
@@ -57,11 +62,13 @@ async fn import_is_not_ready_while_a_quota_rejects_its_service() {
     let harness = Harness::new(0);
     let derived = agent_mcs::names::derived_name(&"demo/s0".parse().unwrap());
     let path = format!("services/{}", derived.name);
+
     harness.fake.inject(
         &path,
         3,
         respond(403, "services \"x\" is forbidden: exceeded quota: q"),
     );
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     let ready = || {
         harness.fake.edit(|store| {
@@ -71,9 +78,11 @@ async fn import_is_not_ready_while_a_quota_rejects_its_service() {
                 .unwrap_or_default()
         })
     };
+
     eventually(LONG, async || ready()["reason"] == "WriteRefused")
         .await
         .unwrap();
+
     let condition = ready();
     assert_eq!(condition["status"], "False");
     assert!(
@@ -83,6 +92,7 @@ async fn import_is_not_ready_while_a_quota_rejects_its_service() {
             .contains("exceeded quota"),
         "{condition}"
     );
+
     eventually(LONG, async || {
         let events = harness.fake.calls_of("events");
         events
@@ -91,6 +101,7 @@ async fn import_is_not_ready_while_a_quota_rejects_its_service() {
     })
     .await
     .unwrap();
+
     harness.settled().await;
     assert_eq!(ready()["status"], "True");
 }
@@ -103,8 +114,10 @@ async fn retry_after_is_respected() {
         1,
         Fault::Respond(429, "{}".into(), Some(7)),
     );
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     harness.settled().await;
+
     let writes = writes_of(&harness, "serviceimports/s0");
     let pause = writes[1].at - writes[0].at;
     assert!(
@@ -120,6 +133,7 @@ async fn failed_writes_back_off_independently() {
         .fake
         .inject("serviceimports/s0", 8, respond(500, "etcd is gone"));
     harness.input.send_replace(Arc::new(fixture::input(2, 80)));
+
     harness
         .until(|status| {
             status
@@ -128,12 +142,15 @@ async fn failed_writes_back_off_independently() {
                 .any(|failing| failing.reason == FailureReason::Failed)
         })
         .await;
+
     harness.settled().await;
+
     let writes = writes_of(&harness, "serviceimports/s0");
     let pauses: Vec<Duration> = writes
         .windows(2)
         .map(|pair| pair[1].at - pair[0].at)
         .collect();
+
     assert_eq!(writes.len(), 9);
     assert!(
         pauses[7] > Duration::from_secs(5) && pauses[7] < Duration::from_secs(31),
@@ -146,14 +163,17 @@ async fn failed_writes_back_off_independently() {
 async fn hanging_request_delays_only_its_object() {
     let harness = Harness::new(0);
     harness.fake.inject("serviceimports/s0", 1, Fault::Hang);
+
     let start = tokio::time::Instant::now();
     harness.input.send_replace(Arc::new(fixture::input(3, 80)));
+
     eventually(LONG, async || {
         harness.fake.calls_of("endpointslices/s2").len() == 1
     })
     .await
     .unwrap();
     assert!(start.elapsed() < Duration::from_secs(1));
+
     harness.settled().await;
     assert!(start.elapsed() > Duration::from_secs(29));
 }
@@ -169,6 +189,7 @@ async fn missing_permission_is_reported_and_other_kinds_are_written() {
     harness
         .until(|status| status.in_flight == 0 && status.pending == 100)
         .await;
+
     let status = harness.status();
     assert!(
         status.failing.is_empty() && status.paused.len() == 1,
@@ -178,14 +199,17 @@ async fn missing_permission_is_reported_and_other_kinds_are_written() {
         status.paused[0].message,
         "the agent's ClusterRole lacks the verb \"create\" for endpointslices.discovery.k8s.io"
     );
+
     let requests = harness.fake.calls_of("endpointslices").len();
     assert!(
         requests <= 32,
         "only writes that were already running are sent: {requests}"
     );
     assert_eq!(harness.fake.calls_of("serviceimports").len(), 100);
+
     // After the rule was added, writes continue within 30 s.
     harness.fake.clear_faults();
+
     let start = tokio::time::Instant::now();
     harness.settled().await;
     assert!(
@@ -203,6 +227,7 @@ async fn writes_of_a_removed_kind_pause_until_it_is_served_again() {
         usize::MAX,
         Fault::Respond(404, "404 page not found".into(), None),
     );
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     harness
         .until(|status| {
@@ -212,12 +237,14 @@ async fn writes_of_a_removed_kind_pause_until_it_is_served_again() {
                 .any(|paused| paused.reason == FailureReason::Missing)
         })
         .await;
+
     let requests = harness.fake.calls_of("clusterproperties").len();
     harness
         .fake
         .edit(|store| store.capabilities.properties = false);
     tokio::time::sleep(LONG).await;
     assert_eq!(harness.fake.calls_of("clusterproperties").len(), requests);
+
     harness.fake.clear_faults();
     harness
         .fake
@@ -235,11 +262,13 @@ async fn terminating_namespace_is_no_failure() {
         usize::MAX,
         Fault::Respond(403, terminating.to_string(), None),
     );
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     eventually(LONG, async || harness.fake.calls_of("demo/").len() > 1)
         .await
         .unwrap();
     assert!(harness.status().ok(), "{:#?}", harness.status());
+
     harness
         .fake
         .edit(|store| store.remove(&key("namespaces", "demo")));
@@ -256,6 +285,7 @@ async fn conflict_is_retried_at_once() {
         1,
         respond(409, "the object has been modified"),
     );
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     harness.settled().await;
     let writes = writes_of(&harness, "serviceimports/s0");
@@ -268,6 +298,7 @@ async fn write_conflict_is_slowed_down_and_names_the_other_manager() {
     let harness = Harness::new(1);
     harness.settled().await;
     let import = key("serviceimports", "demo/s0");
+
     for _ in 0..12 {
         harness.fake.edit(|store| {
             store.change(&import, |value| {
@@ -280,24 +311,31 @@ async fn write_conflict_is_slowed_down_and_names_the_other_manager() {
                 }
             });
         });
+
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
+
     assert_eq!(harness.status().write_conflicts, ["ServiceImport demo/s0"]);
+
     // The first write, five restores, and the sixth, which is recognized as a conflict.
     assert_eq!(writes_of(&harness, "serviceimports/s0").len(), 7);
+
     let events = harness.fake.calls_of("/events");
     let event = events
         .iter()
         .find(|call| call.json()["reason"] == "Fight")
         .expect("an Event")
         .json();
+
     assert!(
         event["note"].as_str().unwrap().contains("other-controller"),
         "{event}"
     );
     assert_eq!(event["regarding"]["name"], "s0");
+
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(harness.left(), 0, "the object is restored once a minute");
+
     tokio::time::sleep(Duration::from_secs(200)).await;
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     harness
@@ -309,14 +347,20 @@ async fn write_conflict_is_slowed_down_and_names_the_other_manager() {
 async fn unmanaged_object_is_not_written_and_reported_once() {
     let harness = Harness::new(0);
     let import = key("serviceimports", "demo/s0");
-    harness
-        .fake
-        .edit(|store| store.put(&import, json!({"spec": {"type": "Headless", "ports": []}})));
+    harness.fake.edit(|store| {
+        put(
+            store,
+            &import,
+            json!({"spec": {"type": "Headless", "ports": []}}),
+        )
+    });
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     harness
         .until(|status| status.unmanaged == ["ServiceImport demo/s0"])
         .await;
     tokio::time::sleep(LONG).await;
+
     let about = |call: &Call| call.path.contains("demo") && !call.path.contains("/events");
     assert!(
         !harness.fake.calls().iter().any(about),

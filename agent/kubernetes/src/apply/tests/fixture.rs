@@ -1,4 +1,5 @@
-//! The controller's input: services that cluster `west` exports and `east`, where the controller runs, imports.
+//! The controller's input: services that cluster `west` exports and `east`, where the controller
+//! runs, imports.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +20,12 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
     };
     let mut egress = EgressPorts::new(PortRange::default());
     let mut ports = Vec::new();
+
     for cluster in ["east", "west"] {
         let cluster = member(cluster);
         view.clusters.insert(cluster.id.clone(), cluster);
     }
+
     for index in 0..services {
         let service: ServiceId = format!("demo/s{index}").parse().unwrap();
         let export = export(&service, port);
@@ -30,18 +33,22 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
             service: service.clone(),
             port: port.try_into().unwrap(),
         });
+
         view.vips.insert(
             service.clone(),
             VipRanges::DEFAULT
                 .nth(u32::try_from(index).unwrap())
                 .unwrap(),
         );
+
         view.exports.insert(
             service,
             Arc::new(BTreeMap::from([(export.cluster.clone(), Arc::new(export))])),
         );
     }
+
     egress.assign(ports, &Default::default());
+
     Input {
         plan: Arc::new(PlanConfig {
             cluster: "east".parse().unwrap(),

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_mcs::{Input, desired_objects, diff};
+use agent_testkit::fake_api::objects::put;
 use federation_kit::drain::{self, DrainTrigger};
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use serde_json::json;
@@ -32,7 +33,7 @@ impl Harness {
     /// Starts with the namespace `demo` and this number of services.
     pub(super) fn new(services: usize) -> Self {
         let fake = FakeApiServer::new();
-        fake.edit(|store| store.put(&key("namespaces", "demo"), json!({})));
+        fake.edit(|store| put(store, &key("namespaces", "demo"), json!({})));
         Self::on(fake, services)
     }
 
@@ -43,6 +44,7 @@ impl Harness {
         let status = controller.status();
         let (trigger, watcher) = drain::channel();
         let task = tokio::spawn(controller.run(watcher));
+
         Self {
             fake,
             input,
@@ -56,11 +58,13 @@ impl Harness {
     /// Waits until no difference is left and no write is running.
     pub(super) async fn settled(&self) {
         let is_idle = |status: &ApplyStatus| status.pending == 0 && status.in_flight == 0;
+
         // The difference is expensive, so compute it last.
         let settled = eventually(LONG, async || {
             is_idle(&self.status.borrow()) && self.left() == 0
         })
         .await;
+
         assert!(
             settled.is_ok(),
             "{} left: {:#?}",

@@ -1,9 +1,10 @@
-//! Invariants: from any state and after any faults, the controller converges, runs one write per object, and then
-//! stops.
+//! Invariants: from any state and after any faults, the controller converges, runs one write per
+//! object, and then stops.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_testkit::fake_api::objects::put;
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -55,15 +56,18 @@ proptest! {
 
 async fn run(events: Vec<Event>) {
     let fake = FakeApiServer::new();
-    fake.edit(|store| store.put(&key("namespaces", "demo"), json!({})));
+    fake.edit(|store| put(store, &key("namespaces", "demo"), json!({})));
+
     // Objects of an earlier run.
     let stale =
         json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "isthmus"}}, "spec": {}});
-    fake.edit(|store| store.put(&key("serviceimports", "demo/s3"), stale.clone()));
-    fake.edit(|store| store.put(&key("serviceimports", "demo/old"), stale));
+    fake.edit(|store| put(store, &key("serviceimports", "demo/s3"), stale.clone()));
+    fake.edit(|store| put(store, &key("serviceimports", "demo/old"), stale));
     let harness = Harness::on(fake, 2);
+
     for event in events {
         let import = |index: usize| key("serviceimports", &format!("demo/s{index}"));
+
         match event {
             Event::Exports(services, port) => {
                 harness
@@ -84,8 +88,10 @@ async fn run(events: Vec<Event>) {
             Event::Watches(deliver) => harness.fake.set_watches_deliver(deliver),
             Event::Elapsed(millis) => elapse(Duration::from_millis(millis)).await,
         }
+
         tokio::task::yield_now().await;
     }
+
     harness.fake.clear_faults();
     harness.fake.set_watches_deliver(true);
     harness.settled().await;
@@ -93,9 +99,11 @@ async fn run(events: Vec<Event>) {
         !harness.fake.concurrency().1,
         "two concurrent writes of one object"
     );
+
     elapse(Duration::from_secs(1)).await;
     harness.fake.clear_calls();
     elapse(LONG).await;
+
     let calls = harness.fake.calls();
     assert!(calls.is_empty(), "still writing: {calls:#?}");
     assert!(

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_mcs::names::derived_name;
-use federation_kit::testing::eventually;
+use agent_testkit::fake_api::objects::put;
+use federation_testkit::eventually;
 use serde_json::json;
 
 use super::fixture;
@@ -15,6 +16,7 @@ use crate::apply::fake::{Fault, key};
 async fn import_gets_all_objects_and_then_nothing_is_written() {
     let harness = Harness::new(3);
     harness.settled().await;
+
     let derived = derived_name(&"demo/s0".parse().unwrap());
     harness.fake.edit(|store| {
         let import = store.get(&key("serviceimports", "demo/s0")).unwrap();
@@ -24,6 +26,7 @@ async fn import_gets_all_objects_and_then_nothing_is_written() {
             import["metadata"]["labels"]["app.kubernetes.io/managed-by"],
             "isthmus"
         );
+
         let service = store
             .get(&key("services", &format!("demo/{}", derived.name)))
             .unwrap();
@@ -31,17 +34,21 @@ async fn import_gets_all_objects_and_then_nothing_is_written() {
             service["status"]["loadBalancer"]["ingress"][0]["ip"],
             "240.240.0.1"
         );
+
         assert_eq!(
             service["metadata"]["ownerReferences"][0]["uid"],
             import["metadata"]["uid"]
         );
     });
-    // For each service: two objects with a status (two writes each) and two slices. Besides, two ClusterProperties.
+
+    // For each service: two objects with a status (two writes each) and two slices. Besides, two
+    // ClusterProperties.
     assert_eq!(harness.fake.calls().len(), 3 * 6 + 2);
+
     harness.fake.clear_calls();
     harness
         .fake
-        .edit(|store| store.put(&key("namespaces", "other"), json!({})));
+        .edit(|store| put(store, &key("namespaces", "other"), json!({})));
     harness.input.send_replace(Arc::new(fixture::input(3, 80)));
     tokio::time::sleep(LONG).await;
     assert_eq!(harness.fake.calls().len(), 0, "{:#?}", harness.fake.calls());
@@ -59,6 +66,7 @@ async fn nothing_is_written_twice_while_watches_are_behind() {
         80 * 6 + 2,
         "dependent objects are written without waiting for watches"
     );
+
     // The delayed state causes no writes.
     harness.fake.set_watches_deliver(true);
     harness.input.send_replace(Arc::new(fixture::input(80, 80)));
@@ -73,11 +81,13 @@ async fn unconfirmed_write_is_repeated_after_the_timeout() {
     harness.fake.set_watches_deliver(false);
     harness.input.send_replace(Arc::new(fixture::input(1, 81)));
     harness.settled().await;
+
     // The import is deleted before the watch has delivered its last change.
     harness
         .fake
         .edit(|store| store.remove(&key("serviceimports", "demo/s0")));
     assert!(harness.left() > 0);
+
     tokio::time::sleep(Duration::from_secs(61)).await;
     harness.fake.set_watches_deliver(true);
     harness.settled().await;
@@ -90,6 +100,7 @@ async fn import_that_is_deleted_just_after_a_write_is_recreated_before_the_timeo
     harness.fake.set_watches_deliver(false);
     harness.input.send_replace(Arc::new(fixture::input(1, 81)));
     harness.settled().await;
+
     harness
         .fake
         .edit(|store| store.remove(&key("serviceimports", "demo/s0")));
@@ -102,19 +113,23 @@ async fn import_that_is_deleted_just_after_a_write_is_recreated_before_the_timeo
 async fn manual_change_is_reverted_and_removed_export_deleted() {
     let harness = Harness::new(2);
     harness.settled().await;
+
     let import = key("serviceimports", "demo/s0");
     harness
         .fake
         .edit(|store| store.change(&import, |value| value["spec"]["ips"] = json!(["10.0.0.1"])));
     harness.settled().await;
+
     harness.fake.edit(|store| {
         assert_eq!(
             store.get(&import).unwrap()["spec"]["ips"],
             json!(["240.240.0.1"])
         )
     });
+
     harness.input.send_replace(Arc::new(fixture::input(1, 80)));
     harness.settled().await;
+
     harness.fake.edit(|store| {
         let left: Vec<&String> = store
             .objects
@@ -129,14 +144,17 @@ async fn manual_change_is_reverted_and_removed_export_deleted() {
 async fn writes_are_limited_and_never_concurrent_for_one_object() {
     let harness = Harness::new(100);
     harness.fake.set_latency(Duration::from_millis(20));
+
     for port in 81..90 {
         harness
             .input
             .send_replace(Arc::new(fixture::input(100, port)));
         tokio::time::sleep(Duration::from_millis(30)).await;
     }
+
     harness.settled().await;
     assert_eq!(harness.fake.concurrency(), (32, false));
+
     // Writes that were replaced in the queue are not sent.
     assert!(
         harness.fake.calls().len() < 9 * 600,
@@ -152,11 +170,13 @@ async fn drain_finishes_running_writes_and_starts_none() {
     eventually(LONG, async || harness.status().in_flight == 32)
         .await
         .unwrap();
+
     let trigger = harness.trigger.take().unwrap();
     assert_eq!(
         trigger.drain(LONG).await,
         federation_kit::drain::Drained::Complete
     );
+
     harness.task.await.unwrap();
     assert_eq!(harness.fake.calls().len(), 32);
     assert_eq!(
@@ -176,10 +196,12 @@ async fn drain_does_not_wait_for_a_hanging_api_server() {
     eventually(LONG, async || harness.status().in_flight > 0)
         .await
         .unwrap();
+
     let trigger = harness.trigger.take().unwrap();
     assert!(matches!(
         trigger.drain(Duration::from_secs(3)).await,
         federation_kit::drain::Drained::Forced { .. }
     ));
+
     harness.task.await.unwrap();
 }

@@ -2,8 +2,9 @@
 
 use agent_objects::source_state::Reason;
 use agent_objects::{Kind, VirtualService};
+use agent_testkit::fake_api::objects::put;
 use federation_kit::drain;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 
 use super::*;
 use crate::apply::fake::{FakeApiServer, Fault, key};
@@ -16,12 +17,14 @@ fn problem(name: &str, severity: Severity) -> Problem {
         &VirtualService::RESOURCE,
         ObjectKey::from(format!("shop/{name}")),
     );
+
     let problem = Problem::of_object(
         severity,
         Reason::UnknownService,
         object,
         "there is no Service",
     );
+
     Problem {
         field: Some("spec.http[0]".to_owned()),
         ..problem
@@ -38,6 +41,7 @@ fn condition_of(fake: &FakeApiServer, name: &str) -> Vec<String> {
         own.first()
             .map(|own| own[field].as_str().unwrap().to_owned())
     };
+
     ["status", "reason", "message"]
         .into_iter()
         .filter_map(text)
@@ -51,13 +55,14 @@ async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
         json!({ "type": CONDITION, "status": "False", "reason": "Weights", "message": "former" });
     let of_istio = json!({ "type": "Reconciled", "status": "True" });
     fake.edit(|store| {
-        store.put(
+        put(
+            store,
             &key("virtualservices", "shop/web"),
             json!({ "metadata": {}, "spec": {} }),
         );
         let status = json!({ "conditions": [of_istio, former] });
         let object = json!({ "metadata": {}, "spec": {}, "status": status });
-        store.put(&key("virtualservices", "shop/former"), object);
+        put(store, &key("virtualservices", "shop/former"), object);
     });
     fake.inject(
         "virtualservices/web/status",

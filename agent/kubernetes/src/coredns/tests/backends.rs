@@ -16,11 +16,10 @@ fn stub_domains(domains: &str, written: Option<&str>) -> Value {
 #[test]
 fn kube_dns_changes_only_the_entry_of_the_agent() {
     let entry = |address: &str| json!({"corp": ["10.0.0.1"], "clusterset.local": [address]});
-    let (ours, old, corp) = (
-        entry("10.96.0.53"),
-        entry("10.96.0.1"),
-        json!({"corp": ["10.0.0.1"]}),
-    );
+    let ours = entry("10.96.0.53");
+    let old = entry("10.96.0.1");
+    let corp = json!({"corp": ["10.0.0.1"]});
+
     let cases = [
         (&corp, None, Some(DNS), ZoneChange::Added, &ours),
         (
@@ -50,6 +49,7 @@ fn kube_dns_changes_only_the_entry_of_the_agent() {
         // An operator has replaced the entry, so only the annotation is removed.
         (&old, Some("10.96.0.53"), None, ZoneChange::Removed, &old),
     ];
+
     for (before, written, dns, expected, after) in cases {
         let (change, patch) =
             kube_dns::edit(&stub_domains(&before.to_string(), written), dns).unwrap();
@@ -60,6 +60,7 @@ fn kube_dns_changes_only_the_entry_of_the_agent() {
             (expected, after),
             "{before} {written:?} {dns:?}"
         );
+
         assert_eq!(
             patch["metadata"]["annotations"]["isthmus.dev/stub-domain"],
             json!(dns)
@@ -81,6 +82,7 @@ fn kube_dns_keeps_foreign_and_invalid_stub_domains() {
         ("[]", "not a JSON object"),
         ("{", "not a JSON object"),
     ];
+
     for (domains, expected) in cases {
         let error = kube_dns::edit(&stub_domains(domains, None), Some(DNS)).unwrap_err();
         assert!(error.to_string().contains(expected), "{domains}: {error}");
@@ -105,6 +107,7 @@ fn openshift_keeps_a_foreign_server_for_the_zone() {
             matches!(&error, CoreDnsError::Taken { entry, .. } if entry == name),
             "{error}"
         );
+
         assert_eq!(
             openshift::edit(&operator, None).unwrap().0,
             ZoneChange::None
@@ -118,6 +121,7 @@ fn printed_documents_equal_the_golden_files() {
         port: 53,
         bind: String::new(),
     };
+
     assert_eq!(
         rke2_config(DNS, &listen),
         include_str!("../../../tests/golden/coredns/rke2.yaml")

@@ -1,5 +1,6 @@
-//! Which fields the installed CRD of ServiceImport has, according to the OpenAPI v3 document of the API server, which
-//! every authenticated user may read. The API server drops unknown fields, so they would be written again and again.
+//! Which fields the installed CRD of ServiceImport has, according to the OpenAPI v3 document of the
+//! API server, which every authenticated user may read. The API server drops unknown fields, so
+//! they would be written again and again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,8 +48,8 @@ impl Schema {
         !self.url.is_empty()
     }
 
-    /// The fields of ServiceImport. The document is requested again when its URL changes. After an error the last known
-    /// fields are returned.
+    /// The fields of ServiceImport. The document is requested again when its URL changes. After an
+    /// error the last known fields are returned.
     pub(super) async fn import_fields(
         &mut self,
         client: &Client,
@@ -59,6 +60,7 @@ impl Schema {
             ServiceImports::RESOURCE.group,
             version.as_str()
         );
+
         let index = match get(client, "/openapi/v3").await {
             Ok(body) => serde_json::from_slice::<Index>(&body).ok(),
             Err(_) => None,
@@ -66,6 +68,7 @@ impl Schema {
         let Some(entry) = index.as_ref().and_then(|index| index.paths.get(&path)) else {
             return self.fields.clone();
         };
+
         if entry.url != self.url
             && entry.url.starts_with('/')
             && let Ok(body) = get(client, &entry.url).await
@@ -74,6 +77,7 @@ impl Schema {
             self.fields = import_fields(&document);
             self.url.clone_from(&entry.url);
         }
+
         self.fields.clone()
     }
 }
@@ -83,6 +87,7 @@ fn import_fields(document: &Value) -> ImportFields {
     let schemas = document
         .pointer("/components/schemas")
         .and_then(Value::as_object);
+
     let is_import = |schema: &&Value| {
         let kinds = schema
             .get("x-kubernetes-group-version-kind")
@@ -92,6 +97,7 @@ fn import_fields(document: &Value) -> ImportFields {
             .flatten()
             .any(|kind| kind.get("kind").is_some_and(|kind| kind == "ServiceImport"))
     };
+
     let import = schemas
         .into_iter()
         .flat_map(|schemas| schemas.values())
@@ -99,11 +105,13 @@ fn import_fields(document: &Value) -> ImportFields {
     let Some(import) = import else {
         return ImportFields::default();
     };
+
     let has = |part: &str, field: &str| {
         import
             .pointer(&format!("/properties/{part}/properties/{field}"))
             .is_some()
     };
+
     ImportFields {
         slices: has("status", "endpointSliceObjects"),
         lacks: ImportField::ALL
@@ -130,11 +138,13 @@ mod tests {
                 },
             }}})
         };
+
         let all = json!({"ipFamilies": {}, "internalTrafficPolicy": {}, "trafficDistribution": {}});
         let newest = import_fields(&with(
             json!({"endpointSliceObjects": {"type": "string"}}),
             all,
         ));
+
         assert_eq!(
             newest,
             ImportFields {
@@ -142,6 +152,7 @@ mod tests {
                 lacks: BTreeSet::new()
             }
         );
+
         let oldest = import_fields(&with(json!({"clusters": {}}), json!({"ports": {}})));
         assert_eq!(
             oldest,
@@ -150,6 +161,7 @@ mod tests {
                 lacks: ImportField::ALL.into()
             }
         );
+
         assert_eq!(
             import_fields(&json!({"components": 7})),
             ImportFields::default()

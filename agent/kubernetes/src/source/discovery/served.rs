@@ -24,6 +24,7 @@ pub(super) fn custom_kinds() -> impl Iterator<Item = &'static Resource> {
 /// Requests the resources of every group, and of its older versions while a kind is missing.
 pub(super) async fn discover(client: &Client) -> Result<Served, ApiServerError> {
     let mut lists: BTreeMap<(&str, &str), Vec<String>> = BTreeMap::new();
+
     let mut served = Served::new();
     for resource in custom_kinds() {
         for version in resource.versions {
@@ -39,6 +40,7 @@ pub(super) async fn discover(client: &Client) -> Result<Served, ApiServerError> 
             }
         }
     }
+
     Ok(served)
 }
 
@@ -65,6 +67,7 @@ async fn resources(
                 serde_json::from_slice(&body).map_err(|error| ApiServerError::InvalidResponse {
                     detail: format!("the resources of {group}: {error}"),
                 })?;
+
             Ok(list
                 .resources
                 .into_iter()

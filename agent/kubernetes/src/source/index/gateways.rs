@@ -79,7 +79,9 @@ impl GatewayIndex {
         let Some(id) = &self.id else {
             return LocalGateways::default();
         };
+
         let ready = self.ready().map(|(address, ..)| address).collect();
+
         let external = match &self.service {
             None => Err(format!("there is no Service {id} for the gateways")),
             Some((service, balancer)) => match self.kind() {
@@ -89,6 +91,7 @@ impl GatewayIndex {
                 _ => Ok(self.pods(service)),
             },
         };
+
         let mut named = Vec::new();
         if let Some((service, balancer)) = &self.service
             && self.kind() == "LoadBalancer"
@@ -96,6 +99,7 @@ impl GatewayIndex {
         {
             named = hosts(service, balancer);
         }
+
         match external {
             _ if !named.is_empty() => LocalGateways {
                 ready,
@@ -136,6 +140,7 @@ impl GatewayIndex {
                 .endpoints
                 .iter()
                 .filter(|endpoint| endpoint.conditions.ready.unwrap_or(true));
+
             ready.filter_map(move |endpoint| {
                 let address = endpoint.addresses.first()?.parse().ok()?;
                 Some((
@@ -161,6 +166,7 @@ impl GatewayIndex {
                 weight: 1,
             })
         });
+
         each.collect()
     }
 
@@ -169,20 +175,25 @@ impl GatewayIndex {
             .and_then(|port| port.node_port)
             .and_then(|port| u16::try_from(port).ok());
         let port = port.ok_or("the gateways' Service has no node port yet")?;
+
         let local = service
             .spec
             .as_ref()
             .and_then(|spec| spec.external_traffic_policy.as_deref())
             == Some("Local");
+
         // With externalTrafficPolicy Local, nodes without a gateway drop the traffic.
         let with_gateway: BTreeSet<&str> =
             self.ready().filter_map(|(_, _, node, _)| node).collect();
-        // A node port also works on nodes that are excluded from load balancers, such as the only node of a cluster.
+
+        // A node port also works on nodes that are excluded from load balancers, such as the only
+        // node of a cluster.
         let preferred = self.nodes.values().any(|node| node.ready && !node.excluded);
         let usable = self
             .nodes
             .iter()
             .filter(|(_, node)| node.ready && (!preferred || !node.excluded));
+
         let reachable = usable.filter(|(name, _)| !local || with_gateway.contains(name.as_ref()));
         let families = service
             .spec
@@ -192,6 +203,7 @@ impl GatewayIndex {
             let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
             families.is_none_or(|families| families.iter().any(|name| name == family))
         };
+
         let gateways = reachable.flat_map(|(_, node)| {
             let each = node.addresses.iter().filter(has_port);
             each.map(|address| Gateway {
@@ -200,6 +212,7 @@ impl GatewayIndex {
                 weight: 1,
             })
         });
+
         let gateways: Vec<Gateway> = gateways.collect();
         if gateways.is_empty() {
             Err("no node with a gateway is ready".to_owned())
@@ -212,6 +225,7 @@ impl GatewayIndex {
 fn balanced(service: &Service, balancer: &LoadBalancer) -> Result<Vec<Gateway>, String> {
     let port = mtls(service).and_then(|port| u16::try_from(port.port).ok());
     let port = port.ok_or("the gateways' Service has no TCP port")?;
+
     let addresses: Vec<IpAddr> = balancer
         .ips
         .iter()
@@ -220,6 +234,7 @@ fn balanced(service: &Service, balancer: &LoadBalancer) -> Result<Vec<Gateway>, 
     if addresses.is_empty() {
         return Err("the gateways' Service has no address from its load balancer yet".to_owned());
     }
+
     let gateway = |address| Gateway {
         address: SocketAddr::new(address, port),
         zone: None,
@@ -245,6 +260,7 @@ fn mtls(service: &Service) -> Option<&ServicePort> {
             .iter()
             .filter(|port| port.protocol.as_deref().unwrap_or("TCP") == "TCP")
     };
+
     tcp()
         .find(|port| port.name.as_deref() == Some(MTLS_NAME))
         .or_else(|| tcp().find(|port| port.port == MTLS_PORT))

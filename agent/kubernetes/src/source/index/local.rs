@@ -1,4 +1,5 @@
-//! The objects of the plan. All Services and EndpointSlices are kept in a compact form, exported ones also in full.
+//! The objects of the plan. All Services and EndpointSlices are kept in a compact form, exported
+//! ones also in full.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,8 +13,8 @@ use crate::source::kinds::LeanSlice;
 /// The slices of one service, by name.
 type LeanSlices = BTreeMap<Arc<str>, LeanSlice>;
 
-/// Invariant: `objects` has a Service and its slices if, and only if, it has a ServiceExport of the same name. Methods
-/// that change the index return whether `objects` changed.
+/// Invariant: `objects` has a Service and its slices if, and only if, it has a ServiceExport of the
+/// same name. Methods that change the index return whether `objects` changed.
 #[derive(Debug, Default)]
 pub(in crate::source) struct LocalIndex {
     services: HashMap<ServiceId, Arc<Service>>,
@@ -30,11 +31,13 @@ impl LocalIndex {
             objects: objects.clone(),
             ..Self::default()
         };
+
         index.services = objects
             .services
             .iter()
             .map(|(id, service)| (id.clone(), Arc::clone(service)))
             .collect();
+
         for (service, slices) in &objects.slices {
             for (name, slice) in slices.iter() {
                 let name: Arc<str> = name.as_str().into();
@@ -43,6 +46,7 @@ impl LocalIndex {
                     name: Arc::clone(&name),
                 };
                 index.slice_services.insert(key, service.clone());
+
                 index
                     .slices
                     .entry(service.clone())
@@ -50,6 +54,7 @@ impl LocalIndex {
                     .insert(name, LeanSlice::from_slice(slice));
             }
         }
+
         index
     }
 
@@ -75,12 +80,14 @@ impl LocalIndex {
                     .services
                     .insert(id.clone(), Arc::clone(service));
             }
+
             if let Some(slices) = self.slices.get(&id) {
                 self.objects
                     .slices
                     .insert(id.clone(), Arc::new(to_slices(&id, slices)));
             }
         }
+
         put(&mut self.objects.exports, id, export)
     }
 
@@ -95,10 +102,12 @@ impl LocalIndex {
         if self.services.get(&id) == Some(&service) {
             return false;
         }
+
         self.services.insert(id.clone(), Arc::clone(&service));
         if exported {
             self.objects.services.insert(id, service);
         }
+
         exported
     }
 
@@ -121,10 +130,12 @@ impl LocalIndex {
                 moved
             }
         };
+
         let slices = self.slices.entry(service.clone()).or_default();
         if slices.get(&key.name) == Some(&lean) {
             return moved;
         }
+
         let exported = self.objects.exports.contains_key(&service);
         if exported {
             let published = self.objects.slices.entry(service).or_default();
@@ -133,6 +144,7 @@ impl LocalIndex {
                 Arc::new(lean.to_slice(Some(key))),
             );
         }
+
         slices.insert(Arc::clone(&key.name), lean);
         exported || moved
     }
@@ -141,20 +153,24 @@ impl LocalIndex {
         let Some(service) = self.slice_services.remove(key) else {
             return false;
         };
+
         if let Some(slices) = self.slices.get_mut(&service) {
             slices.remove(&key.name);
             if slices.is_empty() {
                 self.slices.remove(&service);
             }
         }
+
         let Some(published) = self.objects.slices.get_mut(&service) else {
             return false;
         };
+
         let slices = Arc::make_mut(published);
         let removed = slices.remove(key.name.as_ref()).is_some();
         if slices.is_empty() {
             self.objects.slices.remove(&service);
         }
+
         removed
     }
 
@@ -210,5 +226,6 @@ fn to_slices(id: &ServiceId, slices: &LeanSlices) -> Slices {
             Arc::new(slice.to_slice(Some(&key))),
         )
     };
+
     slices.iter().map(of).collect()
 }

@@ -108,6 +108,7 @@ impl MeshIndex {
             pods_without_sidecar,
             ..
         } = &mut self.objects;
+
         let (own, other) = if has_sidecar {
             (pods, pods_without_sidecar)
         } else {
@@ -122,6 +123,7 @@ impl MeshIndex {
             pods_without_sidecar,
             ..
         } = &mut self.objects;
+
         self.objects_changed |= pods
             .remove(key)
             .or_else(|| pods_without_sidecar.remove(key))
@@ -135,7 +137,8 @@ impl MeshIndex {
             .chain(self.objects.pods_without_sidecar.keys())
     }
 
-    /// Sets what the status of a route depends on; `None` for a route that needs no status, and for other objects.
+    /// Sets what the status of a route depends on; `None` for a route that needs no status, and for
+    /// other objects.
     pub(super) fn set_route(
         &mut self,
         kind: &'static Resource,
@@ -166,6 +169,7 @@ impl MeshIndex {
                 let (service, slices) = local.service_with_slices(&id)?;
                 Some(MeshService::new(&service, cluster_ips.clone(), &slices))
             });
+
             let service = match service {
                 None | Some(Ok(None)) => None,
                 Some(Ok(Some(service))) => Some(Arc::new(service)),
@@ -174,6 +178,7 @@ impl MeshIndex {
                     continue;
                 }
             };
+
             let services = &mut self.objects.services;
             changed |= services.get(&id) != service.as_ref();
             match service {
@@ -181,6 +186,7 @@ impl MeshIndex {
                 None => drop(services.remove(&id)),
             }
         }
+
         changed.then(|| self.objects.clone())
     }
 }

@@ -71,6 +71,7 @@ impl ObjectProblems {
                 } else {
                     "its last valid version is used"
                 };
+
                 let message = format!("is invalid, {effect}: {cause}");
                 problems.push(Problem::of_object(
                     Severity::Error,
@@ -80,6 +81,7 @@ impl ObjectProblems {
                 ));
             }
         }
+
         problems
     }
 }

@@ -73,8 +73,10 @@ fn only_exported_services_are_published() {
     );
     assert!(index.local.objects().services.is_empty());
     assert!(index.put(&ServiceExports, &export("echo", 1)).local);
+
     let objects = index.local.objects().clone();
     assert_eq!((objects.services.len(), objects.slices.len()), (1, 1));
+
     let unchanged: [(KindRef, Value); 5] = [
         (&Services, service("echo", 80)),
         (&EndpointSlices, slice("echo-1", "echo", 1)),
@@ -82,16 +84,20 @@ fn only_exported_services_are_published() {
         (&EndpointSlices, slice("other-1", "other", 1)),
         (&Services, service("other", 80)),
     ];
+
     for (kind, object) in unchanged {
         assert!(!index.put(kind, &object).local, "{object}");
     }
+
     assert!(!index.delete(&Services, "demo", "other").local);
+
     let echo = "demo/echo".parse().unwrap();
     assert!(
         index
             .put(&EndpointSlices, &slice("echo-2", "echo", 2))
             .local
     );
+
     let now = index.local.objects();
     let first = |objects: &LocalObjects| Arc::clone(&objects.slices[&echo]["echo-1"]);
     assert!(
@@ -107,8 +113,10 @@ fn slice_follows_its_service_label() {
     for object in [export("a", 0), export("b", 0)] {
         index.put(&ServiceExports, &object);
     }
+
     index.put(&EndpointSlices, &slice("s", "a", 1));
     assert!(index.put(&EndpointSlices, &slice("s", "b", 1)).local);
+
     let owners: Vec<String> = index
         .local
         .objects()
@@ -117,6 +125,7 @@ fn slice_follows_its_service_label() {
         .map(ToString::to_string)
         .collect();
     assert_eq!(owners, ["demo/b"]);
+
     let mut unlabeled = slice("s", "b", 1);
     unlabeled["metadata"]["labels"] = json!({});
     assert!(index.put(&EndpointSlices, &unlabeled).local);
@@ -129,6 +138,7 @@ fn export_ends_when_its_deletion_is_requested() {
     index.put(&ServiceExports, &export("echo", 0));
     let mut deleted = export("echo", 0);
     deleted["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+
     let touched = index.put(&ServiceExports, &deleted);
     assert!(touched.local && touched.observed);
     assert!(index.local.objects().exports.is_empty());
@@ -148,22 +158,27 @@ fn objects_of_the_controller_are_observed_and_not_exported() {
     let name = names::derived_name(&echo);
     let mut derived = service(&name.name, 80);
     derived["metadata"]["labels"] = json!({"app.kubernetes.io/managed-by": "isthmus"});
+
     let touched = index.put(&Services, &derived);
     assert!(touched.observed && !touched.local);
+
     let slice_name = names::derived_slice_name(&"demo/echo".parse().unwrap(), IpFamily::IPv4, 0);
     let mut derived_slice = slice(&slice_name.name, &name.name, 1);
     derived_slice["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"] =
         json!("isthmus.dev");
     index.put(&EndpointSlices, &derived_slice);
+
     assert_eq!(
         (Services.count(&index), index.observed.slices.len()),
         (1, 1)
     );
     assert!(index.observed.derived[&name].managed);
+
     // Without the label it blocks the controller, which must see that.
     derived["metadata"]["labels"] = json!({});
     index.put(&Services, &derived);
     assert!(!index.observed.derived[&name].managed);
+
     index.delete(&Services, "demo", &name.name);
     index.delete(&EndpointSlices, "demo", &slice_name.name);
     assert!(index.observed.derived.is_empty() && index.observed.slices.is_empty());
@@ -177,6 +192,7 @@ fn invalid_object_keeps_its_last_version_until_it_is_deleted() {
         json!({"metadata": {"namespace": "demo", "name": "echo"}, "spec": {"exportedLabels": 1}});
     let touched = index.put(&ServiceExports, &invalid);
     assert!(touched.problems && !touched.local);
+
     let list = Change::Replace(vec![item(&ServiceExports, &invalid)]);
     assert!(!index.apply(&ServiceExports, list).local);
     assert_eq!(
@@ -186,6 +202,7 @@ fn invalid_object_keeps_its_last_version_until_it_is_deleted() {
         ),
         (1, 1)
     );
+
     let touched = index.clear(&ServiceExports);
     assert!(
         touched.local
@@ -202,15 +219,18 @@ fn gateway_addresses_depend_on_the_type_of_their_service() {
                                {"name": "mtls", "port": 443, "nodePort": 30443}]);
         json!({"metadata": {"namespace": "demo", "name": "gateway"}, "spec": spec, "status": status})
     };
+
     let node = |name: &str, address: &str, ready: &str| {
         json!({"metadata": {"name": name, "labels": {"topology.kubernetes.io/zone": "z1"}},
                "status": {"addresses": [{"type": "InternalIP", "address": address},
                                         {"type": "Hostname", "address": name}],
                           "conditions": [{"type": "Ready", "status": ready}]}})
     };
+
     let mut pods = slice("gateway-1", "gateway", 7);
     pods["ports"] = json!([{"name": "mtls", "port": 15443}]);
     pods["endpoints"][0]["nodeName"] = json!("n1");
+
     let ingress = |of: Value| json!({"loadBalancer": {"ingress": [of]}});
     let cases = [
         (
@@ -261,12 +281,14 @@ fn gateway_addresses_depend_on_the_type_of_their_service() {
             Some("no address"),
         ),
     ];
+
     for (service, external, problem) in cases {
         let mut index = index();
         assert!(
             index.gateways.current().problem.is_some(),
             "there is no Service yet"
         );
+
         for object in [
             node("n1", "192.0.2.1", "True"),
             node("n2", "192.0.2.2", "True"),
@@ -274,14 +296,17 @@ fn gateway_addresses_depend_on_the_type_of_their_service() {
         ] {
             index.put(&Nodes, &object);
         }
+
         index.put(&EndpointSlices, &pods);
         assert!(index.put(&Services, &service).gateways);
         assert!(!index.put(&Services, &service).gateways);
+
         let now = index.gateways.current();
         let found = now
             .external
             .iter()
             .map(|gateway| gateway.address.to_string());
+
         let named = now
             .named
             .iter()
@@ -301,6 +326,7 @@ fn node_that_is_excluded_from_load_balancers_is_used_if_it_is_the_only_one() {
                "status": {"addresses": [{"type": "InternalIP", "address": address}],
                           "conditions": [{"type": "Ready", "status": "True"}]}})
     };
+
     let mut index = index();
     index.put(
         &Services,
@@ -308,8 +334,10 @@ fn node_that_is_excluded_from_load_balancers_is_used_if_it_is_the_only_one() {
                 "spec": {"type": "NodePort", "ports": [{"port": 15443, "nodePort": 30443}]}}),
     );
     assert!(index.gateways.current().problem.is_some());
+
     let excluded = json!({"node.kubernetes.io/exclude-from-external-load-balancers": ""});
     index.put(&Nodes, &node("n1", "192.0.2.1", excluded));
+
     let addresses = |index: &Index| -> Vec<String> {
         index
             .gateways
@@ -319,7 +347,9 @@ fn node_that_is_excluded_from_load_balancers_is_used_if_it_is_the_only_one() {
             .map(|gateway| gateway.address.to_string())
             .collect()
     };
+
     assert_eq!(addresses(&index), ["192.0.2.1:30443"]);
+
     index.put(&Nodes, &node("n2", "192.0.2.2", json!({})));
     assert_eq!(addresses(&index), ["192.0.2.2:30443"]);
 }
@@ -424,12 +454,14 @@ fn route_that_leaves_the_mesh_is_removed() {
         .iter()
         .find(|kind| kind.kind.resource == HttpRoute::RESOURCE)
         .unwrap();
+
     let route = |parent: Value, status: Value| json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": {"parentRefs": [parent]}, "status": status});
     let service = || json!({"group": "", "kind": "Service", "name": "echo"});
     let other = || json!({"group": "example.com", "kind": "Bucket", "name": "a"});
     let written =
         json!({"parents": [{"parentRef": service(), "controllerName": "isthmus.dev/mesh"}]});
     let mut index = index();
+
     let routes = |index: &mut Index| {
         let mesh = index
             .mesh
@@ -437,17 +469,21 @@ fn route_that_leaves_the_mesh_is_removed() {
             .map(|mesh| mesh.routes.len());
         (index.local.objects().http_routes.len(), mesh)
     };
+
     index.put(kind, &route(service(), json!({})));
     assert_eq!(routes(&mut index), (1, Some(1)));
+
     index.put(kind, &route(other(), written));
     assert_eq!(
         routes(&mut index),
         (0, Some(1)),
         "until the writer has removed the status"
     );
+
     index.put(kind, &route(other(), json!({})));
     assert_eq!(routes(&mut index), (0, Some(0)));
     assert!(index.problems.report().is_empty());
+
     index.put(kind, &route(service(), json!({})));
     index.apply(kind, Change::Replace(Vec::new()));
     assert_eq!(routes(&mut index), (0, Some(0)));
@@ -463,17 +499,20 @@ fn error_for_another_controller_is_no_problem() {
         let spec = json!({"parentRefs": [{"name": "gateway"}], "rules": [rule]});
         json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec})
     };
+
     let mut index = index();
     assert!(index.put(kind, &route(json!({}))).local);
     assert_eq!(
         index.put(kind, &route(json!({"sessionPersistence": {}}))),
         Touched::default()
     );
+
     assert_eq!(
         index.local.objects().http_routes.len(),
         1,
         "the last valid version"
     );
+
     let mesh = index.mesh.update(&index.local).unwrap();
     let problem = mesh.routes.values().next().unwrap().problem.as_deref();
     assert_eq!(
@@ -489,12 +528,14 @@ fn unsupported_resource_of_istio_is_a_problem() {
             .iter()
             .find(|kind| kind.kind.resource.kind == name)
             .unwrap();
+
         let spec = json!({"configPatches": [{"applyTo": "BOOTSTRAP"}]});
         let mut index = index();
         index.put(
             kind,
             &json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec}),
         );
+
         assert!(
             index.problems.report()[0]
                 .message

@@ -19,16 +19,19 @@ impl WatchedKind for ServiceExports {
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
         let export = Arc::new(decode::<ServiceExport>(document)?);
         let observed = parse::export(&document.parse_fast::<crd::ServiceExport>()?);
+
         Ok(Box::new(move |index| {
             let Some((id, object)) = observed else {
                 return Touched::default();
             };
+
             // An export ends when its deletion is requested, whatever its finalizers wait for.
             let local = if object.deleting {
                 index.local.remove_export(&id)
             } else {
                 index.local.set_export(id.clone(), export)
             };
+
             Touched {
                 local,
                 observed: put(&mut index.observed.exports, id, object),
@@ -41,6 +44,7 @@ impl WatchedKind for ServiceExports {
         let Some(id) = key.service_id() else {
             return Touched::default();
         };
+
         let observed = index.observed.exports.remove(&id).is_some();
         Touched {
             local: index.local.remove_export(&id),

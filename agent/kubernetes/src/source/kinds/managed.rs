@@ -1,6 +1,7 @@
 //! Recognizes the Services and EndpointSlices that the controller writes, by label or by name.
 //!
-//! An object with such a name but without the label blocks the controller, so it is observed as well.
+//! An object with such a name but without the label blocks the controller, so it is observed as
+//! well.
 
 use agent_mcs::names::{MANAGED_BY, MANAGED_BY_VALUE, READABLE_SUFFIX};
 use agent_mcs::observed::ObjectName;
@@ -23,7 +24,8 @@ pub(super) fn is_derived_name(name: &str) -> bool {
     name.ends_with(READABLE_SUFFIX) || name.strip_prefix("isthmus-").is_some_and(is_hash)
 }
 
-/// Whether the name is that of a generated EndpointSlice, which ends with a hash, a family, and possibly a number.
+/// Whether the name is that of a generated EndpointSlice, which ends with a hash, a family, and
+/// possibly a number.
 pub(super) fn is_derived_slice_name(name: &str) -> bool {
     let mut parts = name.rsplit('-').peekable();
     if parts
@@ -76,11 +78,13 @@ mod tests {
         assert!(is_derived_slice_name(
             &names::derived_slice_name(&echo, IpFamily::IPv6, 1).name
         ));
+
         for index in [0, 7] {
             let name =
                 names::mcs_slice_name(&echo, &"east".parse().unwrap(), IpFamily::IPv4, index).name;
             assert!(is_derived_slice_name(&name), "{name}");
         }
+
         for other in [
             "isthmus-gateway",
             "isthmus-dns",
@@ -94,6 +98,7 @@ mod tests {
                 "{other}"
             );
         }
+
         for other in [
             "isthmus-gateway-x7k2p",
             "echo-abcde",

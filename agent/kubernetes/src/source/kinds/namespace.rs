@@ -79,6 +79,7 @@ fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touch
     index
         .mesh
         .set_namespace(name, metadata.map(|metadata| metadata.labels));
+
     let set = |namespaces: &mut BTreeSet<Namespace>| {
         if exists {
             namespaces.insert(name.clone())
@@ -86,6 +87,7 @@ fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touch
             namespaces.remove(name)
         }
     };
+
     let local = set(&mut index.local.tables().namespaces);
     Touched {
         local,

@@ -87,6 +87,7 @@ impl WatchedKind for Nodes {
             .addresses
             .iter()
             .filter(|address| address.kind == "InternalIP");
+
         let node = Node {
             ready: ready && metadata.deletion_timestamp.is_none(),
             excluded: metadata.labels.contains_key(EXCLUDED),
@@ -95,6 +96,7 @@ impl WatchedKind for Nodes {
                 .collect(),
             zone: metadata.labels.get(ZONE).and_then(|zone| zone.parse().ok()),
         };
+
         let name = document.key().name.clone();
         Ok(Box::new(move |index| {
             index.mesh.set_zone(&name, node.zone.clone());

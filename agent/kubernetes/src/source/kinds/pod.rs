@@ -46,12 +46,14 @@ struct Owner {
 }
 
 impl Metadata {
-    /// The Deployment, Rollout, CronJob or other controller of the pod. Its name is part of metrics, so it must outlast ReplicaSets and Jobs.
+    /// The Deployment, Rollout, CronJob or other controller of the pod. Its name is part of
+    /// metrics, so it must outlast ReplicaSets and Jobs.
     fn workload(&self) -> Option<&str> {
         let Owner { kind, name, .. } = self
             .owner_references
             .iter()
             .find(|owner| owner.controller)?;
+
         let is_generated = |suffix: &str| match kind.as_str() {
             "ReplicaSet" => ["pod-template-hash", "rollouts-pod-template-hash"]
                 .iter()
@@ -62,6 +64,7 @@ impl Metadata {
             }
             _ => false,
         };
+
         Some(
             name.rsplit_once('-')
                 .filter(|(_, suffix)| is_generated(suffix))
@@ -120,18 +123,22 @@ impl WatchedKind for Pods {
             spec,
             status,
         } = document.parse_fast()?;
+
         // The address of a finished pod can already belong to another one.
         let has_own_address =
             !spec.host_network && !matches!(status.phase.as_str(), "Succeeded" | "Failed");
         let has_sidecar = metadata.labels.contains_key(SIDECAR_LABEL);
+
         let own_ips = if has_own_address {
             status.pod_ips.as_slice()
         } else {
             &[]
         };
+
         let addresses = own_ips.iter().filter_map(|pod| pod.ip.parse().ok());
         let key = document.key().clone();
         let workload = metadata.workload().unwrap_or(&key.name);
+
         let pod = MeshPod {
             network: has_own_address.then(|| network::decode(&metadata, &spec, &status).into()),
             workload: WorkloadInfo::new(workload, &key.namespace, &metadata.labels).into(),
@@ -147,9 +154,11 @@ impl WatchedKind for Pods {
                     .topology
             }),
             labels: metadata.labels.into(),
-            // A pod with an invalid annotation gets no sidecar. It was changed later, without effect.
+            // A pod with an invalid annotation gets no sidecar. It was changed later, without
+            // effect.
             inbound_ports: inbound_ports(&metadata.annotations).unwrap_or_else(|_| PortSet::all()),
         };
+
         Ok(Box::new(move |index| {
             index.mesh.set_pod(key, pod, has_sidecar);
             Touched::default()
@@ -192,8 +201,10 @@ mod tests {
                 }],
                 ..Metadata::default()
             };
+
             assert_eq!(metadata.workload(), Some(expected));
         }
+
         assert_eq!(Metadata::default().workload(), None);
     }
 }

@@ -1,4 +1,5 @@
-//! Services: those of users, for exports and to locate the gateways; and the derived ones that the controller writes.
+//! Services: those of users, for exports and to locate the gateways; and the derived ones that the
+//! controller writes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,7 +29,8 @@ pub(super) struct ServiceItem {
     pub(super) observed: Option<(ObjectName, Arc<ObservedObject<DerivedContent>>)>,
     /// What the plan needs of a derived Service.
     pub(super) derived: Option<Arc<DerivedService>>,
-    /// What sidecars and Gateways need: the cluster IPs, none for a headless or ExternalName Service. `None`: they do not use the Service.
+    /// What sidecars and Gateways need: the cluster IPs, none for a headless or ExternalName
+    /// Service. `None`: they do not use the Service.
     pub(super) cluster_ips: Option<Vec<IpAddr>>,
 }
 
@@ -49,6 +51,7 @@ impl ServiceItem {
         let cluster_ips = spec
             .and_then(|spec| spec.cluster_ips.as_deref())
             .unwrap_or_default();
+
         let cluster_ips: Vec<IpAddr> = cluster_ips
             .iter()
             .filter_map(|ip| ip.parse().ok())
@@ -56,11 +59,13 @@ impl ServiceItem {
         let content = observed
             .as_ref()
             .and_then(|(_, object)| object.content.as_ref());
+
         let derived = content.map(|content| DerivedService {
             import: content.import.name.clone(),
             cluster_ips: cluster_ips.clone(),
             is_direct: content.is_direct,
         });
+
         Ok(Self {
             id: document.service_id()?,
             derived: if managed { derived.map(Arc::new) } else { None },
@@ -87,6 +92,7 @@ impl WatchedKind for Services {
             derived,
             cluster_ips,
         } = ServiceItem::decode(document)?;
+
         Ok(Box::new(move |index| {
             let observed = match observed {
                 Some((name, object)) => put(&mut index.observed.derived, name, object),
@@ -94,11 +100,13 @@ impl WatchedKind for Services {
             };
             let gateways = index.gateways.set_service(&id, exportable.as_ref());
             index.mesh.set_service(&id, cluster_ips);
+
             let addresses = set_derived(index, &id, derived);
             let local = match exportable {
                 Some((service, _)) => index.local.set_service(id, service),
                 None => index.local.remove_service(&id),
             };
+
             Touched {
                 local: local || addresses,
                 observed,
@@ -113,8 +121,10 @@ impl WatchedKind for Services {
         let Some(id) = key.service_id() else {
             return Touched::observed(observed);
         };
+
         let gateways = index.gateways.set_service(&id, None);
         index.mesh.set_service(&id, None);
+
         let local = index.local.remove_service(&id) | set_derived(index, &id, None);
         Touched {
             local,
@@ -132,6 +142,7 @@ impl WatchedKind for Services {
             .derived_services
             .keys()
             .map(ObjectKey::from);
+
         index
             .local
             .service_keys()
@@ -168,6 +179,7 @@ fn load_balancer(service: &Service) -> LoadBalancer {
     let ingress = status
         .and_then(|status| status.ingress.as_deref())
         .unwrap_or_default();
+
     LoadBalancer {
         ips: ingress
             .iter()
@@ -199,10 +211,12 @@ fn reduced(service: Service) -> Service {
         ip_families: spec.ip_families,
         ..ServiceSpec::default()
     });
+
     let labels = Some(waypoint_labels(&service.metadata)).filter(|labels| !labels.is_empty());
     let ObjectMeta {
         namespace, name, ..
     } = service.metadata;
+
     Service {
         metadata: ObjectMeta {
             namespace,

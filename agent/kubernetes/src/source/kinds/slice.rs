@@ -24,7 +24,8 @@ pub(in crate::source) struct EndpointSlices;
 /// What is kept of an EndpointSlice.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct SliceItem {
-    /// Its Service, and what exports need; `None` without a Service and for slices that the controller wrote.
+    /// Its Service, and what exports need; `None` without a Service and for slices that the
+    /// controller wrote.
     pub(super) exportable: Option<(ServiceId, LeanSlice)>,
     /// What the controller compares, for a slice with its label or with a generated name.
     pub(super) observed: Option<(ObjectName, Arc<ObservedObject<SliceContent>>)>,
@@ -113,25 +114,30 @@ impl SliceItem {
             endpoints,
             ports,
         } = document.parse_fast()?;
+
         let mut endpoints = endpoints.unwrap_or_default();
         for endpoint in &mut endpoints {
             endpoint.addresses.shrink_to_fit();
         }
+
         let lean = LeanSlice {
             address_type,
             ports: ports.unwrap_or_default().into(),
             endpoints: endpoints.into(),
         };
+
         let labels = metadata.labels.unwrap_or_default();
         let managed = labels
             .get(SLICE_MANAGED_BY)
             .is_some_and(|value| value == SLICE_MANAGED_BY_VALUE);
+
         let observed = if managed || managed::is_derived_slice_name(&document.key().name) {
             // Decoded again, completely: the controller must see fields that it did not write.
             parse::slice(&document.parse_fast::<EndpointSlice>()?)
         } else {
             None
         };
+
         let namespace = document.namespace()?;
         let service = if managed {
             None
@@ -140,6 +146,7 @@ impl SliceItem {
                 .get(SERVICE_NAME_LABEL)
                 .and_then(|name| name.parse().ok())
         };
+
         Ok(Self {
             exportable: service.map(|name| (ServiceId { namespace, name }, lean)),
             observed,
@@ -157,6 +164,7 @@ impl WatchedKind for EndpointSlices {
             exportable,
             observed,
         } = SliceItem::decode(document)?;
+
         let key = document.key().clone();
         Ok(Box::new(move |index| {
             let observed = match observed {
@@ -165,10 +173,12 @@ impl WatchedKind for EndpointSlices {
             };
             let gateways = index.gateways.set_slice(&key, exportable.as_ref());
             index.slice_changed(&key, exportable.as_ref().map(|(service, _)| service));
+
             let local = match exportable {
                 Some((service, lean)) => index.local.set_slice(&key, service, lean.without_nodes()),
                 None => index.local.remove_slice(&key),
             };
+
             Touched {
                 local,
                 observed,
@@ -182,6 +192,7 @@ impl WatchedKind for EndpointSlices {
         let gateways = index.gateways.set_slice(key, None);
         let observed = remove_managed(index, key);
         index.slice_changed(key, None);
+
         Touched {
             local: index.local.remove_slice(key),
             observed,
@@ -219,6 +230,7 @@ impl LeanSlice {
             port: port.port,
             app_protocol: text(&port.app_protocol),
         });
+
         let endpoints = self.endpoints.iter().map(|endpoint| Endpoint {
             addresses: endpoint
                 .addresses
@@ -247,6 +259,7 @@ impl LeanSlice {
             }),
             ..Endpoint::default()
         });
+
         EndpointSlice {
             metadata: ObjectMeta {
                 namespace: key.map(|key| key.namespace.as_ref().to_owned()),
@@ -268,6 +281,7 @@ impl LeanSlice {
             port: port.port,
             app_protocol: text(&port.app_protocol),
         });
+
         let endpoints = slice
             .endpoints
             .iter()
@@ -301,6 +315,7 @@ impl LeanSlice {
                 },
                 node_name: None,
             });
+
         Self {
             address_type: slice.address_type.as_str().into(),
             ports: ports.collect(),

@@ -25,6 +25,7 @@ fn decode<T>(
 fn every_kind_is_watched_once() {
     let watched: Vec<String> = kinds().map(|kind| kind.resource().label()).collect();
     assert_eq!(watched.iter().collect::<BTreeSet<_>>().len(), watched.len());
+
     for kind in agent_objects::KINDS {
         assert!(
             watched.contains(&kind.resource.label()),
@@ -46,6 +47,7 @@ fn slice_keeps_only_what_exports_need() {
                        "targetRef": {"kind": "Pod"}, "hints": {"forZones": [{"name": "z"}]}, "newer": {"field": 1}},
                       {"addresses": ["10.0.0.2"]}],
     });
+
     let SliceItem {
         exportable,
         observed,
@@ -53,10 +55,12 @@ fn slice_keeps_only_what_exports_need() {
     let (service, lean) = exportable.unwrap();
     assert!(observed.is_none());
     assert_eq!(service.to_string(), "demo/echo");
+
     let slice = lean.to_slice(Some(&ObjectKey {
         namespace: "demo".into(),
         name: "echo-x".into(),
     }));
+
     let kept = json!({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
         "metadata": {"namespace": "demo", "name": "echo-x"}, "addressType": "IPv4",
@@ -65,6 +69,7 @@ fn slice_keeps_only_what_exports_need() {
                        "conditions": {"ready": false, "serving": true, "terminating": true}},
                       {"addresses": ["10.0.0.2"]}],
     });
+
     assert_eq!(serde_json::to_value(&slice).unwrap(), kept);
     assert_eq!(LeanSlice::from_slice(&slice), lean.without_nodes());
 }
@@ -87,6 +92,7 @@ fn service_keeps_only_what_exports_need() {
                         "spec": {"type": "ClusterIP", "clusterIP": "10.96.0.1", "clusterIPs": ["10.96.0.1"],
                                  "selector": {"app": "echo"}, "ports": [{"port": 80}], "ipFamilies": ["IPv4"]},
                         "status": {"loadBalancer": {}}});
+
     let (service, _) = decode(&object, ServiceItem::decode)
         .unwrap()
         .exportable
@@ -94,12 +100,14 @@ fn service_keeps_only_what_exports_need() {
     let kept = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "demo", "name": "echo"},
                       "spec": {"type": "ClusterIP", "selector": {"app": "echo"}, "ports": [{"port": 80}], "ipFamilies": ["IPv4"]}});
     assert_eq!(serde_json::to_value(&*service).unwrap(), kept);
+
     let headless =
         json!({"metadata": {"namespace": "demo", "name": "db"}, "spec": {"clusterIP": "None"}});
     let (service, _) = decode(&headless, ServiceItem::decode)
         .unwrap()
         .exportable
         .unwrap();
+
     assert_eq!(
         service.spec.as_ref().unwrap().cluster_ip.as_deref(),
         Some("None")

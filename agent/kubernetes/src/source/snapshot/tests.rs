@@ -25,11 +25,13 @@ fn damaged_snapshot_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("snapshot");
     write(&path, &objects()).unwrap();
+
     let complete = std::fs::read(&path).unwrap();
     let newer =
         String::from_utf8(complete.clone())
             .unwrap()
             .replacen("\"version\":1", "\"version\":2", 1);
+
     let cases: [(&[u8], &str); 5] = [
         (&complete[..complete.len() - 1], "damaged"),
         (b"", "damaged"),
@@ -37,6 +39,7 @@ fn damaged_snapshot_is_rejected() {
         (&[&complete[..], b" "].concat(), "damaged"),
         (newer.as_bytes(), "version 2"),
     ];
+
     for (bytes, expected) in cases {
         std::fs::write(&path, bytes).unwrap();
         let error = read(&path).unwrap_err().to_string();
@@ -55,6 +58,7 @@ async fn last_change_before_the_drain_is_written() {
         objects: objects(),
         ..SourceState::default()
     };
+
     live.send_replace(Some(Arc::new(state)));
     trigger.drain(Duration::from_secs(60)).await;
     keeping.await.unwrap();
@@ -69,6 +73,7 @@ async fn each_change_is_written_within_a_second() {
     let (live, states) = watch::channel(None);
     let (_trigger, watcher) = federation_kit::drain::channel();
     let mut keeping = std::pin::pin!(keep(path.clone(), states, watcher));
+
     for (objects, millis) in [(LocalObjects::default(), 10), (objects(), 1_000)] {
         live.send_replace(Some(Arc::new(SourceState {
             objects: objects.clone(),

@@ -70,6 +70,7 @@ impl Event {
         let line: Line<'_> =
             serde_json::from_slice(line).map_err(|error| Failure::invalid(error.to_string()))?;
         let json = line.object.get();
+
         match line.kind {
             "ADDED" | "MODIFIED" => {
                 let (key, version) = versioned(json)?;
@@ -92,9 +93,11 @@ impl Event {
                     .annotations
                     .get(LIST_ENDS)
                     .is_some_and(|value| value == "true");
+
                 if metadata.resource_version.is_empty() {
                     return Err(Failure::invalid("a bookmark without resourceVersion"));
                 }
+
                 Ok(Self::Bookmark {
                     version: metadata.resource_version,
                     list_ends,
@@ -120,7 +123,11 @@ pub(in crate::source) fn identify(json: &str) -> Option<(ObjectKey, String)> {
         namespace: metadata.namespace,
         name: metadata.name,
     };
-    (!key.name.is_empty()).then_some((key, metadata.resource_version))
+    if key.name.is_empty() {
+        return None;
+    }
+
+    Some((key, metadata.resource_version))
 }
 
 /// A watch cannot resume without a version.

@@ -18,8 +18,8 @@ pub(super) const LIST_IDLE: Duration = Duration::from_secs(30);
 pub(super) const STREAM_IDLE: Duration = Duration::from_secs(10);
 /// Timeout between two lines of a watch. The server sends a bookmark every minute.
 pub(super) const WATCH_IDLE: Duration = Duration::from_secs(150);
-/// Requested duration of a watch, in seconds. Up to the same time is added at random, so that watches do not end
-/// together.
+/// Requested duration of a watch, in seconds. Up to the same time is added at random, so that
+/// watches do not end together.
 pub(super) const WATCH_SECONDS: u32 = 300;
 /// First and longest delay between attempts.
 pub(super) const BACKOFF: (Duration, Duration) =

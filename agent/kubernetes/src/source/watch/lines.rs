@@ -26,7 +26,8 @@ impl Lines {
         }
     }
 
-    /// The next line without its end; `None` at the end of the body. An incomplete last line is dropped.
+    /// The next line without its end; `None` at the end of the body. An incomplete last line is
+    /// dropped.
     ///
     /// # Errors
     /// When nothing arrives for `idle`, the connection fails, or the line is too long.
@@ -38,11 +39,13 @@ impl Lines {
                 }
                 return Ok(Some(line));
             }
+
             if self.buffer.len() > MAX_LINE {
                 return Err(ApiServerError::InvalidResponse {
                     detail: format!("a line of more than {MAX_LINE} bytes"),
                 });
             }
+
             match frame(&mut self.body, idle).await? {
                 Some(data) => self.buffer.extend_from_slice(&data),
                 None => return Ok(None),
@@ -60,6 +63,7 @@ impl Lines {
             self.searched = self.buffer.len();
             return None;
         };
+
         let line = self.buffer.split_to(self.searched + position);
         self.buffer.advance(1);
         self.searched = 0;
@@ -77,6 +81,7 @@ pub(super) async fn frame(
         let next = next.map_err(|_| ApiServerError::Unreachable {
             detail: format!("no data for {} s", idle.as_secs()),
         })?;
+
         match next {
             None => return Ok(None),
             Some(Err(error)) => return Err(ApiServerError::from_transport(&error)),
@@ -126,6 +131,7 @@ mod tests {
             lines.next(WATCH_IDLE).await,
             Ok(Some(Bytes::from_static(b"two")))
         );
+
         let stalled = ApiServerError::Unreachable {
             detail: "no data for 150 s".to_owned(),
         };

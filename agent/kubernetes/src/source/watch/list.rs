@@ -36,34 +36,41 @@ struct PageMetadata {
 /// Lists all objects of a kind, most recent, with all pages at one version.
 ///
 /// # Errors
-/// When any page fails. [`Failure::Expired`] when the version of the first page expires before the last is read.
+/// When any page fails. [`Failure::Expired`] when the version of the first page expires before the
+/// last is read.
 pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<Listed, Failure> {
     let shape = if kind.metadata_only() {
         Shape::MetadataList
     } else {
         Shape::Complete
     };
+
     let mut items = Vec::new();
     let mut token = String::new();
+
     loop {
         let mut url = format!("{path}?limit={PAGE}");
         if !token.is_empty() {
             url.push_str("&continue=");
             url.push_str(&escaped(&token));
         }
+
         let response = open(client, &url, shape).await?;
         let body = collect(response.into_body(), MAX_BODY).await?;
         let page: Page<'_> = serde_json::from_slice(&body)
             .map_err(|error| Failure::invalid(format!("a list: {error}")))?;
+
         for object in page.items.unwrap_or_default() {
             let json = object.get();
             let (key, _) =
                 identify(json).ok_or_else(|| Failure::invalid("an object without a name"))?;
             items.push(Item::decode(kind, key, json));
         }
+
         if items.len() > MAX_OBJECTS {
             return Err(Failure::invalid(format!("more than {MAX_OBJECTS} objects")));
         }
+
         if page.metadata.token.is_empty() {
             let version = page.metadata.resource_version;
             if version.is_empty() {
@@ -71,9 +78,11 @@ pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<L
             }
             return Ok(Listed { items, version });
         }
+
         if page.metadata.token == token {
             return Err(Failure::invalid("a page that continues with itself"));
         }
+
         token = page.metadata.token;
     }
 }
@@ -89,5 +98,6 @@ pub(super) fn escaped(text: &str) -> String {
             other => escaped.push_str(&format!("%{other:02X}")),
         }
     }
+
     escaped
 }

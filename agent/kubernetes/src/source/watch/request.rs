@@ -39,9 +39,11 @@ pub(super) async fn open(
         Shape::MetadataList => METADATA_LIST,
         Shape::Metadata => METADATA,
     };
+
     let request = Request::get(url).header(ACCEPT, accept).body(Body::empty());
     let request = request.map_err(|error| Failure::invalid(error.to_string()))?;
     let response = tokio::time::timeout(HEAD, client.send(request)).await;
+
     let response = response
         .map_err(|_| ApiServerError::Unreachable {
             detail: format!("no response within {} s", HEAD.as_secs()),
@@ -50,19 +52,23 @@ pub(super) async fn open(
     if response.status() == StatusCode::OK {
         return Ok(response);
     }
+
     let code = response.status().as_u16();
     let retry_after = retry_after_header(response.headers());
+
     // Without a readable body the status alone is reported.
     let status = ErrorStatus::parse(
         &collect(response.into_body(), 64 * 1024)
             .await
             .unwrap_or_default(),
     );
+
     let message = if status.message.is_empty() {
         "no reason given"
     } else {
         &status.message
     };
+
     Err(Failure::from_status(
         code,
         message,
@@ -95,5 +101,6 @@ pub(super) async fn collect(mut body: Body, max: usize) -> Result<Bytes, ApiServ
         }
         bytes.extend_from_slice(&data);
     }
+
     Ok(bytes.freeze())
 }

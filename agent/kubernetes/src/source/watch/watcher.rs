@@ -53,8 +53,8 @@ struct Position {
 }
 
 impl Position {
-    /// Whether the attempt that began then delivered a change or lasted. A list alone does not count: if a 410 always
-    /// follows, lists would be repeated without a delay.
+    /// Whether the attempt that began then delivered a change or lasted. A list alone does not
+    /// count: if a 410 always follows, lists would be repeated without a delay.
     fn has_worked(&mut self, began: Instant) -> bool {
         std::mem::take(&mut self.changed) || began.elapsed() >= WORKED
     }
@@ -105,6 +105,7 @@ impl Watcher {
                     WatchPath::At(path) => self.watch(&path).await,
                 }
             };
+
             // A new route cancels the attempt: versions of another path are not comparable.
             tokio::select! {
                 Err(Closed) = work => return,
@@ -119,6 +120,7 @@ impl Watcher {
     /// Repeats attempts at one path.
     async fn watch(&mut self, path: &str) -> Result<Infallible, Closed> {
         let mut position = Position::default();
+
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1);
         loop {
             let began = Instant::now();
@@ -127,8 +129,10 @@ impl Watcher {
             if worked {
                 backoff.reset();
             }
+
             let delay = match result {
-                // Servers close watches after some minutes. One that closes them at once is not asked without a delay.
+                // Servers close watches after some minutes. One that closes them at once is not
+                // asked without a delay.
                 Ok(()) if worked => Duration::ZERO,
                 Ok(()) => backoff.next_delay(),
                 Err(End::Closed) => return Err(Closed),
@@ -149,11 +153,13 @@ impl Watcher {
                         }
                         _ => backoff.next_delay().max(retry_after.unwrap_or_default()),
                     };
+
                     tracing::debug!(kind = self.kind.resource().kind, %error, ?delay, "watch failed");
                     self.send(Message::Failed(self.kind, error)).await?;
                     delay
                 }
             };
+
             tokio::time::sleep(delay).await;
         }
     }
@@ -163,15 +169,18 @@ impl Watcher {
         if let Some(version) = position.version.clone() {
             return self.resume(path, &version, position).await;
         }
+
         let reason = if position.listed {
             ListReason::Expired
         } else {
             ListReason::First
         };
+
         self.send(Message::Listing(self.kind, reason)).await?;
         if self.streaming {
             return self.stream(path, position).await;
         }
+
         let listed = list(&self.client, self.kind, path).await?;
         let version = listed.version.clone();
         self.listed(listed, position).await?;
@@ -185,6 +194,7 @@ impl Watcher {
              &resourceVersionMatch=NotOlderThan",
             watch_seconds()
         );
+
         let response = match open(&self.client, &url, self.shape()).await {
             // The feature gate WatchList is off.
             Err(Failure::Error {
@@ -198,16 +208,20 @@ impl Watcher {
             }
             other => other?,
         };
+
         let mut lines = Lines::new(response.into_body());
         let mut items = Vec::new();
+
         loop {
             let line = match lines.next(STREAM_IDLE).await {
                 Ok(Some(line)) => line,
                 Ok(None) => return Err(Failure::invalid("an incomplete list").into()),
-                // Servers that do not know the parameter send the objects and then wait for changes.
+                // Servers that do not know the parameter send the objects and then wait for
+                // changes.
                 Err(ApiServerError::Unreachable { .. }) => return Err(Failure::NoStreaming.into()),
                 Err(error) => return Err(error.into()),
             };
+
             let event = match Event::parse(self.kind, &line) {
                 // The server's etcd is too old for streaming lists.
                 Err(Failure::Error {
@@ -216,6 +230,7 @@ impl Watcher {
                 }) => Err(Failure::NoStreaming),
                 event => event,
             };
+
             match event? {
                 Event::Changed {
                     change: Change::Set(item),
@@ -234,6 +249,7 @@ impl Watcher {
                     return self.follow(lines, position).await;
                 }
             }
+
             if items.len() > MAX_OBJECTS {
                 return Err(Failure::invalid(format!("more than {MAX_OBJECTS} objects")).into());
             }
@@ -247,6 +263,7 @@ impl Watcher {
             watch_seconds(),
             escaped(version)
         );
+
         let response = open(&self.client, &url, self.shape()).await?;
         self.send(Message::Watching(self.kind)).await?;
         self.follow(Lines::new(response.into_body()), position)
@@ -257,6 +274,7 @@ impl Watcher {
     async fn follow(&self, mut lines: Lines, position: &mut Position) -> Result<(), End> {
         while let Some(line) = lines.next(WATCH_IDLE).await? {
             let received_at = Instant::now();
+
             match Event::parse(self.kind, &line)? {
                 Event::Bookmark { version, .. } => {
                     position.version = Some(version.clone());
@@ -270,12 +288,14 @@ impl Watcher {
                         version: version.clone(),
                         received_at,
                     };
+
                     self.send(message).await?;
                     position.version = Some(version);
                     position.changed = true;
                 }
             }
         }
+
         Ok(())
     }
 
@@ -284,8 +304,10 @@ impl Watcher {
         Listed { items, version }: Listed,
         position: &mut Position,
     ) -> Result<(), Closed> {
-        let (kind, change) = (self.kind, Change::Replace(items));
+        let kind = self.kind;
+        let change = Change::Replace(items);
         let received_at = Instant::now();
+
         self.send(Message::Changed {
             kind,
             change,
@@ -293,6 +315,7 @@ impl Watcher {
             received_at,
         })
         .await?;
+
         position.version = Some(version);
         position.listed = true;
         self.send(Message::Watching(kind)).await

@@ -16,17 +16,20 @@ fn omitted_fields_have_the_defaults_of_the_api_server() {
             .map(|gateway| gateway.spec.listeners[0].clone())
             .unwrap()
     };
+
     let short = json!({
         "name": "https", "port": 443, "protocol": "HTTPS", "hostname": "*.Example.com",
         "tls": { "certificateRefs": [{ "name": "a" }], "options": { "example.com/a": "b" } },
         "allowedRoutes": { "kinds": [{ "kind": "HTTPRoute" }] },
     });
+
     let mut long = short.clone();
     long["hostname"] = json!("*.example.com");
     long["tls"] = json!({ "mode": "Terminate", "certificateRefs": [{ "group": "", "kind": "Secret", "name": "a" }] });
     long["tls"]["options"] = short["tls"]["options"].clone();
     long["allowedRoutes"]["kinds"][0]["group"] = json!("gateway.networking.k8s.io");
     assert_eq!(listener(&short), listener(&long));
+
     let passthrough =
         json!({ "name": "a", "port": 1, "protocol": "TLS", "tls": { "mode": "Passthrough" } });
     assert_eq!(
@@ -38,6 +41,7 @@ fn omitted_fields_have_the_defaults_of_the_api_server() {
 #[test]
 fn settings_of_gateways_are_read() {
     let labels = json!({ "matchLabels": { "team": "a" } });
+
     let authorities = json!([{ "group": "", "kind": "ConfigMap", "name": "ca" }]);
     let gateway: Gateway = decode(json!({
         "gatewayClassName": "isthmus",
@@ -60,10 +64,12 @@ fn settings_of_gateways_are_read() {
         },
     }))
     .unwrap();
+
     assert_eq!(
         (gateway.state.generation, &*gateway.state.created),
         (3, "2026-01-01T00:00:00Z")
     );
+
     let spec = gateway.spec;
     assert_eq!(
         spec.addresses
@@ -72,6 +78,7 @@ fn settings_of_gateways_are_read() {
             .collect::<Vec<_>>(),
         ["IPAddress", "Hostname"]
     );
+
     let namespaces = spec.allowed_listeners.namespaces.unwrap();
     assert_eq!(namespaces.from, Some(NamespacesFrom::Selector));
     assert!(
@@ -80,10 +87,12 @@ fn settings_of_gateways_are_read() {
             .unwrap()
             .matches(&[("team".to_owned(), "a".to_owned())].into())
     );
+
     assert_eq!(
         spec.tls.backend.client_certificate_ref.unwrap().kind,
         "Secret"
     );
+
     let frontend = spec.tls.frontend;
     assert_eq!(
         frontend.default.validation.unwrap().mode,
@@ -114,6 +123,7 @@ fn grants_allow_one_direction() {
         let from = json!({ "group": group, "kind": "HTTPRoute", "namespace": "web" });
         decode(json!({ "from": [from], "to": [to] })).unwrap()
     };
+
     let allows = |grant: &ReferenceGrant, kind: &str, namespace: &str, to: &str| {
         grant.allows(
             (group, kind),
@@ -122,9 +132,11 @@ fn grants_allow_one_direction() {
             to,
         )
     };
+
     let all = grant(json!({ "group": "", "kind": "Service" }));
     assert!(allows(&all, "HTTPRoute", "web", "a"));
     assert!(!allows(&all, "TCPRoute", "web", "a") && !allows(&all, "HTTPRoute", "shop", "a"));
+
     let one = grant(json!({ "group": "", "kind": "Service", "name": "a" }));
     assert!(allows(&one, "HTTPRoute", "web", "a") && !allows(&one, "HTTPRoute", "web", "b"));
     assert!(!allows(
@@ -150,17 +162,20 @@ fn names_in_the_certificates_of_backends_are_read() {
         "options": { "example.com/a": "b" },
     }))
     .unwrap();
+
     let validation = policy.spec.validation;
     assert_eq!(
         validation.well_known_ca_certificates.as_deref(),
         Some("System")
     );
     assert_eq!(validation.hostname.as_str(), "a.example.com");
+
     let names: Vec<SubjectName> = validation
         .subject_alt_names
         .iter()
         .map(Into::into)
         .collect();
+
     assert_eq!(
         names,
         [
@@ -186,8 +201,10 @@ fn errors_in_listeners_name_the_field() {
         listener[field] = value;
         listener
     };
+
     let many = |entry: Value, count: usize| Value::Array(vec![entry; count]);
     let secret = json!({ "name": "a" });
+
     for (field, value, expected) in [
         ("port", json!(0), "port: invalid value"),
         ("port", json!(70_000), "port: invalid value"),
@@ -230,6 +247,7 @@ fn errors_in_listeners_name_the_field() {
         let set = json!({ "parentRef": { "name": "a" }, "listeners": [listener] });
         assert_error::<ListenerSet>(set, &expected);
     }
+
     let listeners = many(listener("port", json!(80)), 65);
     let spec = json!({ "gatewayClassName": "a", "listeners": listeners });
     assert_error::<Gateway>(spec, "spec.listeners: has more than 64 entries");
@@ -269,11 +287,13 @@ fn errors_in_other_kinds_name_the_field() {
     ] {
         assert_error::<Gateway>(spec, expected);
     }
+
     assert_error::<GatewayClass>(json!({}), "spec: missing field `controllerName`");
     assert_error::<GatewayClass>(
         json!({ "controller": "a" }),
         "spec.controller: is an unknown field",
     );
+
     assert_error::<ReferenceGrant>(
         json!({ "from": [{ "group": "" }], "to": [] }),
         "spec.from[0]: missing",
@@ -282,7 +302,9 @@ fn errors_in_other_kinds_name_the_field() {
         json!({ "from": [], "to": [{ "kind": "a" }] }),
         "spec.to[0]: missing",
     );
+
     let policy = |validation: Value| json!({ "targetRefs": [], "validation": validation });
+
     for (validation, expected) in [
         (json!({}), "spec.validation: missing field `hostname`"),
         (

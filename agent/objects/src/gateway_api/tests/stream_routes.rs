@@ -15,16 +15,19 @@ fn backends_and_hostnames_of_stream_routes_are_read() {
             { "kind": "Bucket", "name": "v3" },
         ] }],
     });
+
     let route = decode::<TlsRoute>(spec.clone()).unwrap().0;
     let parents: Vec<_> = route.parents.iter().map(|parent| &*parent.name).collect();
     assert_eq!(
         (parents, &*route.created),
         (vec!["gateway", "a"], "2026-01-01T00:00:00Z")
     );
+
     assert_eq!(
         json!(route.hostnames),
         json!(["www.example.com", "*.example.org"])
     );
+
     let service =
         |to: &Option<agent_policy::Destination>| to.as_ref().map(|to| to.service.to_string());
     let backends: Vec<_> = route
@@ -32,6 +35,7 @@ fn backends_and_hostnames_of_stream_routes_are_read() {
         .iter()
         .map(|(to, weight)| (service(to), *weight))
         .collect();
+
     let expected = [
         ("v1.shop.svc.cluster.local", 1),
         ("v2.infra.svc.clusterset.local", 3),
@@ -89,6 +93,7 @@ fn errors_in_stream_routes_name_the_field() {
             Verdict::Unsupported,
             "the Gateway can belong to another controller"
         );
+
         assert!(
             finding.to_string().starts_with(expected),
             "found    {finding}\nexpected {expected}"
@@ -103,15 +108,18 @@ fn status_of_stream_routes_depends_on_gateways_only() {
         object["status"] = json!({ "parents": status });
         RouteObject::read(resource, &Document::from_value(&object).unwrap(), None)
     };
+
     let service = || json!({ "group": "", "kind": "Service", "name": "echo" });
     let gateway = || json!({ "name": "gateway" });
     let entry = |controller: &str| json!([{ "controllerName": controller }]);
+
     let route = read(
         &TcpRoute::RESOURCE,
         gateway(),
         entry("example.com/gateways"),
     )
     .unwrap();
+
     assert_eq!((route.gateways.len(), route.status.len()), (1, 0));
     assert_eq!(
         read(&TcpRoute::RESOURCE, service(), json!([])),
@@ -119,8 +127,10 @@ fn status_of_stream_routes_depends_on_gateways_only() {
         "sidecars do not follow it"
     );
     assert!(read(&HttpRoute::RESOURCE, service(), json!([])).is_some());
+
     let other = json!({ "group": "example.com", "kind": "Bucket", "name": "a" });
     assert_eq!(read(&HttpRoute::RESOURCE, other, json!([])), None);
+
     for controller in [GATEWAY_CONTROLLER, ROUTE_CONTROLLER] {
         let route = read(&UdpRoute::RESOURCE, service(), entry(controller)).unwrap();
         assert_eq!(
@@ -129,5 +139,6 @@ fn status_of_stream_routes_depends_on_gateways_only() {
             "to be removed"
         );
     }
+
     assert_eq!(read(&Gateway::RESOURCE, gateway(), json!([])), None);
 }

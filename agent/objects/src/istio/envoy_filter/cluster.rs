@@ -34,8 +34,10 @@ pub(super) fn read(value: Value) -> Result<Cluster, String> {
             .load_assignment
             .pointer(&format!("/endpoints/{path}"))
     };
+
     let address = at("0/lb_endpoints/0/endpoint/address/socket_address")
         .and_then(|it| parse(it.clone()).ok());
+
     match (address, at("1"), at("0/lb_endpoints/1")) {
         (
             Some(SocketAddress {

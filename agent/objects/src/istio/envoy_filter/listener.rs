@@ -58,13 +58,16 @@ pub(super) fn read(value: Value, context: PatchContext) -> Result<Operation, Str
                 .to_owned(),
         );
     }
+
     let mut filters = fields
         .listener_filters
         .into_iter()
         .map(filter)
         .collect::<Result<Vec<_>, _>>()?;
+
     // Each listener that needs a TLS inspector has one.
     filters.retain(|filter| !filter.type_url.ends_with(".TlsInspector"));
+
     match filters.pop() {
         Some(_) if !filters.is_empty() => Err(
             "is not supported: a merge into a listener can only add one of listener_filters"
@@ -77,13 +80,15 @@ pub(super) fn read(value: Value, context: PatchContext) -> Result<Operation, Str
     }
 }
 
-/// The kernel rejects a wrong option only when Envoy opens the port, so no other options are allowed. The numbers are those of Linux.
+/// The kernel rejects a wrong option only when Envoy opens the port, so no other options are
+/// allowed. The numbers are those of Linux.
 fn keepalive(options: &[SocketOption]) -> Result<Option<Keepalive>, String> {
     let mut keepalive = Keepalive {
         time: None,
         interval: None,
         probes: None,
     };
+
     for &SocketOption {
         level,
         name,
@@ -91,6 +96,7 @@ fn keepalive(options: &[SocketOption]) -> Result<Option<Keepalive>, String> {
     } in options
     {
         let seconds = Some(Duration::from_secs(int_value.into()));
+
         match (level, name, int_value) {
             // `SO_KEEPALIVE`, which each listener has.
             (1, 9, 1..) => {}
@@ -104,5 +110,6 @@ fn keepalive(options: &[SocketOption]) -> Result<Option<Keepalive>, String> {
             }
         }
     }
+
     Ok((!options.is_empty()).then_some(keepalive))
 }

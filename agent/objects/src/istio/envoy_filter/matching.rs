@@ -44,6 +44,7 @@ impl TryFrom<String> for VersionMatch {
         if pattern.len() > MAX_PATTERN {
             return Ok(Self(false));
         }
+
         let regex = RegexBuilder::new(&pattern)
             .unicode(false)
             .size_limit(64 * 1024)
@@ -125,6 +126,7 @@ impl Match {
             | ApplyTo::HttpRoute
             | ApplyTo::Cluster => &None,
         };
+
         name.as_ref()
             .map(|FilterName(name)| name.clone())
             .filter(|name| !name.is_empty())
@@ -137,8 +139,12 @@ impl Match {
             .filter_chain
             .destination_port
             .or(self.listener.port_number)?;
-        (self.context == PatchContext::Gateway || ![15_001, 15_006].contains(&port.get()))
-            .then_some(port)
+
+        if self.context == PatchContext::Gateway || ![15_001, 15_006].contains(&port.get()) {
+            Some(port)
+        } else {
+            None
+        }
     }
 
     pub(super) fn sni(&self) -> Option<String> {

@@ -48,7 +48,9 @@ impl RouteConfiguration {
             _ if name.is_empty() => ("", self.port_number.map(|Port(port)| port)),
             _ => return Err("the name of a virtual host is HOST:PORT or inbound|http|PORT"),
         };
+
         let named = |name: &str| (!name.is_empty()).then(|| name.to_owned());
+
         match (context, host, route.name.as_str(), route.action.as_str()) {
             (PatchContext::Gateway, _, rule, "" | "ANY") => Ok(RouteMatch {
                 host: named(host),
@@ -124,7 +126,9 @@ pub(super) fn fields(
     context: PatchContext,
 ) -> Result<RouteFields, String> {
     let fields: Fields = parse(value)?;
-    // The outbound routes of sidecars are shared, so their route configuration gets what is for all of them.
+
+    // The outbound routes of sidecars are shared, so their route configuration gets what is for all
+    // of them.
     let is_for_configuration = apply_to == ApplyTo::RouteConfiguration
         || matches!(context, PatchContext::Any | PatchContext::SidecarOutbound);
     let mut rate_limits = [fields.rate_limits, fields.route.rate_limits].concat();
@@ -132,7 +136,9 @@ pub(super) fn fields(
         let message = "rate_limits is not supported here: patch hosts or routes in the context GATEWAY or SIDECAR_INBOUND";
         return Err(message.to_owned());
     }
+
     rate_limits.iter_mut().try_for_each(check_rate_limit)?;
+
     let filters = fields
         .typed_per_filter_config
         .into_iter()
@@ -142,6 +148,7 @@ pub(super) fn fields(
             )),
             _ => filter(json!({"name": name, "typed_config": config})),
         });
+
     Ok(RouteFields {
         is_for_host: apply_to == ApplyTo::VirtualHost,
         is_for_configuration,
@@ -165,6 +172,7 @@ fn headers(add: Vec<HeaderOption>, remove: Vec<Line>) -> Result<HeaderPatch, Str
         }
         Ok(name)
     };
+
     let added = |HeaderOption {
                      header,
                      append,
@@ -177,6 +185,7 @@ fn headers(add: Vec<HeaderOption>, remove: Vec<Line>) -> Result<HeaderPatch, Str
         };
         name(header.key).map(|name| (name, header.value.0, action))
     };
+
     Ok(HeaderPatch {
         add: add.into_iter().map(added).collect::<Result<_, _>>()?,
         remove: remove.into_iter().map(name).collect::<Result<_, _>>()?,
@@ -186,6 +195,7 @@ fn headers(add: Vec<HeaderOption>, remove: Vec<Line>) -> Result<HeaderPatch, Str
 /// Also removes the obsolete choice of a regex engine.
 fn check_rate_limit(value: &mut Value) -> Result<(), String> {
     let spelling = |name: &str| name.replace('_', "").to_ascii_lowercase();
+
     match value {
         Value::Array(items) => items.iter_mut().try_for_each(check_rate_limit),
         Value::Object(fields) => {
@@ -195,6 +205,7 @@ fn check_rate_limit(value: &mut Value) -> Result<(), String> {
                     .split(' ')
                     .any(|it| spelling(it) == spelling(name))
             };
+
             match fields.keys().find(|name| !is_known(name)) {
                 Some(name) => Err(format!(
                     "{:?} is not supported in rate_limits: use a RateLimitPolicy",

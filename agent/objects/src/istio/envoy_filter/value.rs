@@ -10,9 +10,11 @@ use crate::DEFAULT_NAMESPACE;
 use crate::checks::short;
 use crate::istio::host::Host;
 
-/// Maximum nesting of a configuration. Each level is three protobuf messages, and decoders stop at 100.
+/// Maximum nesting of a configuration. Each level is three protobuf messages, and decoders stop
+/// at 100.
 const MAX_DEPTH: usize = 24;
-/// Filters that older resources name without a type, and their types below `envoy.extensions.filters`.
+/// Filters that older resources name without a type, and their types below
+/// `envoy.extensions.filters`.
 const UNTYPED: [(&str, &str); 3] = [
     ("proxy_protocol", "listener.proxy_protocol.v3.ProxyProtocol"),
     ("tls_inspector", "listener.tls_inspector.v3.TlsInspector"),
@@ -37,6 +39,7 @@ pub(super) fn filter(value: Value) -> Result<Extension, String> {
         name,
         typed_config: mut config,
     } = parse(value)?;
+
     let mut type_url = config.remove("@type");
     if type_url
         .as_ref()
@@ -52,6 +55,7 @@ pub(super) fn filter(value: Value) -> Result<Extension, String> {
             .cloned()
             .unwrap_or_default();
     }
+
     let type_url = match (
         type_url,
         UNTYPED.iter().find(|(end, _)| name.ends_with(end)),
@@ -60,18 +64,21 @@ pub(super) fn filter(value: Value) -> Result<Extension, String> {
         (_, Some((_, name))) => format!("type.googleapis.com/envoy.extensions.filters.{name}"),
         _ => return Err("needs a typed_config with an @type".to_owned()),
     };
+
     if type_url.contains(".wasm.") {
         return Err(format!(
             "Wasm is not supported. {}",
             crate::fields::instead_of("WasmPlugin")
         ));
     }
+
     if !type_url.starts_with("type.googleapis.com/envoy.extensions.") {
         return Err(format!(
             "{:?} is not supported: use an extension of Envoy's API v3",
             short(&type_url)
         ));
     }
+
     Ok(Extension {
         name: if name.is_empty() {
             type_url.clone()
@@ -99,6 +106,7 @@ pub(super) fn clusters(config: &Value) -> Result<Vec<(String, Destination)>, Str
     if depth(config) > MAX_DEPTH {
         return Err(format!("has more than {MAX_DEPTH} levels"));
     }
+
     let text = config.to_string();
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"|.-".contains(c));
     let names = words.filter(|word| word.starts_with("outbound|"));
@@ -106,6 +114,7 @@ pub(super) fn clusters(config: &Value) -> Result<Vec<(String, Destination)>, Str
         destination(name)
             .ok_or_else(|| format!("{:?} is not outbound|PORT|SUBSET|HOST", short(name)))
     };
+
     names
         .map(|name| Ok((name.to_owned(), parse(name)?)))
         .collect()

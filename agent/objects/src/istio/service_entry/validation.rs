@@ -10,13 +10,16 @@ use crate::FieldPath;
 /// The first error: a field below `spec`, and what is wrong with it.
 pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static str)> {
     let field = |name| FieldPath::of(&[name]);
-    let (endpoints, resolution) = (&entry.endpoints, entry.resolution);
+    let endpoints = &entry.endpoints;
+    let resolution = entry.resolution;
     let has_names = |endpoint: &WorkloadEntry| {
         endpoint.address.parse::<IpAddr>().is_err() && endpoint.socket().is_none()
     };
+
     if entry.hosts.is_empty() {
         return Some((field("hosts"), "is missing or empty"));
     }
+
     if endpoints.iter().any(|endpoint| endpoint.socket().is_some())
         && (endpoints.len() > 1 || resolution != Resolution::Static)
     {
@@ -25,14 +28,17 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
             "a Unix socket must be the only endpoint, with the resolution STATIC",
         ));
     }
+
     if !endpoints.is_empty() && !entry.selector.is_empty() {
         return Some((
             field("endpoints"),
             "cannot be used together with workloadSelector",
         ));
     }
+
     let has_endpoints = entry.has_endpoints();
     let is_wildcard = |host: &Hostname| host.as_str().starts_with('*');
+
     match resolution {
         Resolution::Original if has_endpoints => {
             return Some((
@@ -60,6 +66,7 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
         }
         _ => {}
     }
+
     let has_mtls = entry.is_internal && resolution == Resolution::Static;
     if let Some(index) = endpoints
         .iter()
@@ -68,6 +75,7 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
         let field = field("endpoints").index(index).key("serviceAccount");
         return Some((field, "has an effect only with MESH_INTERNAL and STATIC"));
     }
+
     if entry.is_internal {
         let is_identity = |name: &String| has_mtls && name.parse::<SpiffeId>().is_ok();
         if !entry.names.iter().all(is_identity) {
@@ -76,5 +84,6 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
             return Some((field("subjectAltNames"), message));
         }
     }
+
     None
 }

@@ -79,8 +79,10 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
         if tags.len() > MAX {
             return Err(format!("has more than {MAX} entries"));
         }
+
         let tag = |(name, TagOverride { operation, value }): (String, TagOverride)| {
             let error = |message: &str| Err(format!("{:?} {message}", short(&name)));
+
             match (operation, value.and_then(Expression::non_empty)) {
                 _ if !is_label(&name) => {
                     error("is not available as a label; use a letter, then letters, digits and _")
@@ -96,6 +98,7 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
                 (Operation::Upsert, value) => Ok((name, value)),
             }
         };
+
         tags.into_iter()
             .map(tag)
             .collect::<Result<_, _>>()
@@ -103,9 +106,11 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
     }
 }
 
-/// Whether a value is certainly not CEL: a format string such as `%REQ(x)%`, or Mixer's `value | "default"`.
+/// Whether a value is certainly not CEL: a format string such as `%REQ(x)%`, or Mixer's
+/// `value | "default"`.
 fn is_other_syntax(value: &str) -> bool {
     let mut quote: Option<char> = None;
+
     let mut unquoted = String::new();
     for c in value.chars() {
         match quote {
@@ -115,6 +120,7 @@ fn is_other_syntax(value: &str) -> bool {
             None => unquoted.push(c),
         }
     }
+
     // Escapes, triple quotes and comments change what is quoted.
     let is_simple = !["\\", "'''", "\"\"\""]
         .into_iter()
@@ -140,6 +146,7 @@ impl From<Metrics> for MetricsRule {
                 Selected::One(metric) => Some(metric),
                 Selected::Absent => return None,
             };
+
             let tags = change.tag_overrides.unwrap_or_default().0;
             Some(MetricsOverride {
                 mode: selector.mode.into(),
@@ -148,6 +155,7 @@ impl From<Metrics> for MetricsRule {
                 tags,
             })
         };
+
         Self {
             providers: names(metrics.providers),
             overrides: metrics

@@ -20,13 +20,16 @@ fn all_supported_fields_are_decoded() {
         "tracing": [{ "randomSamplingPercentage": 0.5, "customTags": { "user": { "header": { "name": "x-user" } } } }],
     }))
     .unwrap();
+
     let [change] = telemetry.metrics[0].overrides.as_slice() else {
         panic!("{telemetry:?}")
     };
+
     assert_eq!(
         (change.mode, change.metric),
         (Some(Mode::Server), Some(Metric::RequestCount))
     );
+
     assert_eq!(
         json!(change.tags),
         json!({ "host": "request.host", "response_code": null })
@@ -35,6 +38,7 @@ fn all_supported_fields_are_decoded() {
         telemetry.access_logging[0].filter.as_deref(),
         Some("response.code >= 500")
     );
+
     let tracing = &telemetry.tracing[0];
     assert_eq!(tracing.sampling.unwrap().millionths, 5_000);
     assert_eq!(
@@ -67,6 +71,7 @@ fn label_is_omitted_if_its_value_is_certainly_not_cel() {
 #[test]
 fn errors_name_the_field_and_the_cause() {
     let tags = |tags| json!({ "metrics": [{ "overrides": [{ "tagOverrides": tags }] }] });
+
     let tracing = |rule| json!({ "tracing": [rule] });
     for (spec, expected) in [
         (

@@ -52,12 +52,14 @@ impl TryFrom<BTreeMap<Name, CustomTag>> for Tags {
         if tags.len() > MAX {
             return Err(format!("has more than {MAX} entries"));
         }
+
         let named =
             |kind: fn(String, String) -> SpanTag,
              Named {
                  name,
                  default_value,
              }| { kind(name.0, default_value.map(|line| line.0).unwrap_or_default()) };
+
         let tag =
             |(Name(name), tag): (Name, CustomTag)| match (tag.literal, tag.environment, tag.header)
             {
@@ -68,6 +70,7 @@ impl TryFrom<BTreeMap<Name, CustomTag>> for Tags {
                     "{name:?} needs exactly one of literal, environment and header"
                 )),
             };
+
         tags.into_iter()
             .map(tag)
             .collect::<Result<_, _>>()

@@ -63,10 +63,12 @@ fn requests_of_one_user_go_to_another_version() {
         (shares(&routes, 0), shares(&routes, 1)),
         (vec![("v2", 1)], vec![("v1", 1)])
     );
+
     let jason = (
         "end-user".to_owned(),
         ValueMatch::Is(Text::Exact("jason".to_owned())),
     );
+
     assert_eq!(
         routes.rules[0].matches,
         [HttpMatch {
@@ -105,7 +107,8 @@ fn faults_delay_and_abort_requests() {
 
 #[test]
 fn half_of_the_requests_go_to_another_version() {
-    let (mut v1, mut v3) = (to("reviews", "v1"), to("reviews", "v3"));
+    let mut v1 = to("reviews", "v1");
+    let mut v3 = to("reviews", "v3");
     v1["weight"] = json!(50);
     v3["weight"] = json!(50);
     assert_eq!(
@@ -123,6 +126,7 @@ fn subsets_are_versions() {
         "subsets": [subset("v1"), subset("v2"), subset("v3")],
     }))
     .unwrap();
+
     assert!(
         matches!(&rule.host, agent_policy::RuleHost::Service(service) if service.to_string() == "reviews.shop")
     );

@@ -47,6 +47,7 @@ fn load_balancers_are_translated() {
             expected
         );
     }
+
     for warm_up in [
         json!({ "warmup": { "duration": "30s" } }),
         json!({ "warmupDurationSecs": "30s" }),
@@ -67,6 +68,7 @@ fn limits_of_zero_are_no_limits() {
             "idleTimeout": "1m", "useClientProtocol": false,
         },
     });
+
     let expected = ConnectionLimits {
         connections: Some(100),
         pending_requests: Some(1),
@@ -77,6 +79,7 @@ fn limits_of_zero_are_no_limits() {
         connect_timeout: Some(Duration::from_millis(30)),
         ..Default::default()
     };
+
     assert_eq!(
         policy(json!({ "connectionPool": pool })).limits,
         Some(expected)
@@ -118,6 +121,7 @@ fn subset_replaces_the_whole_load_balancer_only_in_istio() {
         "subsets": [{ "name": "v1", "trafficPolicy": { "loadBalancer": { "simple": "ROUND_ROBIN" } } }],
     }))
     .unwrap();
+
     for (semantics, has_warm_up) in [(Semantics::Isthmus, true), (Semantics::Istio, false)] {
         let policy = rule.policy_with(semantics, 80, rule.subsets.get("v1"));
         assert_eq!(
@@ -152,6 +156,7 @@ fn outlier_detection_is_translated() {
         min_healthy_percent: None,
         local_errors: None,
     };
+
     for (detection, expected) in [
         (json!({}), none.clone()),
         (
@@ -190,6 +195,7 @@ fn ports_and_subsets_have_policies_of_their_own() {
         "subsets": [{ "name": "v1", "trafficPolicy": random }],
     }))
     .unwrap();
+
     assert_eq!(rule.ports[&80].tls, Some(TlsMode::Disable));
     assert_eq!(rule.subsets["v1"].policy.balancing, Some(Balancing::Random));
 }

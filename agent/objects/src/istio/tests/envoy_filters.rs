@@ -26,6 +26,7 @@ fn patch_applies_if_its_pattern_matches_a_part_of_the_version() {
             &json!({}),
         )
         .unwrap();
+
         assert_eq!(
             filter.patches[0].operation != Operation::OtherVersion,
             applies,
@@ -36,13 +37,12 @@ fn patch_applies_if_its_pattern_matches_a_part_of_the_version() {
 
 #[test]
 fn patch_that_would_apply_only_in_part_is_rejected() {
-    let (gateway, outbound) = (
-        json!({ "context": "GATEWAY" }),
-        json!({ "context": "SIDECAR_OUTBOUND" }),
-    );
+    let gateway = json!({ "context": "GATEWAY" });
+    let outbound = json!({ "context": "SIDECAR_OUTBOUND" });
     let of_host = json!({ "context": "SIDECAR_OUTBOUND", "routeConfiguration": { "vhost": { "name": "web:80" } } });
     let of_port = json!({ "context": "SIDECAR_INBOUND", "listener": { "portNumber": 80 } });
     let option = json!({ "level": 6, "name": 1, "int_value": 1 });
+
     for (apply_to, matching, value, expected) in [
         (
             "LISTENER",

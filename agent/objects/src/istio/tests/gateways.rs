@@ -13,6 +13,7 @@ fn server(fields: &Value) -> Result<Server, String> {
         .as_object_mut()
         .unwrap()
         .extend(fields.as_object().unwrap().clone());
+
     let gateway = decode::<IstioGateway>(
         &json!({ "selector": { "istio": "ingressgateway" }, "servers": [server] }),
     );
@@ -30,6 +31,7 @@ fn protocol_and_tls_mode_decide_what_a_server_does() {
         clients: clients.map(|mode| ("a".to_owned(), mode)),
         options: Default::default(),
     };
+
     let with = |mode: &str| json!({ "mode": mode, "credentialName": "a" });
     for (fields, expected) in [
         (
@@ -60,10 +62,12 @@ fn protocol_and_tls_mode_decide_what_a_server_does() {
     ] {
         assert_eq!(server(&fields).unwrap().kind, expected, "{fields}");
     }
+
     let names = json!({ "mode": "MUTUAL", "credentialNames": ["a", "b"], "caCertCredentialName": "c", "minProtocolVersion": "TLSV1_3" });
     let ServerKind::Https(tls) = server(&json!({ "tls": names })).unwrap().kind else {
         panic!("no HTTPS")
     };
+
     assert_eq!(
         (
             tls.credentials.len(),
@@ -81,17 +85,20 @@ fn hosts_can_be_for_a_namespace() {
     let hosts = server(&json!({ "tls": tls, "hosts": hosts }))
         .unwrap()
         .hosts;
+
     let only = |namespace: &str| Clients::In([namespace.parse().unwrap()].into());
     let hosts: Vec<_> = hosts
         .into_iter()
         .map(|host| (host.name.to_string(), host.namespaces))
         .collect();
+
     let expected = [
         ("*.example.com", Clients::All),
         ("a.com", Clients::All),
         ("b.com", only("shop")),
         ("c.com", only("other")),
     ];
+
     assert_eq!(
         hosts,
         expected.map(|(name, namespaces)| (name.to_owned(), namespaces))
@@ -144,6 +151,7 @@ fn errors_in_gateways_name_the_field() {
             "{error}\n{expected}"
         );
     }
+
     assert!(
         decode::<IstioGateway>(&json!({}))
             .unwrap_err()
@@ -161,12 +169,14 @@ fn rules_apply_to_the_gateways_that_they_name() {
             .collect();
         json!({ "name": name, "match": conditions, "route": [{ "destination": { "host": "web" } }] })
     };
+
     let spec = json!({
         "hosts": ["www.example.com", "web"],
         "gateways": ["mesh", "public", "./own", "infra/shared", "old.infra.svc.cluster.local"],
         "http": [rule("all", &[]), rule("mesh", &["mesh"]), rule("some", &["public", "infra/shared"])],
         "tcp": [{ "match": [{ "port": 81, "gateways": ["shop/own"] }], "route": [{ "destination": { "host": "a" } }] }],
     });
+
     let service = decode::<VirtualService>(&spec).unwrap();
     let names = |service: &VirtualService| -> Vec<String> {
         service
@@ -176,6 +186,7 @@ fn rules_apply_to_the_gateways_that_they_name() {
             .filter_map(|rule| rule.name.clone())
             .collect()
     };
+
     assert_eq!(
         (
             names(&service),
@@ -184,6 +195,7 @@ fn rules_apply_to_the_gateways_that_they_name() {
         ),
         (vec!["all".to_owned(), "mesh".to_owned()], vec![0, 1], 0)
     );
+
     for (gateway, expected, tcp) in [
         ("shop/public", Some(&["all", "some"][..]), 0),
         ("shop/own", Some(&["all"]), 1),
@@ -199,11 +211,13 @@ fn rules_apply_to_the_gateways_that_they_name() {
                 .as_deref(),
             "{gateway}"
         );
+
         assert_eq!(
             found.map_or(0, |service| service.tcp.len()),
             tcp,
             "{gateway}"
         );
     }
+
     assert!(!service.is_delegate());
 }

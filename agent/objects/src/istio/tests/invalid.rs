@@ -15,6 +15,7 @@ fn assert_error<T: std::fmt::Debug>(found: Result<T, String>, expected: &str) {
 #[test]
 fn errors_in_virtual_services_name_the_field() {
     let ignored = "ignored: spec.http: applies only to gateways that spec.gateways does not name";
+
     let tls = |name: &str| json!([{ "match": [{ "sniHosts": [name] }], "route": [{ "destination": { "host": "a" } }] }]);
     for (fields, expected) in [
         (
@@ -72,6 +73,7 @@ fn errors_in_virtual_services_name_the_field() {
 #[test]
 fn errors_in_rules_name_the_field() {
     let to = |host: &str, weight: i64| json!({ "destination": { "host": host }, "weight": weight });
+
     let exclusive = ": requires exactly one of route, redirect, directResponse and delegate";
     for (fields, expected) in [
         (json!({ "redirect": { "uri": "/" } }), exclusive),
@@ -182,6 +184,7 @@ fn errors_in_rules_name_the_field() {
         rule.as_object_mut()
             .unwrap()
             .extend(fields.as_object().unwrap().clone());
+
         let spec = json!({ "hosts": ["web"], "http": [rule] });
         assert_error(
             decode::<VirtualService>(&spec),
@@ -194,6 +197,7 @@ fn errors_in_rules_name_the_field() {
 #[test]
 fn errors_in_destination_rules_name_the_field() {
     let policy = |fields: Value| json!({ "trafficPolicy": fields });
+
     let port = json!({ "port": { "number": 80 } });
     for (fields, expected) in [
         (json!({ "host": "a.*.local" }), "host: "),

@@ -20,6 +20,7 @@ fn routes(mut spec: Value) -> HttpRoutes {
             .entry(field)
             .or_insert_with(|| value.clone());
     }
+
     decode::<VirtualService>(&spec).unwrap().routes
 }
 
@@ -68,10 +69,12 @@ fn hosts_name_services() {
         let routes = routes(json!({ "hosts": [host] }));
         assert_eq!(routes.parents[0].service.to_string(), expected);
     }
+
     // The last host is only for the gateway.
     let both =
         routes(json!({ "gateways": ["mesh", "public"], "hosts": ["www.example.com", "web", "*"] }));
     assert_eq!(both.parents.len(), 2);
+
     for (host, includes_services) in [
         ("*.shop.svc.cluster.local", true),
         ("*.svc.clusterset.local", true),
@@ -100,6 +103,7 @@ fn conditions_on_clients_of_connections_apply_only_to_sidecars() {
         ],
     }))
     .unwrap();
+
     let sizes = |service: &VirtualService| -> Vec<_> {
         service
             .tcp
@@ -107,20 +111,24 @@ fn conditions_on_clients_of_connections_apply_only_to_sidecars() {
             .map(|rule| (rule.ports.len(), rule.client.labels.len()))
             .collect()
     };
+
     assert_eq!(
         (sizes(&service), service.tls.len()),
         (vec![(2, 0), (0, 1)], 2)
     );
+
     let at_gateway = service
         .at(&ObjectKey {
             namespace: "shop".into(),
             name: "public".into(),
         })
         .unwrap();
+
     assert_eq!(
         (sizes(&at_gateway), at_gateway.tls.len()),
         (vec![(2, 0)], 1)
     );
+
     let saved = serde_json::to_string(&service).unwrap();
     assert_eq!(
         serde_json::from_str::<VirtualService>(&saved).unwrap(),
@@ -150,6 +158,7 @@ fn rules_for_gateways_are_left_out() {
         { "name": "b", "match": [{ "gateways": ["public"] }, { "gateways": ["mesh"], "port": 80 }], "route": route },
         { "name": "c", "route": route },
     ] }));
+
     let matches: Vec<_> = routes
         .rules
         .iter()
@@ -166,12 +175,14 @@ fn conditions_are_translated() {
         "sourceLabels": { "app": "web" }, "queryParams": { "Key": { "exact": "" }, "any": { "regex": "*" } },
         "headers": { "X-User": {} }, "withoutHeaders": { "x-test": {}, "x-user": { "exact": "jason" } },
     }));
+
     let values = |pairs: Vec<(&str, ValueMatch)>| -> Vec<_> {
         pairs
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value))
             .collect()
     };
+
     let expected = HttpMatch {
         path: Some(Path::Text(Text::Prefix("/a".to_owned()))),
         ignore_path_case: true,
@@ -191,6 +202,7 @@ fn conditions_are_translated() {
         client_namespace: Some("other".parse().unwrap()),
         client_labels: [("app".to_owned(), "web".to_owned())].into(),
     };
+
     assert_eq!(found, expected);
 }
 
@@ -243,6 +255,7 @@ fn percentages_have_defaults_of_their_own() {
         "mirrors": [{ "destination": { "host": "b", "port": { "number": 81 } } }],
         "fault": { "delay": { "percent": 10, "fixedDelay": "1s" }, "abort": { "grpcStatus": "UNAVAILABLE" } },
     }));
+
     assert_eq!(
         forward
             .mirrors
@@ -253,6 +266,7 @@ fn percentages_have_defaults_of_their_own() {
     );
     assert_eq!(forward.mirrors[1].to.port.unwrap().get(), 81);
     assert_eq!(forward.fault.delay.unwrap().share, part(100_000));
+
     // Istio aborts no requests if the percentage is missing.
     let abort = forward.fault.abort.unwrap();
     assert_eq!(
@@ -271,6 +285,7 @@ fn headers_are_changed() {
         "rewrite": { "uri": "/new" },
         "route": [{ "destination": { "host": "web" }, "headers": { "response": { "remove": ["x-d"] } } }],
     }));
+
     assert_eq!(forward.request.set, [("x-a".to_owned(), "100%".to_owned())]);
     assert_eq!(
         (forward.request.remove, forward.host),
@@ -287,6 +302,7 @@ fn origins_and_lists_of_cors_are_read() {
         "allowOrigin": ["*"], "allowMethods": ["GET"], "maxAge": "24h", "allowCredentials": false,
         "unmatchedPreflights": "FORWARD",
     });
+
     let cors = forward(json!({ "corsPolicy": cors })).cors.unwrap();
     assert_eq!(
         (cors.origins, cors.methods),
@@ -308,6 +324,7 @@ fn redirects_and_responses_replace_forwarding() {
         status: 301,
         headers: Default::default(),
     };
+
     for (fields, expected) in [
         (
             json!({ "authority": "a" }),
@@ -337,6 +354,7 @@ fn redirects_and_responses_replace_forwarding() {
             Action::Redirect(expected)
         );
     }
+
     let response = json!({ "directResponse": { "status": 503, "body": { "string": "closed" } } });
     assert_eq!(
         action(response),
@@ -358,11 +376,13 @@ fn requests_are_delegated_to_a_virtual_service_without_hosts() {
         own,
         rule(json!({ "name": "b", "namespace": "infra" }))
     ]);
+
     let service = decode::<VirtualService>(&json!({ "hosts": ["web"], "http": rules })).unwrap();
     let delegations = service
         .delegations
         .iter()
         .map(|one| (one.position, one.to.to_string()));
+
     assert_eq!(
         delegations.collect::<Vec<_>>(),
         [(0, "shop/a".to_owned()), (2, "infra/b".to_owned())]
@@ -371,6 +391,7 @@ fn requests_are_delegated_to_a_virtual_service_without_hosts() {
         (service.positions, service.routes.rules.len()),
         (vec![1], 1)
     );
+
     let delegate = decode::<VirtualService>(&json!({ "http": [own] })).unwrap();
     assert!(delegate.routes.parents.is_empty());
 }

@@ -26,17 +26,20 @@ fn ports_and_endpoints_are_read() {
         (port.number.get(), port.target.get(), port.app, port.tls),
         (80, 443, AppProtocol::Http, false)
     );
+
     assert_eq!(
         (entry.resolution, entry.is_internal),
         (Resolution::Static, true)
     );
     assert_eq!(entry.clients, Clients::In(["shop".parse().unwrap()].into()));
+
     let WorkloadEntry {
         ports,
         weight,
         service_account,
         ..
     } = &entry.endpoints[0];
+
     assert_eq!(
         (ports["http"].get(), *weight, service_account.as_deref()),
         (8080, 3, Some("vm"))
@@ -53,6 +56,7 @@ fn errors_in_service_entries_name_the_field() {
         fields["resolution"] = resolution.into();
         fields
     };
+
     for (fields, expected) in [
         (json!({ "hosts": [] }), "hosts: is missing or empty"),
         (

@@ -15,11 +15,13 @@ fn policy_and_hosts_are_read() {
     }))
     .unwrap();
     assert_eq!(sidecar.outbound, Some(OutboundTrafficPolicy::RegistryOnly));
+
     let hosts = sidecar.hosts.unwrap();
     let hosts: Vec<_> = hosts
         .iter()
         .map(|host| (&host.namespace, host.host.as_str()))
         .collect();
+
     assert_eq!(
         hosts,
         [

@@ -13,13 +13,15 @@ use crate::access::{
     Glob, NamedRule, PolicyAction, RuleSet,
 };
 
-/// Maximum number of pairs of an attached and a shared `ALLOW` rule. With more, no client is allowed.
+/// Maximum number of pairs of an attached and a shared `ALLOW` rule. With more, no client is
+/// allowed.
 const MAX_PAIRS: usize = 100;
 
 type Policies<'a> = [&'a [Named<'a, AuthorizationPolicy>]; 2];
 
 impl Attachment {
-    /// The stages for the local and the shared policies. `lower` returns those of policies with a selector.
+    /// The stages for the local and the shared policies. `lower` returns those of policies with a
+    /// selector.
     pub(in crate::access) fn lower(
         &self,
         [local, shared]: Policies<'_>,
@@ -37,27 +39,32 @@ impl Attachment {
             });
         }
 
-        let (mut allowed, mut restricted) = (RuleSet::default(), Some(BTreeSet::new()));
+        let mut allowed = RuleSet::default();
+        let mut restricted = Some(BTreeSet::new());
         for policy in local {
             let Some(scope) = scope(policy.0, policy.1) else {
                 continue;
             };
+
             let mut own = lower([std::slice::from_ref(policy), &[]]);
             change_rules(&mut own, |rule, grants| {
                 Vec::from_iter(self.limit(rule, grants, scope))
             });
+
             let Authorization {
                 audit,
                 custom,
                 deny,
                 allow: [allow, _],
             } = own;
+
             if allow.enforced.is_some() {
                 match (scope, &mut restricted) {
                     (Scope::Ports(map), Some(ports)) => ports.extend(target_ports(map)),
                     _ => restricted = None,
                 }
             }
+
             append(&mut stages.audit, audit);
             append(&mut stages.custom, custom);
             append(&mut stages.deny, deny);
@@ -79,7 +86,8 @@ impl Attachment {
         stages
     }
 
-    /// A rule for the ingress gateways that a local policy allows by name. Istio's guide relies on their avoiding the waypoint.
+    /// A rule for the ingress gateways that a local policy allows by name. Istio's guide relies on
+    /// their avoiding the waypoint.
     fn named_gateways(&self, stages: &Authorization) -> Option<NamedRule> {
         let [local, _] = &stages.allow;
         let conditions = local
@@ -87,6 +95,7 @@ impl Attachment {
             .iter()
             .flatten()
             .flat_map(|named| named.rule.conditions());
+
         let clients = conditions.filter_map(|condition| match &condition.attribute {
             Attribute::Identity(clients) if !condition.is_negated => Some(clients),
             _ => None,
@@ -94,14 +103,17 @@ impl Attachment {
         let is_gateway = |client: &&ClientIdentity| {
             account(client).is_some_and(|(_, path)| self.gateways.contains(&path))
         };
+
         let clients: Vec<_> = clients.flatten().filter(is_gateway).cloned().collect();
         if clients.is_empty() {
             return None;
         }
+
         let when = vec![Condition {
             attribute: Attribute::Identity(clients),
             is_negated: false,
         }];
+
         Some(added(
             "ingress gateways",
             "a policy with a selector allows this ingress gateway",
@@ -114,6 +126,7 @@ impl Attachment {
         if grants && *scope == Scope::Unknown {
             return None;
         }
+
         named.rule = named.rule.simplify(
             |Condition {
                  attribute,
@@ -125,6 +138,7 @@ impl Attachment {
                 _ => None,
             },
         )?;
+
         if let Scope::Ports(map) | Scope::Workload(map) = scope {
             for condition in conditions_mut(&mut named.rule) {
                 if let Attribute::Port(ports) = &mut condition.attribute {
@@ -132,21 +146,24 @@ impl Attachment {
                 }
             }
         }
+
         if let Scope::Ports(map) = scope {
             named
                 .rule
                 .when
                 .push(on_ports(target_ports(map).collect(), false));
         }
+
         Some(named)
     }
 }
 
 impl Authorization {
-    /// Whether a condition that does not name a waypoint treats it better than its client. `None`: any client of the cluster.
+    /// Whether a condition that does not name a waypoint treats it better than its client. `None`:
+    /// any client of the cluster.
     ///
-    /// If there is none, the rules allow the waypoint only what they allow the client, or what they grant the waypoint by name. An
-    /// external authorizer can have such a condition.
+    /// If there is none, the rules allow the waypoint only what they allow the client, or what they
+    /// grant the waypoint by name. An external authorizer can have such a condition.
     pub fn favors(
         &self,
         own: &TrustDomain,
@@ -156,14 +173,17 @@ impl Authorization {
         if self.custom.enforced.iter().flatten().next().is_some() {
             return true;
         }
+
         let [local, shared] = &self.allow;
         let stages = [(&self.deny, false), (local, true), (shared, true)];
+
         stages.into_iter().any(|(rules, grants)| {
             let mut conditions = rules
                 .enforced
                 .iter()
                 .flatten()
                 .flat_map(|named| named.rule.conditions());
+
             conditions.any(
                 |Condition {
                      attribute,
@@ -172,6 +192,7 @@ impl Authorization {
                     let Attribute::Identity(listed) = attribute else {
                         return false;
                     };
+
                     let grants = grants != *is_negated;
                     let is_favored = |id: &SpiffeId| {
                         listed.iter().any(|it| it.includes(id, own, grants)) == grants
@@ -179,6 +200,7 @@ impl Authorization {
                     let is_named = listed
                         .iter()
                         .any(|it| account(it).is_some() && it.includes(waypoint, own, grants));
+
                     let has_all = |it: &ClientIdentity| {
                         matches!(
                             it,
@@ -186,6 +208,7 @@ impl Authorization {
                                 | ClientIdentity::Namespace(Glob::Any)
                         )
                     };
+
                     let favors_client =
                         client.map_or_else(|| listed.iter().any(has_all), is_favored);
                     is_favored(waypoint) && !is_named && !favors_client
@@ -212,6 +235,7 @@ impl AuthorizationPolicy {
             Attribute::Address(_) | Attribute::ForwardedAddress(_) => true,
             _ => false,
         };
+
         self.can_deny()
             && (matches!(self.action, PolicyAction::Custom(_))
                 || self
@@ -222,7 +246,8 @@ impl AuthorizationPolicy {
     }
 }
 
-/// Whether it includes all workloads of a trust domain or none. A waypoint has the trust domain of its clients.
+/// Whether it includes all workloads of a trust domain or none. A waypoint has the trust domain of
+/// its clients.
 fn has_whole_domains(client: &ClientIdentity) -> bool {
     match client {
         ClientIdentity::Principal(Glob::Any) | ClientIdentity::Namespace(Glob::Any) => true,
@@ -233,7 +258,8 @@ fn has_whole_domains(client: &ClientIdentity) -> bool {
     }
 }
 
-/// The trust domain and the path of a single service account. `None` as the domain is the local one.
+/// The trust domain and the path of a single service account. `None` as the domain is the local
+/// one.
 fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
     match client {
         ClientIdentity::Principal(Glob::Exact(text)) => {
@@ -250,8 +276,8 @@ fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
     }
 }
 
-/// In Istio, a pod sees the waypoint in place of each client of its Services. So on their ports, what a rule grants the waypoint with
-/// this path holds for all workloads of its trust domain.
+/// In Istio, a pod sees the waypoint in place of each client of its Services. So on their ports,
+/// what a rule grants the waypoint with this path holds for all workloads of its trust domain.
 fn stand_for_clients(
     mut named: NamedRule,
     grants: bool,
@@ -267,6 +293,7 @@ fn stand_for_clients(
         let Attribute::Identity(clients) = attribute else {
             continue;
         };
+
         for client in clients {
             *client = match account(client) {
                 Some((domain, own)) if own == path && grants != *is_negated => match domain {
@@ -279,9 +306,11 @@ fn stand_for_clients(
             };
         }
     }
+
     if wide == named {
         return vec![named];
     }
+
     wide.id.push_str("-waypoint");
     wide.rule.when.push(on_ports(ports.clone(), false));
     named.rule.when.push(on_ports(ports.clone(), true));
@@ -296,6 +325,7 @@ fn change_rules(stages: &mut Authorization, change: impl Fn(NamedRule, bool) -> 
         deny,
         allow: [local, shared],
     } = stages;
+
     for (set, grants) in [
         (audit, false),
         (custom, false),
@@ -331,6 +361,7 @@ fn pairs(first: &[NamedRule], second: &[NamedRule]) -> Vec<NamedRule> {
     if size(first).saturating_mul(size(second)) > MAX_PAIRS {
         return Vec::new();
     }
+
     let both = |a: &[Vec<Condition>], b: &[Vec<Condition>]| -> Vec<Vec<Condition>> {
         if a.is_empty() || b.is_empty() {
             return [a, b].concat();
@@ -339,6 +370,7 @@ fn pairs(first: &[NamedRule], second: &[NamedRule]) -> Vec<NamedRule> {
             .flat_map(|a| b.iter().map(move |b| [a.as_slice(), b.as_slice()].concat()))
             .collect()
     };
+
     let pair = |a: &NamedRule, b: &NamedRule| NamedRule {
         id: format!("{}+{}", a.id, b.id),
         description: format!("{}, and {}", a.description, b.description),
@@ -348,6 +380,7 @@ fn pairs(first: &[NamedRule], second: &[NamedRule]) -> Vec<NamedRule> {
             when: [a.rule.when.as_slice(), b.rule.when.as_slice()].concat(),
         },
     };
+
     first
         .iter()
         .flat_map(|a| second.iter().map(move |b| (a, b)))
@@ -360,6 +393,7 @@ fn added(id: &str, description: &str, when: Vec<Condition>) -> NamedRule {
         when,
         ..AuthorizationRule::default()
     };
+
     NamedRule {
         id: id.to_owned(),
         description: description.to_owned(),

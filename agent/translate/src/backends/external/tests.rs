@@ -19,6 +19,7 @@ fn hosts_of_an_entry_share_one_list_of_endpoints_for_each_port_and_subset() {
     let endpoints: Value = (1..=10)
         .map(|last| json!({"address": format!("192.0.2.{last}"), "labels": {"a": "b"}}))
         .collect();
+
     for resolution in ["STATIC", "DNS"] {
         let entry = json!({"hosts": hosts, "ports": ports, "resolution": resolution, "endpoints": endpoints});
         let mut resources = vec![istio("ServiceEntry", "team/large", entry)];
@@ -28,6 +29,7 @@ fn hosts_of_an_entry_share_one_list_of_endpoints_for_each_port_and_subset() {
                 json!({"host": host, "subsets": subsets, "trafficPolicy": {"tls": {"mode": "SIMPLE"}}});
             istio("DestinationRule", &format!("team/{host}"), rule)
         }));
+
         let ir = translate(&objects(&resources), MeshObjects::default(), clusterset()).ir;
         let ports = ir.for_client(Client::UNKNOWN).external_ports();
         let backends: Vec<_> = ports.iter().flat_map(|port| &port.backends).collect();
@@ -35,11 +37,13 @@ fn hosts_of_an_entry_share_one_list_of_endpoints_for_each_port_and_subset() {
             .iter()
             .map(|backend| Arc::as_ptr(&backend.port.priorities))
             .collect();
+
         assert_eq!(
             (backends.len(), lists.len()),
             (20 * 5 * 2, 5 * 2),
             "{resolution}"
         );
+
         assert!(
             backends
                 .iter()

@@ -10,8 +10,9 @@ const WEB: &str = "spiffe://west.lab/ns/shop/sa/web";
 const OTHER: &str = "spiffe://west.lab/ns/shop/sa/other";
 const GATEWAY: &str = "spiffe://west.lab/isthmus/gateway";
 
-/// Whether `WEB`, `OTHER` and `GATEWAY` may call a Service with the selector `app=web`, and the warning about the export.
-/// Gateways forward mTLS to the endpoints of the one with UDP, but decrypt its datagrams.
+/// Whether `WEB`, `OTHER` and `GATEWAY` may call a Service with the selector `app=web`, and the
+/// warning about the export. Gateways forward mTLS to the endpoints of the one with UDP, but
+/// decrypt its datagrams.
 fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
     let mut objects = LocalObjects::default();
     let mut add = |kind: &str, api: &str, name: &str, spec: &Value| {
@@ -22,16 +23,19 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
             .iter()
             .find(|known| known.resource.kind == kind)
             .unwrap();
+
         (kind.decode)(&document)
             .unwrap()
             .store(document.key(), &mut objects);
     };
+
     add(
         "Service",
         "v1",
         "web",
         &json!({ "selector": { "app": "web" }, "ports": [{ "port": 80 }] }),
     );
+
     for (index, spec) in specs.iter().enumerate() {
         add(
             "AuthorizationPolicy",
@@ -40,30 +44,36 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
             spec,
         );
     }
+
     let address = "10.1.0.1:8080".parse().unwrap();
     let mut export = testing::export("east", "demo/web");
     export.ports[0].protocol = protocol;
+
     let [tcp, udp] = [Protocol::Tcp, Protocol::Udp].map(|of| {
         let backend = LocalEndpoint::new(80.try_into().unwrap(), address);
         Vec::from_iter((of == protocol).then_some(backend))
     });
+
     let own = LocalExport {
         backends: tcp,
         gateways_forward: protocol == Protocol::Udp,
         udp_backends: udp,
         ..LocalExport::new(export)
     };
+
     let id: ServiceId = "demo/web".parse().unwrap();
     let mut view = LocalView {
         exports: [(id.clone(), Arc::new(own))].into(),
         ..LocalView::default()
     };
+
     add_gateway_access(
         &mut view,
         &objects,
         &security_policies(&objects, &"isthmus-system".parse().unwrap()),
         &Workloads::default(),
     );
+
     let own: TrustDomain = "east.lab".parse().unwrap();
     let rules = view.exports[&id]
         .clients
@@ -71,6 +81,7 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
         .next()
         .cloned()
         .unwrap_or_default();
+
     let allowed = [WEB, OTHER, GATEWAY].map(|client| {
         let client: SpiffeId = client.parse().unwrap();
         rules.allow(&client, &own)
@@ -83,14 +94,17 @@ fn gateways_check_identities_and_ports_and_deny_what_only_sidecars_can_check() {
     let from = |principal: &str| json!([{ "source": { "principals": [principal] } }]);
     let to = |operation: Value| json!([{ "operation": operation }]);
     let web = from("west.lab/ns/shop/sa/web");
+
     let [with_path, wrong_port, right_port] = [
         json!({ "paths": ["/a"] }),
         json!({ "ports": ["80"] }),
         json!({ "ports": ["8080"] }),
     ]
     .map(to);
+
     let app = |name: &str| json!({ "matchLabels": { "app": name } });
     let version = json!({ "matchLabels": { "version": "v1" } });
+
     for (specs, expected, is_warned) in [
         (vec![], [true; 3], false),
         (

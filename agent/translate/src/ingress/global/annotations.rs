@@ -9,9 +9,11 @@ use federation_model::ids::GatewayHost;
 
 use crate::ingress::GatewayAddress;
 
-/// `true` publishes the host names of its listeners and routes as global hosts. DNS answers also need a grant.
+/// `true` publishes the host names of its listeners and routes as global hosts. DNS answers also
+/// need a grant.
 pub(super) const GLOBAL: &str = "isthmus.dev/global";
-/// What DNS answers for its global hosts: up to 8 IP addresses, or one host name. Default: the addresses in its status.
+/// What DNS answers for its global hosts: up to 8 IP addresses, or one host name. Default: the
+/// addresses in its status.
 pub(super) const PUBLIC_ADDRESSES: &str = "isthmus.dev/public-addresses";
 
 type Annotations = BTreeMap<String, String>;
@@ -31,16 +33,19 @@ pub(super) fn public_addresses(
     let Some(text) = annotations.get(PUBLIC_ADDRESSES) else {
         return Ok(usable(own));
     };
+
     if let Some(alias) = alias(text.trim()) {
         return Ok(IngressHost {
             alias: Some(alias),
             ..IngressHost::default()
         });
     }
+
     let addresses: Option<BTreeSet<_>> = text
         .split(',')
         .map(|it| unicast(it.trim().parse().ok()?))
         .collect();
+
     match addresses {
         Some(addresses) if addresses.len() <= MAX_HOST_ADDRESSES => Ok(IngressHost {
             addresses,
@@ -61,10 +66,12 @@ fn usable(own: &[GatewayAddress]) -> IngressHost {
             GatewayAddress::Hostname(name) => public.alias = public.alias.or_else(|| alias(name)),
         }
     }
+
     // A name with a CNAME record can have no other records.
     if !public.addresses.is_empty() {
         public.alias = None;
     }
+
     public
 }
 

@@ -1,4 +1,5 @@
-//! Whether a Gateway can serve its global hosts: an Envoy accepts connections, and a route has a backend.
+//! Whether a Gateway can serve its global hosts: an Envoy accepts connections, and a route has a
+//! backend.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -41,7 +42,8 @@ pub struct Observations<'a> {
     pub links: &'a BTreeMap<ClusterId, Link>,
     /// The local cluster in the catalog of the federation.
     pub registered: Option<&'a Cluster>,
-    /// The last result. A host keeps its readiness while a probe or a Secret is pending, as after a restart of the agent.
+    /// The last result. A host keeps its readiness while a probe or a Secret is pending, as after a
+    /// restart of the agent.
     pub previous: &'a IngressHosts,
 }
 
@@ -70,8 +72,9 @@ pub fn probe_addresses(translation: &Translation) -> BTreeSet<SocketAddr> {
         .collect()
 }
 
-/// The hosts of the cluster. At the limit, hosts with a grant of their own come first, and then hosts below a granted wildcard. Within
-/// each group, published hosts come first, and then the hosts of older Gateways.
+/// The hosts of the cluster. At the limit, hosts with a grant of their own come first, and then
+/// hosts below a granted wildcard. Within each group, published hosts come first, and then the
+/// hosts of older Gateways.
 pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> IngressHosts {
     let gateways: Vec<_> = resolve(translation).collect();
     let mut hosts: Vec<_> = gateways
@@ -83,13 +86,15 @@ pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> I
                 .map(move |(host, claim)| (host, claim, it))
         })
         .collect();
+
     if let Some(Cluster {
         host_grants,
         ingress_hosts,
         ..
     }) = observed.registered
     {
-        // A host without any grant gets no answers, so it must not keep the place of a granted host.
+        // A host without any grant gets no answers, so it must not keep the place of a granted
+        // host.
         hosts.sort_by_cached_key(|&(host, ..)| {
             let has_no_grant = host.find_in(host_grants).is_none();
             (
@@ -99,6 +104,7 @@ pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> I
             )
         });
     }
+
     let hosts = hosts
         .into_iter()
         .take(MAX_GLOBAL_HOSTS)
@@ -113,6 +119,7 @@ pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> I
                 },
             )
         });
+
     hosts.collect()
 }
 
@@ -129,11 +136,13 @@ fn resolve(translation: &Translation) -> impl Iterator<Item = ResolvedGateway<'_
                 ..global.key.clone()
             };
             let ir = translation.ir.ingress(&deployment.to_string())?;
+
             let ports = ir
                 .listeners
                 .tcp
                 .iter()
                 .filter(|(_, port)| !matches!(port, TcpPort::Tcp(_)));
+
             let envoys = ports.map(|(&port, _)| match &global.fixed_envoys {
                 Some(addresses) => (
                     port,
@@ -144,6 +153,7 @@ fn resolve(translation: &Translation) -> impl Iterator<Item = ResolvedGateway<'_
                 ),
                 None => (port, ready_pods(translation, &deployment, port)),
             });
+
             Some(ResolvedGateway {
                 global,
                 ir,
@@ -152,7 +162,8 @@ fn resolve(translation: &Translation) -> impl Iterator<Item = ResolvedGateway<'_
         })
 }
 
-/// The ready endpoints of the Gateway's Service. An EndpointSlice can name any address, so only pods of its namespace count.
+/// The ready endpoints of the Gateway's Service. An EndpointSlice can name any address, so only
+/// pods of its namespace count.
 fn ready_pods(
     Translation { mesh, .. }: &Translation,
     service: &ObjectKey,
@@ -164,13 +175,16 @@ fn ready_pods(
             ..service.clone()
         }..,
     );
+
     let pods = pods.take_while(|(key, _)| key.namespace == service.namespace);
     let addresses: BTreeSet<_> = pods.flat_map(|(_, pod)| &pod.addresses).collect();
+
     let ports = service
         .service_id()
         .and_then(|id| mesh.services.get(&id))
         .into_iter()
         .flat_map(|it| &it.ports);
+
     let endpoints = ports
         .filter(|it| it.port == port)
         .flat_map(|it| &it.endpoints);
@@ -181,48 +195,80 @@ fn ready_pods(
 }
 
 impl ResolvedGateway<'_> {
+    /// Whether a running Envoy can answer requests for a host. Otherwise, this cluster leaves the
+    /// host's DNS answers.
     fn can_serve(&self, host: &ClaimedHost, was_ready: bool, observed: Observations<'_>) -> bool {
-        let is_running = |envoy: &SocketAddr| match observed.probes.get(envoy) {
-            Some(Probe::Accepted) => true,
-            Some(Probe::Refused) => false,
-            Some(Probe::Pending) => was_ready,
-            Some(Probe::Unanswered) | None => self.global.fixed_envoys.is_none(),
-        };
-        let has_endpoint = |&(to, protocol): &(&Destination, RouteProtocol)| {
-            self.ir.backend(to, protocol).is_some_and(|backend| {
-                let mut links = backend
-                    .port
-                    .endpoints()
-                    .map(|it| observed.links.get(&it.cluster));
-                links.any(|link| link.is_none_or(Link::is_reachable))
-                    || (was_ready && backend.is_waiting())
-            })
-        };
-        let ports = self
-            .ir
-            .listeners
-            .tcp
-            .iter()
-            .map(|(number, port)| (number, HostRoutes::find(port, &host.name)));
-        let ports: Vec<_> = ports.collect();
+        let mut ports = Vec::new();
+        for (number, port) in &self.ir.listeners.tcp {
+            ports.push((number, HostRoutes::find(port, &host.name)));
+        }
+
         // A redirect of one path does not make up for a backend without endpoints.
         let needs_backend = ports
             .iter()
             .any(|(_, routes)| !routes.destinations.is_empty());
+
         // A listener is not in the IR until its certificate is read.
         if was_ready && self.ir.is_waiting && (host.has_invalid_listener || !needs_backend) {
-            return self.envoys.is_empty() || self.envoys.values().flatten().any(is_running);
+            return self.envoys.is_empty()
+                || self
+                    .envoys
+                    .keys()
+                    .any(|port| self.has_running_envoy(*port, was_ready, observed));
         }
-        let can_answer = |routes: &HostRoutes<'_>| match needs_backend {
-            true => routes.destinations.iter().flatten().any(has_endpoint),
-            false => routes.has_response,
-        };
-        let answering = ports.iter().filter(|(_, routes)| can_answer(routes));
-        !host.has_invalid_listener
-            && answering
-                .filter_map(|(port, _)| self.envoys.get(*port))
-                .flatten()
-                .any(is_running)
+        if host.has_invalid_listener {
+            return false;
+        }
+
+        ports.iter().any(|(port, routes)| {
+            let can_answer = if needs_backend {
+                self.has_endpoint(routes, was_ready, observed)
+            } else {
+                routes.has_response
+            };
+            can_answer && self.has_running_envoy(**port, was_ready, observed)
+        })
+    }
+
+    fn has_running_envoy(
+        &self,
+        port: NonZeroU16,
+        was_ready: bool,
+        observed: Observations<'_>,
+    ) -> bool {
+        let mut envoys = self.envoys.get(&port).into_iter().flatten();
+        envoys.any(|envoy| match observed.probes.get(envoy) {
+            Some(Probe::Accepted) => true,
+            Some(Probe::Refused) => false,
+            Some(Probe::Pending) => was_ready,
+            // On Kubernetes, the readiness of the pod decides.
+            Some(Probe::Unanswered) | None => self.global.fixed_envoys.is_none(),
+        })
+    }
+
+    /// Whether a destination of the routes has an endpoint that this cluster can reach.
+    fn has_endpoint(
+        &self,
+        routes: &HostRoutes<'_>,
+        was_ready: bool,
+        observed: Observations<'_>,
+    ) -> bool {
+        for &(destination, protocol) in routes.destinations.iter().flatten() {
+            let Some(backend) = self.ir.backend(destination, protocol) else {
+                continue;
+            };
+
+            let mut links = backend
+                .port
+                .endpoints()
+                .map(|endpoint| observed.links.get(&endpoint.cluster));
+            let is_reachable = links.any(|link| link.is_none_or(Link::is_reachable));
+            if is_reachable || (was_ready && backend.is_waiting()) {
+                return true;
+            }
+        }
+
+        false
     }
 }
 
@@ -274,6 +320,7 @@ impl<'a> HostRoutes<'a> {
                 Action::Respond { status, .. } => found.has_response |= *status < 500,
             }
         }
+
         found
     }
 }

@@ -51,6 +51,7 @@ fn service(name: &str, addresses: &[&str]) -> [Value; 2] {
             .iter()
             .map(|address| json!({ "addresses": [address] })),
     );
+
     let ports = json!([{ "name": "http", "port": 80 }]);
     [
         json!({ "kind": "Service", "metadata": metadata, "spec": { "ports": ports } }),
@@ -58,16 +59,20 @@ fn service(name: &str, addresses: &[&str]) -> [Value; 2] {
     ]
 }
 
-/// `shop` has an Envoy, the Service `web` with an endpoint, and `empty`. The Secret `shop/missing` was not found.
+/// `shop` has an Envoy, the Service `web` with an endpoint, and `empty`. The Secret `shop/missing`
+/// was not found.
 fn translate_with(global_hosts: GlobalHostSettings, resources: &[Value]) -> Translation {
     let class = json!({ "kind": "GatewayClass", "metadata": { "name": "isthmus" }, "spec": { "controllerName": "isthmus.dev/gateway" } });
+
     // The second endpoint of the Gateway is no pod.
     let services = [
         service("web", &["10.0.0.2"]),
         service("empty", &[]),
         service("edge-isthmus", &["10.0.0.1", "10.9.9.9"]),
     ];
+
     let mut objects = LocalObjects::default();
+
     for resource in resources
         .iter()
         .chain([&class])
@@ -82,6 +87,7 @@ fn translate_with(global_hosts: GlobalHostSettings, resources: &[Value]) -> Tran
             .unwrap()
             .store(document.key(), &mut objects);
     }
+
     let pod = MeshPod {
         namespace: parse("shop"),
         service_account: "edge-isthmus".to_owned(),
@@ -93,19 +99,23 @@ fn translate_with(global_hosts: GlobalHostSettings, resources: &[Value]) -> Tran
         gateway: None,
         network: None,
     };
+
     let mut mesh = MeshObjects::from_files(&objects);
     mesh.pods_without_sidecar
         .insert("shop/edge-1".to_owned().into(), pod.into());
+
     let certificates = [(
         "shop/missing".to_owned().into(),
         Err("does not exist".to_owned()),
     )]
     .into();
+
     let settings = MeshSettings {
         ingress_namespace: Some(parse("isthmus-system")),
         global_hosts,
         ..Default::default()
     };
+
     Translator::new(settings).translate(Input {
         objects: &objects,
         mesh: &mesh.into(),
@@ -144,6 +154,7 @@ fn published(translation: &Translation) -> Vec<String> {
             .chain(it.alias.iter().map(ToString::to_string));
         format!("{host}={}", Vec::from_iter(addresses).join(","))
     };
+
     ingress_hosts(translation, nothing_observed())
         .into_iter()
         .map(describe)
@@ -160,6 +171,7 @@ fn is_ready(translation: &Translation, probe: Probe, was_ready: bool) -> bool {
         },
     )]
     .into();
+
     let observed = Observations {
         probes: &probes,
         previous: &previous,
@@ -184,12 +196,11 @@ fn condition<'a>(translation: &'a Translation, namespace: &str) -> &'a Value {
 
 #[test]
 fn gateway_publishes_hosts_of_listeners_and_routes_but_no_catch_all() {
-    let (mut edge, mut named) = (
-        gateway("shop", 2001, &["*.example.com", WWW]),
-        route(&[forward("web")]),
-    );
+    let mut edge = gateway("shop", 2001, &["*.example.com", WWW]);
+    let mut named = route(&[forward("web")]);
     edge["spec"]["listeners"][1]["hostname"].take();
     named["spec"]["hostnames"] = json!([WWW, "shop.example.org"]);
+
     let translation = translate(&[edge.clone(), named]);
     assert_eq!(
         published(&translation),
@@ -200,6 +211,7 @@ fn gateway_publishes_hosts_of_listeners_and_routes_but_no_catch_all() {
         ]
     );
     assert_eq!(condition(&translation, "shop")["status"], "True");
+
     for (value, problems) in [("false", 0), ("yes", 1)] {
         edge["metadata"]["annotations"][GLOBAL] = value.into();
         let translation = translate(&[edge.clone()]);
@@ -220,6 +232,7 @@ fn invalid_public_addresses_leave_the_host_without_an_address() {
         ("198.51.100.1, 2001:db8::1", "198.51.100.1,2001:db8::1"),
         ("LB.example.net.", "lb.example.net"),
     ];
+
     let invalid = [
         "",
         "192.0.2.300",
@@ -229,9 +242,11 @@ fn invalid_public_addresses_leave_the_host_without_an_address() {
         &nine,
     ]
     .map(|it| (it, ""));
+
     for (value, expected) in valid.into_iter().chain(invalid) {
         let mut edge = gateway("shop", 2001, &[WWW]);
         edge["metadata"]["annotations"][PUBLIC_ADDRESSES] = value.into();
+
         let translation = translate(&[edge]);
         assert_eq!(published(&translation), [format!("{WWW}={expected}")]);
         assert_eq!(
@@ -306,17 +321,20 @@ fn many_hosts_displace_no_published_or_granted_host() {
             &Vec::from_iter(hosts.iter().map(String::as_str)),
         )
     });
+
     let shop = gateway(
         "shop",
         2002,
         &[WWW, "granted.example.com", "new.example.com"],
     );
+
     let translation = translate(&Vec::from_iter(crowd.chain([shop])));
     let registered = Cluster {
         ingress_hosts: IngressHosts::from([(parse(WWW), IngressHost::default())]),
         host_grants: [(parse("granted.example.com"), HostGrant::default())].into(),
         ..testing::cluster("east")
     };
+
     let hosts = ingress_hosts(
         &translation,
         Observations {
@@ -325,6 +343,7 @@ fn many_hosts_displace_no_published_or_granted_host() {
         },
     );
     assert_eq!(hosts.len(), MAX_GLOBAL_HOSTS);
+
     let kept = [WWW, "granted.example.com", "new.example.com"]
         .map(|host| hosts.contains_key(&parse(host)));
     assert_eq!(kept, [true, true, false]);
@@ -341,17 +360,20 @@ fn hosts_without_a_grant_do_not_block_a_host_below_a_granted_wildcard() {
             &Vec::from_iter(hosts.iter().map(String::as_str)),
         )
     }));
+
     let registered = Cluster {
         ingress_hosts: ingress_hosts(&translate(&crowd), nothing_observed()),
         host_grants: [(parse("*.example.com"), HostGrant::default())].into(),
         ..testing::cluster("east")
     };
     assert_eq!(registered.ingress_hosts.len(), MAX_GLOBAL_HOSTS);
+
     let translation = translate(&Vec::from_iter(crowd.into_iter().chain([gateway(
         "shop",
         2002,
         &[WWW],
     )])));
+
     let hosts = ingress_hosts(
         &translation,
         Observations {
@@ -359,6 +381,7 @@ fn hosts_without_a_grant_do_not_block_a_host_below_a_granted_wildcard() {
             ..nothing_observed()
         },
     );
+
     assert_eq!(hosts.len(), MAX_GLOBAL_HOSTS);
     assert!(hosts.contains_key(&parse::<GlobalHost>(WWW)));
 }
@@ -369,6 +392,7 @@ fn host_needs_a_route_that_can_answer() {
         |to: Value| json!({ "filters": [{ "type": "RequestRedirect", "requestRedirect": to }] });
     let elsewhere = redirect(json!({ "hostname": "example.org" }));
     let unused = json!({ "backendRefs": [{ "name": "web", "port": 80, "weight": 0 }, { "name": "empty", "port": 80 }] });
+
     for (rules, expected) in [
         (vec![forward("web")], true),
         (vec![forward("empty"), forward("web")], true),
@@ -386,6 +410,7 @@ fn host_needs_a_route_that_can_answer() {
             "{rules:?}"
         );
     }
+
     assert!(!is_ready(
         &translate(&[gateway("shop", 2001, &[WWW])]),
         Probe::Accepted,
@@ -407,6 +432,7 @@ fn remote_backend_counts_while_its_cluster_is_reachable() {
             });
         }
     }
+
     for reachable in [true, false] {
         let link = Link::update(
             None,
@@ -416,6 +442,7 @@ fn remote_backend_counts_while_its_cluster_is_reachable() {
             },
             UnixMillis(1),
         );
+
         let links = [(parse("west"), link)].into();
         let hosts = ingress_hosts(
             &translation,
@@ -432,6 +459,7 @@ fn remote_backend_counts_while_its_cluster_is_reachable() {
 fn host_needs_a_running_envoy() {
     let mut resources = [gateway("shop", 2001, &[WWW]), route(&[forward("web")])];
     resources[0]["spec"]["addresses"] = json!([{ "value": "10.0.0.1" }]);
+
     let on_kubernetes = translate(&resources);
     let from_files = translate_with(
         GlobalHostSettings {
@@ -441,11 +469,13 @@ fn host_needs_a_running_envoy() {
         &resources,
     );
     assert_eq!(published(&from_files), ["www.example.com=10.0.0.1"]);
+
     for (translation, trusts_kubelet) in [(on_kubernetes, true), (from_files, false)] {
         assert_eq!(
             probe_addresses(&translation),
             [parse::<SocketAddr>(ENVOY)].into()
         );
+
         for was_ready in [false, true] {
             let probes = [
                 Probe::Accepted,
@@ -472,6 +502,7 @@ fn host_needs_its_certificate_but_keeps_its_state_until_the_secret_is_read() {
             .as_array_mut()
             .unwrap()
             .push(https);
+
         let translation = translate(&[edge, route(&[forward("web")])]);
         assert_eq!(
             is_ready(&translation, Probe::Accepted, was_ready),

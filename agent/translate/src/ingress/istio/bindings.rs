@@ -28,19 +28,23 @@ pub(super) fn of_gateway<'a>(
     let all = &objects.virtual_services;
     let is_exported = |clients: &Clients| {
         clients.includes(Some(pods))
-            || (!semantics.is_istio() && clients.includes(Some(&gateway.namespace)))
+            || (!semantics.gateways().acts_in_pod_namespace
+                && clients.includes(Some(&gateway.namespace)))
     };
+
     let bind = |(key, service): (&'a ObjectKey, &'a Arc<VirtualService>)| {
         let hosts = service.for_gateways.as_ref()?.hosts.as_slice();
         if hosts.is_empty() || !is_exported(&service.routes.clients) {
             return None;
         }
+
         let service = service.at(gateway)?;
         let at_gateway = |to: &ObjectKey| Some((to.clone(), Arc::new(all.get(to)?.at(gateway)?)));
         let delegates = service
             .delegations
             .iter()
             .filter(|one| all.get(&one.to).is_some_and(|to| to.is_delegate()));
+
         let delegates = delegates.filter_map(|one| at_gateway(&one.to)).collect();
         let routes = Arc::new(
             semantics.complete_routes(with_delegates(key, &service, &delegates).into_owned()),
@@ -49,6 +53,7 @@ pub(super) fn of_gateway<'a>(
             .iter()
             .map(|host| completed(host, &key.namespace, semantics))
             .collect();
+
         Some(Binding {
             key,
             hosts,
@@ -56,6 +61,7 @@ pub(super) fn of_gateway<'a>(
             service,
         })
     };
+
     let mut bindings: Vec<_> = all.iter().filter_map(bind).collect();
     bindings.sort_by(|a, b| (&a.routes.created, a.key).cmp(&(&b.routes.created, b.key)));
     bindings
@@ -63,7 +69,7 @@ pub(super) fn of_gateway<'a>(
 
 /// In Istio, a host without a dot is the name of a Service, also at a gateway.
 fn completed(host: &Hostname, namespace: &str, semantics: Semantics) -> Hostname {
-    if !semantics.is_istio() || host.as_str().contains(['.', '*']) {
+    if !semantics.gateways().completes_short_hosts || host.as_str().contains(['.', '*']) {
         return host.clone();
     }
     format!("{host}.{namespace}.svc.{}", cluster_domain())
@@ -72,7 +78,8 @@ fn completed(host: &Hostname, namespace: &str, semantics: Semantics) -> Hostname
 }
 
 impl Binding<'_> {
-    /// The hosts that the VirtualService and a server have in common, after those of the VirtualService.
+    /// The hosts that the VirtualService and a server have in common, after those of the
+    /// VirtualService.
     pub(super) fn common<'s>(
         &'s self,
         server: &'s Server,

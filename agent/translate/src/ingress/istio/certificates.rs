@@ -37,29 +37,33 @@ pub(in crate::ingress) fn references(
             .gateways(objects)
             .map(move |gateway| (workload, gateway))
     });
+
     for (workload, (key, gateway)) in pairs {
-        let (lookup, servers) = (
-            Lookup {
-                objects,
-                workload,
-                settings,
-            },
-            &gateway.servers,
-        );
+        let lookup = Lookup {
+            objects,
+            workload,
+            settings,
+        };
+
+        let servers = &gateway.servers;
         let of_gateway = |reference| ((&IstioGateway::RESOURCE, key.clone()), reference);
+
         for server in servers {
             let (ServerKind::Https(tls) | ServerKind::Tls(tls)) = &server.kind else {
                 continue;
             };
+
             let certificates = tls
                 .credentials
                 .iter()
                 .flat_map(|name| lookup.secrets(key, name));
             all.extend(certificates.map(Reference::Certificate).map(of_gateway));
+
             let authorities = tls
                 .clients
                 .iter()
                 .flat_map(|(name, _)| lookup.authorities(key, name));
+
             all.extend(
                 authorities
                     .map(Reference::SecretAuthorities)
@@ -67,6 +71,7 @@ pub(in crate::ingress) fn references(
             );
         }
     }
+
     all
 }
 
@@ -86,18 +91,23 @@ impl Lookup<'_> {
             workload,
             settings,
         } = self;
-        let (proxy, grants) = (&workload.key.namespace, Grants(&objects.reference_grants));
+
+        let proxy = &workload.key.namespace;
+        let grants = Grants(&objects.reference_grants);
+
         let user = SecretUser::IstioGateway {
             namespace: &gateway.namespace,
             proxy,
             grants,
             settings,
         };
+
         let namespaces = [proxy].into_iter().chain(
             workload
                 .reads_gateway_namespace
                 .then_some(&gateway.namespace),
         );
+
         let secrets = namespaces.map(|namespace| ObjectKey {
             namespace: Arc::clone(namespace),
             name: name.into(),
@@ -140,19 +150,22 @@ impl<'a> Certificates<'a> {
         }
     }
 
-    /// The names of the certificates of a server, and those that its clients need. Without a certificate, Envoy refuses connections:
-    /// also if clients could not be verified.
+    /// The names of the certificates of a server, and those that its clients need. Without a
+    /// certificate, Envoy refuses connections: also if clients could not be verified.
     pub(super) fn of_server(
         &mut self,
         server: &PlannedServer<'_>,
         tls: &ServerTls,
     ) -> (Vec<String>, Option<ClientCertificates>) {
         let gateway = server.gateway;
+
         let mut names = Vec::new();
         for name in &tls.credentials {
-            // A new ReferenceGrant adds a preferred Secret. Until that is read, the server keeps its certificate.
+            // A new ReferenceGrant adds a preferred Secret. Until that is read, the server keeps
+            // its certificate.
             let mut secrets = self.lookup.secrets(gateway, name);
             secrets.sort_by_key(|secret| !self.contents.certificates.contains_key(secret));
+
             match first_valid(&self.contents.certificates, secrets) {
                 Ok((key, certificate)) => {
                     self.used.insert(key.to_string(), certificate);
@@ -161,9 +174,11 @@ impl<'a> Certificates<'a> {
                 Err(message) => self.report(server, message),
             }
         }
+
         let Some((name, mode)) = &tls.clients else {
             return (names, None);
         };
+
         match first_valid(
             &self.contents.secret_authorities,
             self.lookup.authorities(gateway, name),
@@ -186,8 +201,9 @@ impl<'a> Certificates<'a> {
         let Lookup {
             workload, settings, ..
         } = self.lookup;
+
         if let Some(system) = &settings.ingress_namespace
-            && !settings.semantics.is_istio()
+            && !settings.semantics.gateways().acts_in_pod_namespace
         {
             let pods = &workload.key.namespace;
             message += &if settings.is_root(pods) {
@@ -200,6 +216,7 @@ impl<'a> Certificates<'a> {
                 )
             };
         }
+
         self.problems.push(AnalysisFinding {
             kind: &IstioGateway::RESOURCE,
             key: server.gateway.clone(),

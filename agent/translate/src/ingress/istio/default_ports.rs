@@ -1,4 +1,5 @@
-//! In Istio, a destination without a port has the port of the server, unless its service has only one.
+//! In Istio, a destination without a port has the port of the server, unless its service has only
+//! one.
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ pub(in crate::ingress) fn complete(
             number,
             needs: &|to| to.port.is_none() && needs(to, number),
         };
+
         match port {
             TcpPort::Http(hosts) => listener.http(hosts),
             TcpPort::Tcp(targets) => listener.tcp(targets),

@@ -23,11 +23,12 @@ pub(super) fn of_servers(
     port: NonZeroU16,
     semantics: Semantics,
 ) -> HttpHosts {
-    let mut hosts = if semantics.is_istio() {
+    let mut hosts = if semantics.gateways().orders_routes_by_age {
         by_age(servers)
     } else {
         by_precedence(servers, port)
     };
+
     let mut redirected = BTreeMap::new();
     for Bound {
         server, bindings, ..
@@ -44,10 +45,12 @@ pub(super) fn of_servers(
             );
         }
     }
+
     for (host, gateway) in redirected {
         let rules = Arc::make_mut(hosts.entry(host.clone()).or_default());
         rules.0.insert(0, redirect(gateway, semantics));
     }
+
     hosts
 }
 
@@ -67,6 +70,7 @@ fn by_precedence(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
             }
         }
     }
+
     let rules = |(host, by_own): (&Hostname, BTreeMap<_, BTreeMap<_, ServiceRoutes>>)| {
         let resources = host.covering().find_map(|own| by_own.get(&own));
         let resources: Vec<_> = resources
@@ -74,17 +78,20 @@ fn by_precedence(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
             .flat_map(BTreeMap::values)
             .cloned()
             .collect();
+
         (
             host.clone(),
             Arc::new(merge(&resources, port, Client::UNKNOWN)),
         )
     };
+
     resources.into_iter().map(rules).collect()
 }
 
 /// Istio's order: the rules of older resources come first, and a rule for all requests comes last.
 fn by_age(servers: &[Bound<'_>]) -> HttpHosts {
     let mut hosts = BTreeMap::<&Hostname, (Vec<PortRoute>, Option<PortRoute>)>::new();
+
     let mut added = BTreeSet::new();
     for Bound {
         server,
@@ -93,6 +100,7 @@ fn by_age(servers: &[Bound<'_>]) -> HttpHosts {
     } in servers
     {
         let port = server.server.port;
+
         for binding in *bindings {
             let common = binding.common(server.server).map(|(_, host)| host);
             let common: Vec<_> = common
@@ -101,9 +109,11 @@ fn by_age(servers: &[Bound<'_>]) -> HttpHosts {
             if common.is_empty() {
                 continue;
             }
+
             let mut rules = merge(&[resource(binding)], port, *pods).0;
             let for_all = rules.iter().position(|rule| matches_all(&rule.matching));
             let for_all = for_all.and_then(|index| rules.split_off(index).into_iter().next());
+
             for host in common {
                 let (first, last) = hosts.entry(host).or_default();
                 first.extend_from_slice(&rules);
@@ -111,6 +121,7 @@ fn by_age(servers: &[Bound<'_>]) -> HttpHosts {
             }
         }
     }
+
     let rules = |(host, (first, last)): (&Hostname, (Vec<PortRoute>, Option<PortRoute>))| {
         (
             host.clone(),
@@ -127,6 +138,7 @@ fn matches_all(matching: &HttpMatch) -> bool {
         Some(Path::Text(Text::Regex(pattern))) => pattern.as_str() == ".*",
         Some(_) => false,
     };
+
     has_all_paths
         && HttpMatch {
             path: None,
@@ -149,17 +161,19 @@ fn merge(resources: &[ServiceRoutes], port: NonZeroU16, client: Client<'_>) -> P
     let applies = rules.applicable(client);
     rules.0.retain(applies);
     for PortRoute { matching, .. } in &mut rules.0 {
-        (matching.client_namespace, matching.client_labels) = (None, BTreeMap::new());
+        matching.client_namespace = None;
+        matching.client_labels = BTreeMap::new();
     }
     rules
 }
 
-/// Tells clients to use HTTPS. Envoy overwrites `X-Forwarded-Proto` unless the gateway has trusted proxies.
+/// Tells clients to use HTTPS. Envoy overwrites `X-Forwarded-Proto` unless the gateway has trusted
+/// proxies.
 fn redirect(gateway: &ObjectKey, semantics: Semantics) -> PortRoute {
     let redirect = Redirect {
         scheme: Some("https".to_owned()),
         host: None,
-        port: if semantics.is_istio() {
+        port: if semantics.gateways().redirect_keeps_port {
             RedirectPort::Keep
         } else {
             RedirectPort::OfScheme
@@ -168,10 +182,12 @@ fn redirect(gateway: &ObjectKey, semantics: Semantics) -> PortRoute {
         status: 301,
         headers: Default::default(),
     };
+
     let is_plaintext = (
         "x-forwarded-proto".to_owned(),
         ValueMatch::IsNot(Text::Exact("https".to_owned())),
     );
+
     PortRoute {
         source: format!("Gateway {gateway}").into(),
         resource: Source::new("Gateway", gateway),

@@ -46,31 +46,40 @@ impl Family {
 /// The hosts of a port, each with the Gateway that uses it.
 type UsedHosts<'a> = BTreeMap<&'a Hostname, &'a ObjectKey>;
 
-/// The servers of the Gateways with each selector. Those with pods in their own namespace conflict only there.
+/// The servers of the Gateways with each selector. Those with pods in their own namespace conflict
+/// only there.
 pub(crate) fn by_selector<'a>(
     gateways: &'a Table<IstioGateway>,
     settings: &MeshSettings,
 ) -> impl Iterator<Item = PlannedServer<'a>> + use<'a> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, gateway) in gateways {
-        let namespace = (!super::is_shared(key, gateway, settings)).then_some(&key.namespace);
+        let namespace = if super::is_shared(key, gateway, settings) {
+            None
+        } else {
+            Some(&key.namespace)
+        };
+
         groups
             .entry((namespace, gateway_labels(&gateway.selector)))
             .or_default()
             .push((key, gateway));
     }
+
     groups
         .into_values()
         .flat_map(|gateways| plan(gateways, |port| port))
 }
 
-/// The servers of Gateways that share Envoys, which listen on `target` ports. If two conflict, that of the older Gateway is used.
+/// The servers of Gateways that share Envoys, which listen on `target` ports. If two conflict, that
+/// of the older Gateway is used.
 pub(super) fn plan<'a>(
     mut gateways: Vec<(&'a ObjectKey, &'a Arc<IstioGateway>)>,
     target: impl Fn(NonZeroU16) -> NonZeroU16,
 ) -> Vec<PlannedServer<'a>> {
     gateways.sort_by_key(|(key, gateway)| (&gateway.created, *key));
     let mut all = Vec::new();
+
     let mut used: BTreeMap<NonZeroU16, (Family, UsedHosts<'_>)> = BTreeMap::new();
     for (key, gateway) in gateways {
         for (position, server) in gateway.servers.iter().enumerate() {
@@ -83,6 +92,7 @@ pub(super) fn plan<'a>(
             if conflict.is_none() {
                 hosts.extend(names.map(|name| (name, key)));
             }
+
             all.push(PlannedServer {
                 gateway: key,
                 position,
@@ -91,6 +101,7 @@ pub(super) fn plan<'a>(
             });
         }
     }
+
     all
 }
 
@@ -123,6 +134,7 @@ fn conflict<'a>(
             "Gateway {other} uses the port {port} with another protocol"
         ));
     }
+
     match family {
         Family::Http => None,
         Family::Tcp => Some(format!("Gateway {other} uses the port {port} already")),

@@ -7,8 +7,8 @@ use agent_policy::{Destination, Hostname, Targets, TlsHost};
 
 use super::Bound;
 
-/// The destinations of the oldest VirtualService with a rule for the port; of TLS connections, only for the host that the client sent
-/// as SNI.
+/// The destinations of the oldest VirtualService with a rule for the port; of TLS connections, only
+/// for the host that the client sent as SNI.
 pub(super) fn tcp(servers: &[Bound<'_>], port: NonZeroU16, sni: Option<&Hostname>) -> Targets {
     let bindings = servers.iter().flat_map(|bound| {
         let is_concerned =
@@ -18,12 +18,14 @@ pub(super) fn tcp(servers: &[Bound<'_>], port: NonZeroU16, sni: Option<&Hostname
             .iter()
             .filter(move |binding| binding.common(bound.server.server).any(is_concerned))
     });
+
     let mut rules = bindings.flat_map(|binding| &binding.service.tcp);
     let rule = rules.find(|rule| rule.ports.is_empty() || rule.ports.contains(&port));
     rule.map(|rule| targets(&rule.to)).unwrap_or_default()
 }
 
-/// The destinations by the name that clients send. `all` are the servers of the port: a more specific one has its own connections.
+/// The destinations by the name that clients send. `all` are the servers of the port: a more
+/// specific one has its own connections.
 pub(super) fn passthrough(
     bound: Bound<'_>,
     port: NonZeroU16,
@@ -38,13 +40,16 @@ pub(super) fn passthrough(
             .iter()
             .any(|host| host.name == *name)
     };
+
     let is_own = |name: &Hostname| {
         let most_specific = name
             .covering()
             .find(|host| all.iter().any(|other| is_of(other, host)));
         most_specific.is_some_and(|host| is_of(&bound, &host))
     };
+
     let mut hosts = BTreeMap::new();
+
     for binding in bound.bindings {
         for rule in binding
             .service
@@ -62,6 +67,7 @@ pub(super) fn passthrough(
             }
         }
     }
+
     hosts
 }
 

@@ -11,13 +11,15 @@ use serde_json::{Value, json};
 use super::*;
 use crate::ingress::contents::Reference;
 
-/// Plans resources, which are in `shop` unless their name says more. The valid Secrets are `isthmus-system/tls` and `shop/own`, and
-/// `isthmus-system/tls-cacert` has CA certificates. Only `shop` has a ReferenceGrant for those of `isthmus-system`.
+/// Plans resources, which are in `shop` unless their name says more. The valid Secrets are
+/// `isthmus-system/tls` and `shop/own`, and `isthmus-system/tls-cacert` has CA certificates. Only
+/// `shop` has a ReferenceGrant for those of `isthmus-system`.
 fn planned(documents: &[Value]) -> IstioGateways {
     let mut objects = LocalObjects::default();
     let from = json!([{ "group": "networking.istio.io", "kind": "Gateway", "namespace": "shop" }]);
     let grant = json!({ "from": from, "to": [{ "group": "", "kind": "Secret" }] });
     let grant = document("ReferenceGrant", "isthmus-system/shop", grant);
+
     for document in documents.iter().chain([&grant]) {
         let kind = document["kind"].as_str().unwrap();
         let is_known = |known: &&agent_objects::AnyKind| {
@@ -27,10 +29,12 @@ fn planned(documents: &[Value]) -> IstioGateways {
         let object = (KINDS.iter().find(is_known).unwrap().decode)(&document).unwrap();
         object.store(document.key(), &mut objects);
     }
+
     let certificate = Arc::new(Certificate {
         chain: "chain".to_owned(),
         key: "key".to_owned(),
     });
+
     let key = |text: &str| ObjectKey::from(text.to_owned());
     let mut contents = Contents {
         certificates: ["isthmus-system/tls", "shop/own"]
@@ -39,18 +43,22 @@ fn planned(documents: &[Value]) -> IstioGateways {
         secret_authorities: [(key("isthmus-system/tls-cacert"), Ok("CA".to_owned()))].into(),
         ..Contents::default()
     };
+
     let system: Namespace = "isthmus-system".parse().unwrap();
     let settings = MeshSettings {
         ingress_namespace: Some(system.clone()),
         ..MeshSettings::default()
     };
+
     let workloads = workloads(&objects, &Default::default(), &settings, &system);
     let references: Vec<_> = references(&objects, &workloads, &settings)
         .into_iter()
         .map(|(_, one)| one)
         .collect();
+
     for reference in &references {
         let missing = "does not exist".to_owned();
+
         match reference.clone() {
             Reference::Certificate(key) => {
                 _ = contents.certificates.entry(key).or_insert(Err(missing))
@@ -64,6 +72,7 @@ fn planned(documents: &[Value]) -> IstioGateways {
             other => panic!("{other:?}"),
         }
     }
+
     let planned = plan(&objects, &contents, &workloads, &settings);
     let is_read = |name: &String| references.contains(&Reference::Certificate(key(name)));
     assert!(
@@ -73,6 +82,7 @@ fn planned(documents: &[Value]) -> IstioGateways {
             .flat_map(|envoys| envoys.ingress.certificates.keys())
             .all(is_read)
     );
+
     planned
 }
 
@@ -121,10 +131,12 @@ fn answer(hosts: &agent_policy::HttpHosts, host: &str, path: &str) -> Option<u16
         path: path.to_owned(),
         ..Request::default()
     };
+
     let client = Client {
         namespace: None,
         labels: &BTreeMap::new(),
     };
+
     rules
         .select(client, &request)
         .map(|rule| match &*rule.action {
@@ -165,9 +177,11 @@ fn most_specific_host_has_the_rules_of_all_its_virtual_services() {
             205,
         ),
     ]);
+
     let TcpPort::Http(hosts) = &ingress(&planned).tcp[&80.try_into().unwrap()] else {
         panic!("no HTTP")
     };
+
     for (host, path, expected) in [
         ("www.example.com", "/", Some(201)),
         ("www.example.com", "/b", Some(202)),
@@ -191,7 +205,9 @@ fn conditions_on_pods_exclude_clients_of_gateways() {
         rule(json!([{ "port": 81 }]), 202),
         { "match": [{ "uri": { "prefix": "/a" } }], "delegate": { "name": "delegate", "namespace": "other" } },
     ]);
+
     let root = json!({ "hosts": ["*"], "gateways": ["web", "mesh"], "http": rules });
+
     let planned = planned(&[
         gateway("web", json!([server(80, "HTTP", &["*"], Value::Null)])),
         document("VirtualService", "root", root),
@@ -201,9 +217,11 @@ fn conditions_on_pods_exclude_clients_of_gateways() {
             json!({ "http": [rule(json!([]), 203)] }),
         ),
     ]);
+
     let TcpPort::Http(hosts) = &ingress(&planned).tcp[&80.try_into().unwrap()] else {
         panic!("no HTTP")
     };
+
     assert_eq!(
         (answer(hosts, "a.com", "/"), answer(hosts, "a.com", "/a")),
         (None, Some(203))
@@ -224,6 +242,7 @@ fn name(targets: &Targets) -> String {
 #[test]
 fn names_of_tls_connections_select_destinations() {
     let simple = |name: &str| json!({ "mode": "SIMPLE", "credentialName": name });
+
     let tls = |name: &str| json!({ "match": [{ "sniHosts": [name] }], "route": to("secure") });
     let planned = planned(&[
         gateway(
@@ -262,11 +281,13 @@ fn names_of_tls_connections_select_destinations() {
             }),
         ),
     ]);
+
     let ingress = ingress(&planned);
     let port = |number: u16| &ingress.tcp[&number.try_into().unwrap()];
     let TcpPort::Tls(hosts) = port(443) else {
         panic!("no TLS")
     };
+
     let describe = |(host, then): (&Hostname, &TlsHost)| match then {
         TlsHost::Mesh(_) => format!("{host}: mTLS"),
         TlsHost::Passthrough(to) => format!("{host} to {}", name(to)),
@@ -281,6 +302,7 @@ fn names_of_tls_connections_select_destinations() {
             } else {
                 "HTTP".to_owned()
             };
+
             format!(
                 "{host} with {} to {to}, clients {}",
                 certificates.concat(),
@@ -288,6 +310,7 @@ fn names_of_tls_connections_select_destinations() {
             )
         }
     };
+
     assert_eq!(
         hosts.iter().map(describe).collect::<Vec<_>>(),
         [
@@ -297,23 +320,29 @@ fn names_of_tls_connections_select_destinations() {
             "www.example.com with isthmus-system/tls to HTTP, clients true",
         ]
     );
+
     // Without CA certificates, clients could not be verified.
     let TcpPort::Tls(hosts) = port(444) else {
         panic!("no TLS")
     };
+
     assert!(
         matches!(hosts.values().next(), Some(TlsHost::Terminate { certificates, .. }) if certificates.is_empty())
     );
+
     let TcpPort::Tcp(targets) = port(5432) else {
         panic!("no TCP")
     };
+
     assert_eq!(name(targets), "plain");
+
     let problems: Vec<_> = planned
         .problems
         .iter()
         .map(|one| (one.field.to_string(), one.message.clone()))
         .collect();
     assert_eq!(problems.len(), 2);
+
     let (field, message) = &problems[0];
     assert_eq!(field, "spec.servers[3].tls");
     assert!(
@@ -330,6 +359,7 @@ fn secrets_of_the_system_namespace_need_a_grant() {
         &["*"],
         json!({ "mode": "SIMPLE", "credentialName": "tls" })
     )]);
+
     for (name, expected) in [("shop/web", 1), ("other/web", 0)] {
         let planned = planned(&[gateway(name, servers.clone())]);
         let certificates = planned
@@ -350,6 +380,7 @@ fn gateways_with_the_same_selector_share_envoys_and_ports() {
             json!({ "selector": selector, "servers": servers }),
         )
     };
+
     let planned = planned(&[
         gateway("a", json!({ "istio": "ingressgateway" }), 80, "HTTP"),
         gateway(
@@ -367,10 +398,12 @@ fn gateways_with_the_same_selector_share_envoys_and_ports() {
         ),
         gateway("e", json!({ "app": "own" }), 81, "TCP"),
     ]);
+
     let found = planned
         .envoys
         .iter()
         .map(|(key, envoys)| (&*key.name, envoys.ingress.tcp.len()));
+
     assert_eq!(
         found.collect::<Vec<_>>(),
         [
@@ -379,6 +412,7 @@ fn gateways_with_the_same_selector_share_envoys_and_ports() {
             ("istio=ingressgateway,zone=a", 1)
         ]
     );
+
     let shared = ObjectKey::from("isthmus-system/istio=ingressgateway".to_owned());
     assert!(matches!(
         planned.envoys[&shared].ingress.tcp.values().next(),

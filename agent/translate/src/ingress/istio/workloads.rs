@@ -24,11 +24,13 @@ const REVISION_LABELS: [&str; 3] = [
 /// Gateway pods with the same configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GatewayWorkload {
-    /// Their namespace, and a name such as `app=istio-ingressgateway` that no Kubernetes object can have.
+    /// Their namespace, and a name such as `app=istio-ingressgateway` that no Kubernetes object can
+    /// have.
     pub(super) key: ObjectKey,
     /// Without listeners. Its sources are the Gateways that it serves.
     pub(super) planned: PlannedGateway,
-    /// Whether the Secrets of a Gateway can also be in its own namespace. In Istio, they are only in that of the pods.
+    /// Whether the Secrets of a Gateway can also be in its own namespace. In Istio, they are only
+    /// in that of the pods.
     pub(super) reads_gateway_namespace: bool,
     /// The port of a server is that of a Service. These are the ports of the pods behind them.
     pub(super) target_ports: BTreeMap<NonZeroU16, NonZeroU16>,
@@ -53,10 +55,13 @@ impl GatewayWorkload {
             .insert((&IstioGateway::RESOURCE, gateway.clone()));
     }
 
-    /// Adds the Gateways whose selector matches its labels. With the default semantics, only pods in a root namespace serve the Gateways
-    /// of other namespaces: a Gateway takes hosts and ports from the pods, and their owner can read its routes.
+    /// Adds the Gateways whose selector matches its labels. With the default semantics, only pods
+    /// in a root namespace serve the Gateways of other namespaces: a Gateway takes hosts and ports
+    /// from the pods, and their owner can read its routes.
     fn selected_by(mut self, objects: &LocalObjects, settings: &MeshSettings) -> Self {
-        let serves_all = settings.semantics.is_istio() || settings.is_root(&self.key.namespace);
+        let serves_all = settings.semantics.gateways().selects_existing_pods
+            || settings.is_root(&self.key.namespace);
+
         for (key, gateway) in &objects.istio_gateways {
             if (serves_all || key.namespace == self.key.namespace)
                 && matches_labels(&gateway.selector, self.planned.target.labels())
@@ -64,6 +69,7 @@ impl GatewayWorkload {
                 self.serve(key);
             }
         }
+
         self
     }
 
@@ -72,11 +78,12 @@ impl GatewayWorkload {
     }
 }
 
-/// Whether a Gateway shares its pods with the Gateways of other namespaces. Otherwise, the agent runs them in its namespace, where they
-/// count toward its quota, and where their name cannot collide with that of another team.
+/// Whether a Gateway shares its pods with the Gateways of other namespaces. Otherwise, the agent
+/// runs them in its namespace, where they count toward its quota, and where their name cannot
+/// collide with that of another team.
 pub(crate) fn is_shared(key: &ObjectKey, gateway: &IstioGateway, settings: &MeshSettings) -> bool {
     let selector = gateway_labels(&gateway.selector);
-    settings.semantics.is_istio()
+    settings.semantics.gateways().selects_existing_pods
         || settings.is_root(&key.namespace)
         || settings
             .ingress
@@ -85,7 +92,8 @@ pub(crate) fn is_shared(key: &ObjectKey, gateway: &IstioGateway, settings: &Mesh
             .any(|shared| gateway_labels(shared) == selector)
 }
 
-/// The pods of users, and those that the agent runs: with Istio's semantics the declared ones, otherwise some for each selector.
+/// The pods of users, and those that the agent runs: with Istio's semantics the declared ones,
+/// otherwise some for each selector.
 pub fn workloads(
     objects: &LocalObjects,
     mesh: &MeshObjects,
@@ -94,7 +102,7 @@ pub fn workloads(
 ) -> Vec<GatewayWorkload> {
     let select = |workload: GatewayWorkload| workload.selected_by(objects, settings);
     let mut all: Vec<_> = of_users(mesh, settings).into_iter().map(select).collect();
-    let managed: Vec<_> = if settings.semantics.is_istio() {
+    let managed: Vec<_> = if settings.semantics.gateways().selects_existing_pods {
         settings
             .ingress
             .gateways
@@ -104,6 +112,7 @@ pub fn workloads(
     } else {
         for_selectors(objects, &all, settings, system)
     };
+
     let taken: BTreeSet<_> = all.iter().map(|workload| workload.key.clone()).collect();
     all.extend(
         managed.into_iter().filter(|workload| {
@@ -124,6 +133,7 @@ fn for_selectors(
         .flat_map(|workload| &workload.planned.sources)
         .map(|(_, key)| key)
         .collect();
+
     let mut all = BTreeMap::new();
     for (key, gateway) in objects
         .istio_gateways
@@ -135,6 +145,7 @@ fn for_selectors(
             false if served.contains(key) => continue,
             false => Arc::clone(&key.namespace),
         };
+
         let pods = ObjectKey {
             namespace,
             name: gateway_labels(&gateway.selector).into(),
@@ -143,6 +154,7 @@ fn for_selectors(
             .or_insert_with_key(|pods| for_selector(pods, &settings.ingress))
             .serve(key);
     }
+
     all.into_values().collect()
 }
 
@@ -162,15 +174,14 @@ fn declared(
     gateway: &DeclaredGateway,
     MeshSettings { ingress, .. }: &MeshSettings,
 ) -> GatewayWorkload {
-    let (key, ports) = (
-        key(&gateway.namespace, gateway.name.as_str()),
-        ingress.ports_of(gateway),
-    );
+    let key = key(&gateway.namespace, gateway.name.as_str());
+    let ports = ingress.ports_of(gateway);
     let target_ports = ports.iter().map(|it| (it.port, it.target())).collect();
     let mut labels = gateway.labels.clone();
     labels
         .entry("app".to_owned())
         .or_insert_with(|| gateway.name.to_string());
+
     let pods = GatewayPods {
         account: format!("{}-service-account", gateway.name),
         labels: labels.clone(),
@@ -178,6 +189,7 @@ fn declared(
         parameters: gateway.parameters.clone(),
         ..deployment::pods(&key, gateway.name.to_string(), ingress)
     };
+
     GatewayWorkload {
         planned: PlannedGateway::managed(pods, GatewayTarget::with_labels(labels)),
         reads_gateway_namespace: true,
@@ -193,6 +205,7 @@ fn of_users(mesh: &MeshObjects, settings: &MeshSettings) -> Vec<GatewayWorkload>
         let Some(topology) = pod.gateway else {
             continue;
         };
+
         let mut labels = pod.labels.as_ref().clone();
         labels.retain(|name, _| !REVISION_LABELS.contains(&name.as_str()));
         groups
@@ -200,6 +213,7 @@ fn of_users(mesh: &MeshObjects, settings: &MeshSettings) -> Vec<GatewayWorkload>
             .or_default()
             .push((key, pod.as_ref()));
     }
+
     let mut versions = BTreeMap::new();
     let workloads = groups
         .into_iter()
@@ -213,20 +227,23 @@ fn of_users(mesh: &MeshObjects, settings: &MeshSettings) -> Vec<GatewayWorkload>
                 1 => name.clone(),
                 version => format!("{name}_{version}"),
             };
+
             let members =
                 GatewayMembers::Pods(pods.iter().map(|(key, _)| key.to_string()).collect());
             GatewayWorkload {
                 key: key(namespace, &name),
                 planned: PlannedGateway::new(name, members, GatewayTarget::with_labels(labels)),
-                reads_gateway_namespace: !settings.semantics.is_istio(),
+                reads_gateway_namespace: !settings.semantics.gateways().acts_in_pod_namespace,
                 target_ports: target_ports(mesh, namespace, &pods),
                 topology: deployment::topology(topology, &settings.ingress),
             }
         });
+
     workloads.collect()
 }
 
-/// The ports of the Services that have one of the pods. For the same port, the first Service by name applies.
+/// The ports of the Services that have one of the pods. For the same port, the first Service by
+/// name applies.
 fn target_ports(
     mesh: &MeshObjects,
     namespace: &Namespace,
@@ -239,6 +256,7 @@ fn target_ports(
         .rev()
         .filter(|(id, _)| id.namespace == *namespace)
         .flat_map(|(_, service)| &service.ports);
+
     let served = ports.filter_map(|port| {
         let endpoint = port
             .endpoints

@@ -1,4 +1,5 @@
-//! The cost of routes. Each port of each host has a copy of their rules, in which each match has a copy of its action.
+//! The cost of routes. Each port of each host has a copy of their rules, in which each match has a
+//! copy of its action.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +11,15 @@ use crate::routing::delegates::delegates;
 use crate::routing::hosts::MAX_IMPLIED_PORTS;
 use crate::routing::service_entries::entry_key;
 
-/// A port whose TCP or TLS routes select clients by labels. These clients get backends of their own. Their number depends on other
-/// namespaces, so the cost is fixed.
+/// A port whose TCP or TLS routes select clients by labels. These clients get backends of their
+/// own. Their number depends on other namespaces, so the cost is fixed.
 const PORT_WITH_LABELS: usize = 10_000;
-/// Each of these labels, because it can give the clients in each namespace another class and other listeners.
+/// Each of these labels, because it can give the clients in each namespace another class and other
+/// listeners.
 const CLIENT_LABEL: usize = 4_000;
 
-/// The number of hosts of the routes of a namespace, by their parent and a wildcard that covers them.
+/// The number of hosts of the routes of a namespace, by their parent and a wildcard that covers
+/// them.
 #[derive(Clone, Default)]
 pub(super) struct GatewayHosts<'a>(BTreeMap<(&'a str, ObjectKey, Hostname), usize>);
 
@@ -31,6 +34,7 @@ impl<'a> GatewayHosts<'a> {
             .iter()
             .map(|(key, it)| (key, &it.gateways, &it.hostnames));
         let mut hosts = BTreeSet::new();
+
         for (key, parents, names) in http.chain(grpc) {
             for parent in parents {
                 hosts.extend(
@@ -40,6 +44,7 @@ impl<'a> GatewayHosts<'a> {
                 );
             }
         }
+
         let mut all = Self::default();
         for (parent, host, namespace) in hosts {
             for wildcard in host.covering().filter(|name| name != host) {
@@ -48,10 +53,12 @@ impl<'a> GatewayHosts<'a> {
                     .or_default() += 1;
             }
         }
+
         all
     }
 
-    /// The host itself, and the more specific ones of the namespace. The Gateway limits the copies for hosts of other namespaces.
+    /// The host itself, and the more specific ones of the namespace. The Gateway limits the copies
+    /// for hosts of other namespaces.
     fn copies(&self, parent: &ObjectKey, host: &Hostname, namespace: &str) -> usize {
         1 + self
             .0
@@ -96,17 +103,20 @@ impl Targets<'_> {
             .iter()
             .map(|parent| self.service_ports(key, parent))
             .collect();
-        let implied = if self.settings.semantics.is_istio() {
+
+        let implied = if self.settings.semantics.routes().implies_external_hosts {
             sum(local.iter().copied())
         } else {
             0
         };
+
         sum(routes.parents.iter().zip(local).map(|(parent, local)| {
             let name = parent
                 .service
                 .external_id()
                 .map(|id| Domain::External.host(&id))
                 .unwrap_or_default();
+
             let entries = self.entries(&name, &key.namespace);
             let external = entries.map(|(size, hosts)| hosts * size.entry.ports.len().max(1));
             match sum(external.chain([local])) {
@@ -116,18 +126,21 @@ impl Targets<'_> {
         }))
     }
 
-    /// The ports of the local and imported services that a parent names, or that its wildcard includes.
+    /// The ports of the local and imported services that a parent names, or that its wildcard
+    /// includes.
     fn service_ports(&self, key: &ObjectKey, parent: &Parent) -> usize {
         let named = self.services(&parent.service, &key.namespace).into_iter();
         let covered = parent
             .service
             .service_wildcard()
             .and_then(|wildcard| self.covered.get(&wildcard));
+
         let covered = covered
             .into_iter()
             .flatten()
             .filter(|(_, id)| self.counts(id.namespace.as_str(), &key.namespace))
             .filter_map(|service| self.services.get(service).copied());
+
         sum(named
             .chain(covered)
             .map(|(ports, _)| parent.port.map_or(ports, |_| 1)))
@@ -141,32 +154,38 @@ impl Targets<'_> {
         let mut cost = ServiceCost::default();
         let ports = self.parent_ports(key, &service.routes);
         self.add_copies(key, service, None, ports, &mut cost);
+
         let clients = service
             .tcp
             .iter()
             .map(|tcp| &tcp.client)
             .chain(service.tls.iter().map(|tls| &tls.client));
+
         let labels: BTreeSet<_> = clients.flat_map(|client| &client.labels).collect();
         if !labels.is_empty() {
             let of_labels = product([labels.len(), CLIENT_LABEL]);
             cost.rules = sum([cost.rules, product([ports, PORT_WITH_LABELS]), of_labels]);
         }
+
         let bound = service
             .for_gateways
             .iter()
             .flat_map(|own| own.names.iter().map(|name| (name, &own.hosts)));
+
         for (name, hosts) in bound {
             let Some((gateway, service)) =
                 self.objects.istio_gateways.get(name).zip(service.at(name))
             else {
                 continue;
             };
+
             let servers = &gateway.servers;
             let ports = servers
                 .iter()
                 .map(|server| server.port)
                 .collect::<BTreeSet<_>>()
                 .len();
+
             let of_servers = servers.iter().map(|server| server.hosts.len()).sum();
             let copies = hosts.iter().map(|host| {
                 if host.as_str().starts_with('*') {
@@ -177,6 +196,7 @@ impl Targets<'_> {
             });
             self.add_copies(key, &service, Some(name), sum(copies), &mut cost);
         }
+
         cost
     }
 
@@ -196,22 +216,27 @@ impl Targets<'_> {
             } else {
                 size(serde_json::to_vec(&tls.client))
             };
+
             product([
                 tls.hosts.len(),
                 3 + client + size(serde_json::to_vec(&(&tls.to, clients))),
             ])
         });
+
         let tcp = service
             .tcp
             .iter()
             .map(|tcp| 3 + size(serde_json::to_vec(&(tcp, clients))));
         let own = sum(tls.chain(tcp).chain([BACKEND, rules(&service.routes)]));
+
         let usable =
             service
                 .delegations
                 .iter()
                 .zip(delegates(key, service, &self.objects.virtual_services));
+
         cost.rules = sum([cost.rules, product([own, copies])]);
+
         for (delegation, delegate) in usable {
             let Ok(delegate) = delegate else { continue };
             let at_gateway = gateway.and_then(|gateway| delegate.at(gateway));
@@ -220,10 +245,12 @@ impl Targets<'_> {
                 rule(&delegation.rule, clients),
                 sum(routes.rules.iter().map(matches)),
             ]);
+
             let combined = sum([
                 product([matches(&delegation.rule), rules(routes)]),
                 inherited,
             ]);
+
             let total = if delegation.to.namespace == key.namespace {
                 &mut cost.rules
             } else {
@@ -233,7 +260,8 @@ impl Targets<'_> {
         }
     }
 
-    /// An HTTPRoute or a GRPCRoute, with its Gateways and ListenerSets, its ServiceEntries and its `hostnames`.
+    /// An HTTPRoute or a GRPCRoute, with its Gateways and ListenerSets, its ServiceEntries and its
+    /// `hostnames`.
     pub(in crate::routing) fn route(
         &self,
         key: &ObjectKey,
@@ -251,7 +279,8 @@ impl Targets<'_> {
         product([sum([BACKEND, rules(routes)]), copies])
     }
 
-    /// A TLSRoute, a TCPRoute or a UDPRoute. Each of its hosts has a filter chain with a copy of its backends.
+    /// A TLSRoute, a TCPRoute or a UDPRoute. Each of its hosts has a filter chain with a copy of
+    /// its backends.
     pub(in crate::routing) fn stream_route(&self, key: &ObjectKey, route: &StreamRoute) -> usize {
         let at_gateways = route
             .parents
@@ -261,6 +290,7 @@ impl Targets<'_> {
             self.entry_ports(key, &route.service_entries),
             route.hostnames.len().max(1),
         ]);
+
         product([
             BACKEND + size(serde_json::to_vec(&route.to)),
             sum(at_gateways.chain([at_sidecars])),
@@ -274,8 +304,14 @@ impl Targets<'_> {
             let entry = self.objects.service_entries.get(&parent)?;
             let applies = parent.namespace == key.namespace
                 || (self.counts_foreign && !self.settings.is_local_entry(&parent.namespace));
-            applies.then(|| entry.hosts.len() * entry.ports.len().max(1))
+
+            if applies {
+                Some(entry.hosts.len() * entry.ports.len().max(1))
+            } else {
+                None
+            }
         });
+
         sum(of_entries)
     }
 
@@ -286,7 +322,9 @@ impl Targets<'_> {
         parent: &ParentRef,
         hostnames: &[Hostname],
     ) -> usize {
-        let (key, any) = (entry_key(route, parent), [Hostname::any()]);
+        let key = entry_key(route, parent);
+        let any = [Hostname::any()];
+
         let listeners = if parent.kind.as_deref() == Some("ListenerSet") {
             self.objects
                 .listener_sets
@@ -298,6 +336,7 @@ impl Targets<'_> {
                 .get(&key)
                 .map(|gateway| &gateway.spec.listeners)
         };
+
         let selected = listeners.into_iter().flatten().filter(|listener| {
             parent
                 .section_name
@@ -305,11 +344,13 @@ impl Targets<'_> {
                 .is_none_or(|name| *name == listener.name)
                 && parent.port.is_none_or(|port| port == listener.port)
         });
+
         let hostnames = if hostnames.is_empty() {
             any.as_slice()
         } else {
             hostnames
         };
+
         let hosts = selected.flat_map(|listener| {
             hostnames.iter().filter_map(|host| {
                 listener

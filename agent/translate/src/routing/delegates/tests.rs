@@ -19,6 +19,7 @@ fn table(documents: &[(&str, Value)]) -> Table<VirtualService> {
             Arc::new(VirtualService::decode(&document).unwrap()),
         )
     };
+
     documents.iter().map(decode).collect()
 }
 
@@ -34,6 +35,7 @@ fn answer(status: u16, conditions: &Value) -> Value {
 fn request_must_match_both_resources() {
     let delegate =
         |conditions: Value| json!({ "match": conditions, "delegate": { "name": "api" } });
+
     let table = table(&[
         (
             "shop/web",
@@ -53,7 +55,9 @@ fn request_must_match_both_resources() {
             ] }),
         ),
     ]);
+
     let routes = with_delegates(&key("shop/web"), &table[&key("shop/web")], &table);
+
     for (method, path, headers, expected) in [
         ("GET", "/api/first", &["a", "b"][..], 201),
         ("PUT", "/api/v2/x", &["a"], 202),
@@ -66,15 +70,18 @@ fn request_must_match_both_resources() {
             .iter()
             .map(|name| ((*name).to_owned(), "1".to_owned()))
             .collect();
+
         let request = Request {
             method: method.to_owned(),
             path: path.to_owned(),
             headers,
             ..Request::default()
         };
+
         let matches = |rule: &&HttpRule| {
             rule.matches.is_empty() || rule.matches.iter().any(|one| one.matches(&request))
         };
+
         let action = &routes.rules.iter().find(matches).unwrap().action;
         assert_eq!(
             *action,
@@ -91,6 +98,7 @@ fn request_must_match_both_resources() {
 #[test]
 fn delegate_without_settings_has_those_of_the_other_resource() {
     let headers = |name: &str| json!({ "request": { "set": { name: "1" } } });
+
     let to = json!([{ "destination": { "host": "db" } }]);
     let table = table(&[
         (
@@ -108,7 +116,9 @@ fn delegate_without_settings_has_those_of_the_other_resource() {
             ] }),
         ),
     ]);
+
     let routes = with_delegates(&key("shop/web"), &table[&key("shop/web")], &table);
+
     let found = routes.rules.iter().map(|rule| match &rule.action {
         Action::Forward(forward) => {
             assert!(forward.path.is_some() && forward.retries.is_some());
@@ -117,6 +127,7 @@ fn delegate_without_settings_has_those_of_the_other_resource() {
                 "db.infra",
                 "not in shop"
             );
+
             (
                 rule.name.as_deref().unwrap(),
                 forward.timeout.unwrap(),
@@ -125,6 +136,7 @@ fn delegate_without_settings_has_those_of_the_other_resource() {
         }
         other => panic!("{other:?}"),
     });
+
     let second = Duration::from_secs(1);
     assert_eq!(
         found.collect::<Vec<_>>(),
@@ -140,6 +152,7 @@ fn unusable_delegates_are_left_out() {
         50
     ]);
     let delegate = |name: &str, conditions: Value| json!({ "match": conditions, "delegate": { "name": name } });
+
     for (spec, expected) in [
         (json!({ "http": http }), None),
         (json!({ "http": http, "exportTo": ["*"] }), None),
@@ -163,21 +176,25 @@ fn unusable_delegates_are_left_out() {
         let web = json!({ "hosts": ["web"], "http": [
             delegate("unknown", json!([])), delegate("api", json!([{ "port": 80 }, { "port": 81 }])),
         ] });
+
         let table = table(&[("shop/web", web), ("shop/api", spec)]);
         let service = &table[&key("shop/web")];
         let [unknown, api] = delegates(&key("shop/web"), service, &table)
             .try_into()
             .unwrap();
+
         assert!(
             unknown
                 .unwrap_err()
                 .starts_with("there is no valid VirtualService shop/unknown")
         );
+
         let error = api.err().unwrap_or_default();
         assert!(
             error.starts_with(expected.unwrap_or_default())
                 && error.is_empty() == expected.is_none()
         );
+
         let rules = with_delegates(&key("shop/web"), service, &table)
             .rules
             .len();
@@ -198,6 +215,7 @@ fn large_delegate_displaces_no_delegate_of_another_namespace() {
         ("team/api", json!({ "http": vec![rule(100); 50] })),
         ("shop/api", json!({ "http": [rule(1)] })),
     ]);
+
     assert!(
         delegates(&key("edge/web"), &table[&key("edge/web")], &table)
             .iter()

@@ -19,6 +19,7 @@ use crate::{MeshSettings, Translation};
 /// The resources with the Service `shop/web`, and with aliases.
 fn with_services(resources: &[Value]) -> LocalObjects {
     let alias = |host: &str| json!({"type": "ExternalName", "externalName": host});
+
     let mut all = objects(resources);
     for (id, spec) in [
         (
@@ -38,6 +39,7 @@ fn with_services(resources: &[Value]) -> LocalObjects {
             Arc::new(serde_json::from_value(json!({"spec": spec})).unwrap()),
         );
     }
+
     all
 }
 
@@ -71,6 +73,7 @@ fn destination_is_the_target_of_its_alias() {
     let ports = json!([{"number": 80, "name": "http", "protocol": "HTTP"}]);
     let entry =
         json!({"hosts": ["api.example.com", "vendor.shop"], "ports": ports, "resolution": "DNS"});
+
     for (namespace, alias, expected) in [
         ("team", "web", Some("web.shop.svc.cluster.local")),
         (
@@ -96,9 +99,11 @@ fn destination_is_the_target_of_its_alias() {
             istio("VirtualService", &key, spec),
             istio("ServiceEntry", &key, entry.clone()),
         ];
+
         let routes = routes_of_web(&translated(&resources));
         let backend = routes.destinations.values().flatten().next();
         assert_eq!(backend.map(|id| id.host()).as_deref(), expected, "{alias}");
+
         let findings = check_files(&with_services(&resources), &MeshSettings::default());
         let is_reported = findings
             .iter()
@@ -114,10 +119,12 @@ fn http_route_does_not_follow_an_alias() {
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"namespace": "team", "name": "a"},
         "spec": {"parentRefs": [{"name": "edge"}], "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]},
     })]);
+
     let translation = translate(&all, MeshObjects::from_files(&all), clusterset());
     let route = all.http_routes.values().next().unwrap();
     let to = route.routes.rules[0].action.destinations().next().unwrap();
     assert!(translation.ir.catalog.resolve(to, Origin::Ingress).is_err());
+
     assert!(
         translation
             .ir
@@ -125,6 +132,7 @@ fn http_route_does_not_follow_an_alias() {
             .get(Domain::Cluster, &parse("team/web"))
             .is_none()
     );
+
     let findings = check_files(&all, &MeshSettings::default());
     assert!(
         findings
@@ -141,6 +149,7 @@ fn alias_and_wildcard_do_not_redirect_the_clients_of_other_namespaces() {
         responding("team/all", "*.svc.cluster.local", "wildcard"),
     ]);
     let routes = routes_of_web(&translation);
+
     for (namespace, host, expected) in [
         ("team", "web", Some("alias")),
         ("team", "WEB.team.svc.cluster.local:80", Some("alias")),
@@ -157,6 +166,7 @@ fn alias_and_wildcard_do_not_redirect_the_clients_of_other_namespaces() {
             headers: [(":authority".into(), host.into())].into(),
             ..Request::default()
         };
+
         let of_alias = routes.aliases[0].for_client(client);
         let of_alias = of_alias.iter().find(|rule| rule.matching.matches(&request));
         let rule = of_alias.or_else(|| routes.rules.select(client, &request));
@@ -177,12 +187,14 @@ fn wildcard_pays_for_its_services() {
         semantics: Semantics::Istio,
         ..MeshSettings::default()
     };
+
     let exceeds_quota = |all: &LocalObjects| {
         check_files(all, &settings)
             .iter()
             .any(|finding| finding.reason == Reason::QuotaExceeded)
     };
     assert!(!exceeds_quota(&all));
+
     let web = Arc::clone(&all.services[&parse::<ServiceId>("shop/web")]);
     all.services
         .extend((0..100).map(|number| (parse(&format!("shop/web-{number}")), Arc::clone(&web))));

@@ -1,7 +1,8 @@
 //! Charges DestinationRules and routes to their namespaces.
 //!
-//! What the objects of other namespaces add to a cost has a quota of its own, in which the smallest amounts count first. So a namespace
-//! that inflates such an object affects only the resources that use it.
+//! What the objects of other namespaces add to a cost has a quota of its own, in which the smallest
+//! amounts count first. So a namespace that inflates such an object affects only the resources that
+//! use it.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ use crate::routing::cost::Targets;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Remedy {
     Remove,
-    /// A DestinationRule keeps its traffic policy, so that the clients in its namespace do not fall back to plaintext.
+    /// A DestinationRule keeps its traffic policy, so that the clients in its namespace do not fall
+    /// back to plaintext.
     RemoveSubsets,
     /// A VirtualService keeps its other rules and delegates.
     RemoveDelegate(ObjectKey),
@@ -46,7 +48,8 @@ impl Remedy {
             Self::RemoveHosts => {
                 if let Some(sidecar) = objects.sidecars.get_mut(key) {
                     let sidecar = Arc::make_mut(sidecar);
-                    (sidecar.hosts, sidecar.excluded) = (Some(Vec::new()), Vec::new());
+                    sidecar.hosts = Some(Vec::new());
+                    sidecar.excluded = Vec::new();
                 }
             }
             Self::RemoveDelegate(delegate) => {
@@ -67,6 +70,7 @@ impl Remedy {
             Self::RemoveHosts => "allows no destination".to_owned(),
             Self::RemoveDelegate(delegate) => format!("applies without its delegate {delegate}"),
         };
+
         finding.message = finding.message.replacen("is ignored", &effect, 1);
         (finding, self)
     }
@@ -91,7 +95,8 @@ struct Charge<'a> {
     costs: [usize; 2],
 }
 
-/// The DestinationRules and routes that do not fit. `own` counts only the objects of a resource's namespace.
+/// The DestinationRules and routes that do not fit. `own` counts only the objects of a resource's
+/// namespace.
 pub(super) fn over_quota(
     objects: &LocalObjects,
     own: &Targets<'_>,
@@ -99,7 +104,8 @@ pub(super) fn over_quota(
 ) -> Vec<(AnalysisFinding, Remedy)> {
     let mut all = own.clone();
     all.counts_foreign = true;
-    let (mut charges, mut foreign) = (Vec::new(), Vec::new());
+    let mut charges = Vec::new();
+    let mut foreign = Vec::new();
     let mut add = |kind, key, created, cost: &dyn Fn(&Targets<'_>) -> usize| {
         charges.push(Charge {
             created,
@@ -118,6 +124,7 @@ pub(super) fn over_quota(
         add(kind, key, &service.routes.created, &|targets| {
             targets.virtual_service(key, service).rules
         });
+
         if !service.is_delegate() && !root.contains(&key.namespace) {
             let delegates = all.virtual_service(key, service).delegates.into_iter();
             foreign.extend(
@@ -168,7 +175,9 @@ pub(super) fn over_quota(
 
     charges.retain(|charge| !root.contains(&charge.key.namespace));
     charges.sort_by_key(|charge| (charge.created, charge.key));
-    let (mut rules, mut routes, mut rejected) = (Quota::default(), Quota::default(), Vec::new());
+    let mut rules = Quota::default();
+    let mut routes = Quota::default();
+    let mut rejected = Vec::new();
     for Charge {
         kind,
         key,
@@ -181,6 +190,7 @@ pub(super) fn over_quota(
         } else {
             None
         };
+
         let (quota, factors, remedy) = match rule {
             Some(_) => (
                 &mut rules,
@@ -189,6 +199,7 @@ pub(super) fn over_quota(
             ),
             None => (&mut routes, "hosts × ports × matches", Remedy::Remove),
         };
+
         match quota.charge((kind, key), own_cost, factors) {
             None => foreign.push((total.saturating_sub(own_cost), kind, key, remedy)),
             Some(finding) => {

@@ -48,14 +48,17 @@ fn rejected(resources: &[Value], is_istio: bool) -> Vec<String> {
     } else {
         agent_policy::Semantics::Isthmus
     };
+
     let settings = MeshSettings {
         root: "root".parse().unwrap(),
         semantics,
         ..MeshSettings::default()
     };
+
     let all = objects(resources);
     let (admitted, findings) =
         Admission::default().admit(&all, &MeshObjects::default(), &Imports::new(), &settings);
+
     let describe = |AnalysisFinding {
                         kind, key, message, ..
                     }: &AnalysisFinding| {
@@ -65,13 +68,16 @@ fn rejected(resources: &[Value], is_istio: bool) -> Vec<String> {
             .unwrap();
         let remains = (table.keys)(&admitted).contains(key);
         assert_eq!(remains, !message.starts_with("is ignored"), "{message}");
+
         format!(
             "{} {key}{}",
             kind.kind,
             if remains { " in part" } else { "" }
         )
     };
+
     assert_eq!(findings.is_empty(), *admitted == all);
+
     findings.iter().map(describe).collect()
 }
 
@@ -84,6 +90,7 @@ fn namespace_over_its_quota_loses_only_its_newest_entries() {
         ("root/b", "2026"),
         ("shop/a", "2028"),
     ];
+
     let entries = entries.map(|(key, created)| {
         let mut entry = entry(key, 1_000, 20, json!({}));
         entry["metadata"]["creationTimestamp"] = created.into();
@@ -101,6 +108,7 @@ fn entry_pays_for_endpoints_that_its_hosts_cannot_share() {
         50,
         with(endpoints(100), "location", json!("MESH_INTERNAL")),
     );
+
     assert!(rejected(&[shared], false).is_empty());
     assert_eq!(rejected(&[internal], false), ["ServiceEntry team/a"]);
 }
@@ -111,6 +119,7 @@ fn destination_rule_pays_for_its_subsets_and_exports() {
         .map(|number| json!({"name": format!("s{number}"), "labels": {"a": "b"}}))
         .collect();
     let exports: Value = (0..100).map(|number| format!("n{number}")).collect();
+
     let rule = |key, field, value| {
         istio(
             "DestinationRule",
@@ -118,6 +127,7 @@ fn destination_rule_pays_for_its_subsets_and_exports() {
             with(json!({"host": "*.example.com"}), field, value),
         )
     };
+
     for (rule, expected) in [
         (
             rule("team/a", "subsets", subsets.clone()),
@@ -157,20 +167,24 @@ fn virtual_service_pays_for_hosts_gateways_and_delegates() {
             json!({"hosts": names(hosts, "h"), "http": http}),
         )
     };
+
     let delegation = json!([{"delegate": {"name": "delegate", "namespace": "other"}}]);
     let delegate = istio(
         "VirtualService",
         "other/delegate",
         json!({"http": rules(1_000)}),
     );
+
     let server = |number| json!({"port": {"number": number, "protocol": "HTTP"}, "hosts": ["*"]});
     let gateway = istio(
         "Gateway",
         "team/edge",
         json!({"selector": {"a": "b"}, "servers": Value::from_iter((1..=100).map(server))}),
     );
+
     let mut at_gateway = service("team/a", 20, rules(100));
     at_gateway["spec"]["gateways"] = json!(["edge"]);
+
     for (resources, expected) in [
         (vec![service("team/a", 20, rules(100))], &[][..]),
         (
@@ -213,11 +227,13 @@ fn http_route_pays_for_listeners_and_hostnames() {
     let listeners: Value = (1..=64)
         .map(|port| json!({"name": format!("l{port}"), "port": port, "protocol": "HTTP"}))
         .collect();
+
     let gateway = object(
         "Gateway",
         "edge",
         json!({"gatewayClassName": "isthmus", "listeners": listeners}),
     );
+
     let rule = json!({"matches": vec![json!({"path": {"value": "/a"}}); 64], "backendRefs": [{"name": "web", "port": 80}]});
     let route = |parent| {
         object(
@@ -226,10 +242,12 @@ fn http_route_pays_for_listeners_and_hostnames() {
             json!({"parentRefs": [parent], "hostnames": names(16, "h"), "rules": [rule, rule]}),
         )
     };
+
     assert_eq!(
         rejected(&[gateway.clone(), route(json!({"name": "edge"}))], false),
         ["HTTPRoute team/a"]
     );
+
     assert!(
         rejected(
             &[gateway, route(json!({"name": "edge", "sectionName": "l1"}))],
@@ -250,6 +268,7 @@ fn tls_route_pays_for_the_hosts_of_its_service_entry() {
             json!({"parentRefs": [parent], "hostnames": names(hosts, "s"), "rules": rules}),
         )
     };
+
     let entry = entry("team/a", 1_000, 10, json!({}));
     assert_eq!(
         rejected(&[entry.clone(), route(16)], false),
@@ -266,13 +285,16 @@ fn sidecars_pay_once_for_each_list_of_hosts() {
             .map(|number| istio("Sidecar", &format!("{namespace}/s{number}"), spec(number)))
             .collect()
     };
+
     let wide = |number| json!(["*/*", format!("./h{number}.example.com")]);
     let narrow = |number| json!(["./*", "istio-system/*", format!("*/h{number}.example.com")]);
+
     let resources = [
         sidecars("team", &wide),
         sidecars("shop", &narrow),
         sidecars("demo", &|_| json!(["*/*"])),
     ];
+
     let rejected = rejected(&resources.concat(), true);
     assert!(
         rejected.len() == 53
@@ -291,6 +313,7 @@ fn sidecar_over_the_quota_keeps_registry_only() {
         let spec = json!({"workloadSelector": selector, "egress": egress, "outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}});
         istio("Sidecar", &format!("team/s{number}"), spec)
     };
+
     let rejected = rejected(&Vec::from_iter((0..300).map(sidecar)), true);
     assert!(
         !rejected.is_empty() && rejected.iter().all(|name| name.ends_with(" in part")),
@@ -305,8 +328,10 @@ fn hosts_of_other_namespaces_displace_no_route_at_a_gateway() {
         "edge",
         json!({"gatewayClassName": "isthmus", "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]}),
     );
+
     let spec = json!({"parentRefs": [{"name": "edge", "namespace": "team"}], "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]});
     let own = (0..100).map(|number| object("HTTPRoute", &format!("r{number}"), spec.clone()));
+
     let foreign = (0..100).map(|number| {
         let spec = with(
             spec.clone(),
@@ -317,6 +342,7 @@ fn hosts_of_other_namespaces_displace_no_route_at_a_gateway() {
         route["metadata"]["namespace"] = "stranger".into();
         route
     });
+
     assert!(rejected(&Vec::from_iter(own.chain(foreign).chain([gateway])), false).is_empty());
 }
 
@@ -331,11 +357,13 @@ fn large_entry_of_another_namespace_removes_no_tls_settings() {
             json!({"host": host, "trafficPolicy": tls, "subsets": subsets}),
         )
     };
+
     let resources = [
         entry("other/a", 1_000, 30, json!({})),
         rule("shop/all", "*.example.com"),
         rule("shop/one", "h1.example.com"),
     ];
+
     assert_eq!(
         rejected(&resources, true),
         ["DestinationRule shop/all in part"]
@@ -347,6 +375,7 @@ fn large_delegate_displaces_no_other_delegate() {
     let delegation = |namespace| json!({"delegate": {"name": "routes", "namespace": namespace}});
     let http = json!([delegation("large"), delegation("small")]);
     let parent = json!({"hosts": names(200, "h"), "gateways": ["mesh", "edge"], "http": http});
+
     let all = objects(&[
         istio("VirtualService", "platform/parent", parent),
         istio(
@@ -356,13 +385,16 @@ fn large_delegate_displaces_no_other_delegate() {
         ),
         istio("VirtualService", "small/routes", json!({"http": rules(10)})),
     ]);
+
     let (admitted, _) = Admission::default().admit(
         &all,
         &MeshObjects::default(),
         &Imports::new(),
         &MeshSettings::default(),
     );
+
     let parent = &admitted.virtual_services[&ObjectKey::from("platform/parent".to_owned())];
+
     for service in [
         parent.as_ref().clone(),
         parent.at(&"platform/edge".to_owned().into()).unwrap(),

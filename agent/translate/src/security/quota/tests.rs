@@ -53,6 +53,7 @@ fn denied(all: &SecurityPolicies, namespace: &str, is_ambient: bool) -> (usize, 
         .keys()
         .filter(|class| *sets[class] == PolicySet::OverQuota)
         .count();
+
     (
         denied,
         findings
@@ -107,6 +108,7 @@ fn each_issuer_pays_for_its_jwks() {
     let spec = json!({"jwtRules": Value::from_iter((0..100).map(issuer))});
     let mut all = policies([policy("RequestAuthentication", "team/tokens", spec)]);
     assert_eq!(denied(&all, "team", false).0, 0);
+
     all.jwks = Arc::new(
         [(
             "https://keys.example".to_owned(),
@@ -114,6 +116,7 @@ fn each_issuer_pays_for_its_jwks() {
         )]
         .into(),
     );
+
     assert_eq!(
         denied(&all, "team", false),
         (PODS, vec!["team/tokens".to_owned()])
@@ -127,11 +130,13 @@ fn large_policy_closes_only_the_workloads_that_it_selects() {
         policy["spec"]["selector"] = json!({"matchLabels": {"pod": "0"}});
         policy
     };
+
     let local = policies([for_first_pod("team/first"), large("team/all")]);
     let shared = SecurityPolicies {
         shared: policies([for_first_pod("team/first")]).rules,
         ..policies([])
     };
+
     // With local policies, the first class fits alone, but not together with the second one.
     for (all, pods, expected) in [(local, 200, vec!["team/first"]), (shared, 600, vec![])] {
         let classes = [(class("team", 0), pods), (class("team", 1), 300)].into();
@@ -140,6 +145,7 @@ fn large_policy_closes_only_the_workloads_that_it_selects() {
             [0, 1].map(|pod| *sets[&class("team", pod)] == PolicySet::OverQuota),
             [true, false]
         );
+
         assert_eq!(
             Vec::from_iter(findings.iter().map(|finding| finding.key.to_string())),
             expected

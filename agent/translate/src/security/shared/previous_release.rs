@@ -14,10 +14,12 @@ fn specs() -> Vec<Value> {
         "ipBlocks": ["10.0.0.0/8"], "notIpBlocks": ["10.0.0.1"],
         "remoteIpBlocks": ["2001:db8::/32"], "notRemoteIpBlocks": ["192.0.2.0/24"],
     });
+
     let operation = json!({
         "hosts": ["*.example"], "notHosts": ["admin.example"], "ports": ["80"], "notPorts": ["81"],
         "methods": ["GET"], "notMethods": ["POST"], "paths": ["/a/{*}/b/{**}"], "notPaths": ["/admin*"],
     });
+
     let when = [
         ("source.ip", "10.0.0.1"),
         ("remote.ip", "192.0.2.0/24"),
@@ -33,9 +35,11 @@ fn specs() -> Vec<Value> {
         ("request.auth.claims[realm][roles]", "\"café\""),
         ("request.headers[X-User]", "a*"),
     ];
+
     let when = when.map(|(key, value)| json!({ "key": key, "values": [value] }));
     let rule = json!({ "from": [{ "source": source }], "to": [{ "operation": operation }] });
     let negated = json!({ "when": [{ "key": "source.namespace", "notValues": ["shop"] }] });
+
     vec![
         Value::Null,
         json!({ "selector": { "matchLabels": { "version": "v1" } }, "rules": [rule, { "when": when }] }),
@@ -44,13 +48,16 @@ fn specs() -> Vec<Value> {
     ]
 }
 
-/// One line for each policy: the text that `east` publishes, and the policy that other clusters decode from the text.
+/// One line for each policy: the text that `east` publishes, and the policy that other clusters
+/// decode from the text.
 fn record() -> String {
-    let (id, mut objects): (ServiceId, _) = (parse("shop/web"), LocalObjects::default());
+    let id: ServiceId = parse("shop/web");
+    let mut objects = LocalObjects::default();
     let kind = agent_objects::KINDS
         .iter()
         .find(|kind| kind.resource.kind == "AuthorizationPolicy")
         .unwrap();
+
     for (index, spec) in specs().into_iter().enumerate() {
         let labels = json!({ "isthmus.dev/share": "clusterset" });
         let metadata =
@@ -61,16 +68,19 @@ fn record() -> String {
             .unwrap()
             .store(document.key(), &mut objects);
     }
+
     let exports = [(
         id.clone(),
         Arc::new(LocalExport::new(export("east", "shop/web"))),
     )]
     .into();
+
     let mut view = LocalView {
         exports,
         ..LocalView::default()
     };
     share_policies(&mut view, &objects);
+
     let line = |SharedPolicy { name, spec }: &SharedPolicy| {
         let decoded = decode(&id, name, spec, &parse("east.lab")).unwrap();
         json!({ "name": name, "published": spec, "decoded": decoded }).to_string() + "\n"

@@ -14,18 +14,21 @@ fn objects(policies: &[Value]) -> LocalObjects {
         "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" },
         "spec": { "selector": { "app": "web" }, "ports": [{ "port": 80 }] },
     });
+
     for (index, document) in [&service].into_iter().chain(policies).enumerate() {
         let mut document = document.clone();
         document["metadata"]["namespace"] = "shop".into();
         if document["metadata"]["name"].is_null() {
             document["metadata"]["name"] = format!("p{index}").into();
         }
+
         let document = Document::from_value(&document).unwrap();
         let kind = if index == 0 {
             "Service"
         } else {
             "AuthorizationPolicy"
         };
+
         let kind = agent_objects::KINDS
             .iter()
             .find(|known| known.resource.kind == kind)
@@ -34,6 +37,7 @@ fn objects(policies: &[Value]) -> LocalObjects {
             .unwrap()
             .store(document.key(), &mut objects);
     }
+
     objects
         .exports
         .insert("shop/web".parse().unwrap(), Arc::default());
@@ -46,7 +50,8 @@ fn shared(spec: Value) -> Value {
 
 /// What another cluster decides about clients of `east` and `west`, if `east` has these resources.
 fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
-    let (east, west) = (objects(in_east), objects(in_west));
+    let east = objects(in_east);
+    let west = objects(in_west);
     let id: ServiceId = "shop/web".parse().unwrap();
     let own = LocalExport::new(testing::export("east", "shop/web"));
     let mut local = LocalView {
@@ -54,6 +59,7 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
         ..LocalView::default()
     };
     share_policies(&mut local, &east);
+
     let mut view = FederationView::default();
     for cluster in ["east", "west"] {
         let trust_domain = format!("{cluster}.lab").parse().unwrap();
@@ -62,11 +68,13 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
             ..testing::cluster(cluster)
         }));
     }
+
     view.upsert(Item::Export(Arc::clone(&local.exports[&id].export)));
     let policies = SecurityPolicies {
         shared: shared_policies(&view, &"west".parse().unwrap(), &west, None),
         ..crate::security::security_policies(&west, &"isthmus-system".parse().unwrap())
     };
+
     let labels = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
     [
         "spiffe://east.lab/ns/shop/sa/web",
@@ -80,7 +88,10 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
             port: NonZeroU16::MIN,
             sent: Sent::Any,
         };
-        let (shop, west) = ("shop".parse().unwrap(), "west.lab".parse().unwrap());
+
+        let shop = "shop".parse().unwrap();
+        let west = "west.lab".parse().unwrap();
+
         policies
             .effective(&shop, PolicyTarget::Pod(Some(&labels)))
             .decide(&west, call)
@@ -97,6 +108,7 @@ fn shared_policies_hold_in_other_clusters_and_widen_nothing() {
     let other = json!({ "matchLabels": { "app": "other" } });
     let local = |spec: Value| json!({ "metadata": {}, "spec": spec });
     let deny_all = json!({ "action": "DENY", "rules": [{}] });
+
     for (in_east, in_west, expected) in [
         (vec![], vec![], [true, true]),
         (vec![local(deny_all.clone())], vec![], [true, true]),
@@ -177,7 +189,8 @@ fn dry_run_denies_no_client_in_other_clusters() {
     assert_eq!(decide(&[policy], &[]), [true, true]);
 }
 
-/// The pods of west that are denied, if both clusters export the Service `namespace/legacy` without a selector, and east denies all its clients.
+/// The pods of west that are denied, if both clusters export the Service `namespace/legacy` without
+/// a selector, and east denies all its clients.
 fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
     let id: ServiceId = format!("{namespace}/legacy").parse().unwrap();
     let spec = json!({ "action": "DENY", "rules": [{}] }).to_string();
@@ -187,6 +200,7 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
     }];
     let mut view = FederationView::default();
     view.upsert(Item::Cluster(testing::cluster("east")));
+
     view.upsert(Item::Export(
         Export {
             policies,
@@ -194,11 +208,13 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
         }
         .into(),
     ));
+
     let mut objects = LocalObjects::default();
     objects.services.insert(id.clone(), Arc::default());
     if is_exported {
         objects.exports.insert(id.clone(), Arc::default());
     }
+
     let pod = |namespace: &str, app: &str, address: &str| MeshPod {
         namespace: namespace.parse().unwrap(),
         service_account: "default".to_owned(),
@@ -210,11 +226,13 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
         gateway: None,
         network: None,
     };
+
     let pods = [
         ("endpoint", pod(namespace, "a", "10.1.0.1")),
         ("neighbor", pod(namespace, "b", "10.1.0.2")),
         ("stranger", pod("other", "a", "10.1.0.3")),
     ];
+
     let port = MeshPort {
         port: NonZeroU16::MIN,
         name: None,
@@ -223,6 +241,7 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
         unready: BTreeSet::new(),
         zones: BTreeMap::new(),
     };
+
     let mesh = MeshObjects {
         services: [(
             id,
@@ -238,12 +257,14 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
             .into(),
         ..MeshObjects::default()
     };
+
     let shared = shared_policies(&view, &testing::parse("west"), &objects, Some(&mesh));
     let policies = SecurityPolicies {
         shared,
         root: testing::parse("root"),
         ..SecurityPolicies::default()
     };
+
     let denied = mesh.pods.iter().filter(|(_, pod)| {
         !policies
             .select_shared(&pod.namespace, PolicyTarget::Pod(Some(&pod.labels)))
@@ -262,7 +283,8 @@ fn shared_policy_applies_only_to_the_endpoints_of_an_export() {
 
 #[test]
 fn other_cluster_cannot_use_a_local_authorizer() {
-    let (id, origin) = ("shop/web".parse().unwrap(), "east.lab".parse().unwrap());
+    let id = "shop/web".parse().unwrap();
+    let origin = "east.lab".parse().unwrap();
     let spec = json!({"action": "CUSTOM", "provider": {"name": "login"}, "rules": [{}]});
     assert_eq!(decode(&id, "custom", &spec.to_string(), &origin), None);
 }

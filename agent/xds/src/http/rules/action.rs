@@ -34,11 +34,14 @@ pub(super) fn forward(
             };
             matching.runtime_fraction = Some(share);
         }
+
         route
     });
+
     let Some(to) = to else {
         return missing.into_iter().collect();
     };
+
     let mut action = rds::RouteAction {
         host_rewrite_specifier: forward
             .host
@@ -47,17 +50,21 @@ pub(super) fn forward(
         request_mirror_policies: mirrors(forward, context),
         ..route::forward(to, context.hash)
     };
+
     match forward.path.as_ref().map(|path| rewrite(path, matching)) {
         None => {}
         Some(Rewrite::Prefix(prefix)) => action.prefix_rewrite = prefix,
         Some(Rewrite::Regex(regex)) => action.regex_rewrite = Some(regex),
     }
+
     if let Some(timeout) = forward.timeout {
         action.timeout = Some(duration(timeout));
     }
+
     if let Some(wanted) = &forward.retries {
         action.retry_policy = action.retry_policy.map(|default| retries(wanted, default));
     }
+
     let (request_headers_to_add, request_headers_to_remove) = changes(&forward.request);
     let (response_headers_to_add, response_headers_to_remove) = changes(&forward.response);
     let route = rds::Route {
@@ -69,10 +76,12 @@ pub(super) fn forward(
         response_headers_to_remove,
         ..converted
     };
+
     missing.into_iter().chain([route]).collect()
 }
 
-/// Where requests go, and the share of those whose destination does not exist. Envoy would ask the agent for a missing cluster.
+/// Where requests go, and the share of those whose destination does not exist. Envoy would ask the
+/// agent for a missing cluster.
 fn destination(
     to: &[WeightedDestination],
     context: &RouteContext<'_>,
@@ -80,13 +89,18 @@ fn destination(
     if let (true, Some(cluster)) = (to.is_empty(), context.cluster) {
         return (Some(ClusterSpecifier::Cluster(cluster.to_owned())), None);
     }
-    let (mut clusters, mut missing, mut sum) = (Vec::new(), 0, 0);
+
+    let mut clusters = Vec::new();
+    let mut missing = 0;
+    let mut sum = 0;
+
     for to in to.iter().filter(|to| to.weight > 0) {
         sum += u64::from(to.weight);
         let Some(name) = to.to.as_ref().and_then(context.resolve) else {
             missing += u64::from(to.weight);
             continue;
         };
+
         let (request_headers_to_add, request_headers_to_remove) = changes(&to.request);
         let (response_headers_to_add, response_headers_to_remove) = changes(&to.response);
         clusters.push(ClusterWeight {
@@ -99,9 +113,11 @@ fn destination(
             host_rewrite_literal: to.host.clone().unwrap_or_default(),
         });
     }
+
     if clusters.is_empty() {
         return (None, Some(Share::ALL));
     }
+
     let millionths = u32::try_from(missing * 1_000_000 / sum).unwrap_or(0);
     let clusters = ClusterSpecifier::WeightedClusters(rds::WeightedCluster { clusters });
     (
@@ -124,24 +140,37 @@ fn mirrors(
             disable_shadow_host_suffix_append: true,
         })
     });
+
     mirrors.collect()
 }
 
 fn retries(wanted: &Retries, mut default: rds::RetryPolicy) -> rds::RetryPolicy {
     let has = |condition: &str| wanted.on.iter().any(|it| it == condition);
+
     // The sidecar of an endpoint turns these failures into responses.
-    let by_header =
-        (has("connect-failure") || has("reset")).then(|| "retriable-headers".to_owned());
+    let by_header = if has("connect-failure") || has("reset") {
+        Some("retriable-headers".to_owned())
+    } else {
+        None
+    };
+
     let reset = header(RESET_HEADER, HeaderMatchSpecifier::PresentMatch(true));
-    default
-        .retriable_headers
-        .extend(has("reset").then_some(reset));
+    if has("reset") {
+        default.retriable_headers.push(reset);
+    }
+
     let on = if wanted.on.is_empty() {
         default.retry_on
     } else {
         wanted.on.join(",")
     };
-    let by_status = (!wanted.on_status.is_empty()).then(|| "retriable-status-codes".to_owned());
+
+    let by_status = if wanted.on_status.is_empty() {
+        None
+    } else {
+        Some("retriable-status-codes".to_owned())
+    };
+
     rds::RetryPolicy {
         retry_on: std::iter::once(on)
             .chain(by_status)
@@ -175,6 +204,7 @@ pub(super) fn redirect(
             (_, Rewrite::Prefix(prefix)) => PathRewriteSpecifier::PrefixRewrite(prefix),
             (_, Rewrite::Regex(regex)) => PathRewriteSpecifier::RegexRewrite(regex),
         });
+
     rds::RedirectAction {
         scheme_rewrite_specifier: redirect
             .scheme
@@ -194,7 +224,8 @@ pub(super) fn redirect(
     }
 }
 
-/// The port in the new address; 0 leaves out the one of a new host, and keeps that of the request's host.
+/// The port in the new address; 0 leaves out the one of a new host, and keeps that of the request's
+/// host.
 fn redirect_port(redirect: &Redirect, context: &RouteContext<'_>) -> u16 {
     let usual_of = |tls| if tls { 443 } else { 80 };
     let usual = usual_of(
@@ -203,14 +234,17 @@ fn redirect_port(redirect: &Redirect, context: &RouteContext<'_>) -> u16 {
             .as_deref()
             .map_or(context.tls, |scheme| scheme == "https"),
     );
+
     // The request's host then has no port, or one that Envoy removes.
     let keeps_no_port = redirect.host.is_some() || context.port == usual_of(context.tls);
+
     let port = match redirect.port {
         RedirectPort::Keep if redirect.host.is_none() => return 0,
         RedirectPort::Keep | RedirectPort::OfListener => context.port,
         RedirectPort::OfScheme => usual,
         RedirectPort::Number(port) => port,
     };
+
     if port == usual && keeps_no_port {
         0
     } else {

@@ -30,7 +30,11 @@ pub(crate) fn filters() -> [HttpFilter; 2] {
 
 /// What a rule configures.
 pub(super) fn settings(fault: &Fault, cors: Option<&Cors>) -> BTreeMap<String, Any> {
-    let fault = (*fault != Fault::default()).then(|| (FAULT.to_owned(), any(&faults(fault))));
+    let fault = if *fault == Fault::default() {
+        None
+    } else {
+        Some((FAULT.to_owned(), any(&faults(fault))))
+    };
     let cors = cors.map(|cors| (CORS.to_owned(), any(&policy(cors))));
     fault.into_iter().chain(cors).collect()
 }
@@ -47,6 +51,7 @@ fn faults(fault: &Fault) -> HttpFault {
         fault_delay_secifier: Some(FaultDelaySecifier::FixedDelay(duration(delay.time))),
         percentage: Some(fraction(delay.share)),
     });
+
     let abort = fault.abort.as_ref().map(
         |Abort {
              share,
@@ -61,10 +66,12 @@ fn faults(fault: &Fault) -> HttpFault {
             percentage: Some(fraction(*share)),
         },
     );
+
     HttpFault { delay, abort }
 }
 
-/// If `*` is the only method or header, Envoy answers with the requested ones. With cookies, browsers would read `*` as a name.
+/// If `*` is the only method or header, Envoy answers with the requested ones. With cookies,
+/// browsers would read `*` as a name.
 fn policy(cors: &Cors) -> CorsPolicy {
     CorsPolicy {
         allow_origin_string_match: cors.origins.iter().map(text).collect(),

@@ -19,10 +19,12 @@ pub(super) fn options(changes: &HeaderChanges) -> Vec<HeaderValueOption> {
             append_action: append_action.into(),
         }
     };
+
     let set = changes
         .set
         .iter()
         .map(option(HeaderAppendAction::OverwriteIfExistsOrAdd));
+
     set.chain(
         changes
             .add

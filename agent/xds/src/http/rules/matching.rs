@@ -21,11 +21,13 @@ pub(super) fn route_match(matching: &HttpMatch) -> rds::RouteMatch {
         Some(Path::Segments(prefix)) if prefix.is_empty() => PathSpecifier::Prefix("/".to_owned()),
         Some(Path::Segments(prefix)) => PathSpecifier::PathSeparatedPrefix(prefix.clone()),
     };
+
     let pseudo = [
         (":scheme", &matching.scheme),
         (":method", &matching.method),
         (":authority", &matching.authority),
     ];
+
     let pseudo = pseudo
         .into_iter()
         .filter_map(|(name, text)| Some(header(name, &ValueMatch::Is(text.clone()?))));
@@ -33,11 +35,13 @@ pub(super) fn route_match(matching: &HttpMatch) -> rds::RouteMatch {
         .headers
         .iter()
         .filter_map(|(name, value)| Some(claim(&claim_path(name)?, value)));
+
     let headers = matching
         .headers
         .iter()
         .filter(|(name, _)| claim_path(name).is_none())
         .map(|(name, value)| header(name, value));
+
     rds::RouteMatch {
         path_specifier: Some(path),
         case_sensitive: matching.ignore_path_case.then_some(false),
@@ -64,6 +68,7 @@ pub(crate) fn text(text: &Text) -> StringMatcher {
         Text::Prefix(prefix) => MatchPattern::Prefix(prefix.clone()),
         Text::Regex(pattern) => MatchPattern::SafeRegex(regex(pattern)),
     };
+
     StringMatcher {
         match_pattern: Some(pattern),
         ignore_case: false,
@@ -78,6 +83,7 @@ fn header(name: &str, value: &ValueMatch) -> rds::HeaderMatcher {
         ValueMatch::Is(is) => (HeaderMatchSpecifier::StringMatch(text(is)), false),
         ValueMatch::IsNot(is) => (HeaderMatchSpecifier::StringMatch(text(is)), true),
     };
+
     rds::HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(specifier),

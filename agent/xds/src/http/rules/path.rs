@@ -27,8 +27,8 @@ pub(super) fn rewrite(rewrite: &PathRewrite, matching: &HttpMatch) -> Rewrite {
     }
 }
 
-/// Replaces whole segments, whether the prefixes end with `/` or not: with `/` instead of `/api`, `/api/users` becomes
-/// `/users`, and with `/api` instead of `/`, `/users` becomes `/api/users`.
+/// Replaces whole segments, whether the prefixes end with `/` or not: with `/` instead of `/api`,
+/// `/api/users` becomes `/users`, and with `/api` instead of `/`, `/users` becomes `/api/users`.
 fn prefix(new: &str, matching: &HttpMatch) -> Rewrite {
     let (old, whole_segments) = match &matching.path {
         None => ("/", false),
@@ -38,11 +38,13 @@ fn prefix(new: &str, matching: &HttpMatch) -> Rewrite {
         // The whole path is replaced.
         Some(Path::Text(_)) => return substitute("^.*$".to_owned(), literal(new)),
     };
+
     let new = if whole_segments {
         new.trim_end_matches('/')
     } else {
         new
     };
+
     match (old.ends_with('/'), new.ends_with('/') || new.is_empty()) {
         (false, true) => {
             let case = if matching.ignore_path_case {

@@ -1,4 +1,5 @@
-//! The parts of an xDS resource that come from different Kubernetes resources, and that Envoy can run without.
+//! The parts of an xDS resource that come from different Kubernetes resources, and that Envoy can
+//! run without.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ pub(super) struct Part {
     pub(super) socket: Option<TransportSocket>,
 }
 
-/// Parts by their name: the source of the routes, such as `HTTPRoute shop/web`, or the name of the filter chain.
+/// Parts by their name: the source of the routes, such as `HTTPRoute shop/web`, or the name of the
+/// filter chain.
 pub(super) type Parts = BTreeMap<String, Part>;
 /// The same, each with Envoy's error.
 pub(super) type InvalidParts = BTreeMap<String, (Part, String)>;
@@ -26,6 +28,7 @@ pub(super) type InvalidParts = BTreeMap<String, (Part, String)>;
 /// The parts of a resource. Other types than routes and listeners have none.
 pub(super) fn split(kind: ResourceType, resource: &Resource) -> Parts {
     let mut parts = Parts::new();
+
     let hosts = match kind {
         ResourceType::Route => decode::<RouteConfiguration>(resource).virtual_hosts,
         ResourceType::VirtualHost => vec![decode(resource)],
@@ -47,6 +50,7 @@ pub(super) fn split(kind: ResourceType, resource: &Resource) -> Parts {
         }
         _ => Vec::new(),
     };
+
     for route in hosts.into_iter().flat_map(|host| host.routes) {
         if let Some(source) = source(&route) {
             parts
@@ -56,10 +60,12 @@ pub(super) fn split(kind: ResourceType, resource: &Resource) -> Parts {
                 .push(route);
         }
     }
+
     parts
 }
 
-/// The name of a route is `HTTPRoute shop/web, rule 2`. Routes that the agent adds by itself have none.
+/// The name of a route is `HTTPRoute shop/web, rule 2`. Routes that the agent adds by itself have
+/// none.
 fn source(route: &Route) -> Option<&str> {
     route
         .name
@@ -91,7 +97,8 @@ impl LeftOut {
         self.parts.iter().map(|(name, (_, error))| (name, error))
     }
 
-    /// The resource without the invalid parts; `None` if it no longer has any. A changed part counts as valid.
+    /// The resource without the invalid parts; `None` if it no longer has any. A changed part
+    /// counts as valid.
     pub(super) fn remove_from(
         &mut self,
         kind: ResourceType,
@@ -104,12 +111,14 @@ impl LeftOut {
         {
             return Some(rest.clone());
         }
+
         let current = split(kind, resource);
         self.parts
             .retain(|name, (part, _)| current.get(name) == Some(part));
         if self.parts.is_empty() {
             return None;
         }
+
         let rest = match kind {
             ResourceType::Route => edit(resource, |routes: &mut RouteConfiguration| {
                 routes
@@ -128,6 +137,7 @@ impl LeftOut {
                 self.refuse_hosts(listener)
             }),
         };
+
         self.last = Some((resource.clone(), rest.clone()));
         Some(rest)
     }
@@ -144,7 +154,8 @@ impl LeftOut {
             .iter_mut()
             .filter(|chain| self.parts.contains_key(&chain.name))
         {
-            (chain.filters, chain.transport_socket) = (vec![refuse()], None);
+            chain.filters = vec![refuse()];
+            chain.transport_socket = None;
         }
     }
 }
@@ -153,11 +164,13 @@ impl LeftOut {
 fn edit<M: Message + Name + Default>(resource: &Resource, change: impl FnOnce(&mut M)) -> Resource {
     let mut message = decode(resource);
     change(&mut message);
+
     let edited = Resource::new(&message);
     let suffix = resource
         .version
         .get(edited.version.len()..)
         .unwrap_or_default();
+
     Resource {
         version: format!("{}{suffix}", edited.version).into(),
         ..edited

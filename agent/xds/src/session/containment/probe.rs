@@ -1,7 +1,8 @@
 //! Finds the invalid parts of a resource by bisection, without changing what Envoy serves.
 //!
-//! A probe is a listener with some of the parts, followed by a filter that does not exist. Envoy rejects each probe, so nothing remains to
-//! be removed. If the error names that filter, the parts before it are valid.
+//! A probe is a listener with some of the parts, followed by a filter that does not exist. Envoy
+//! rejects each probe, so nothing remains to be removed. If the error names that filter, the parts
+//! before it are valid.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -44,7 +45,8 @@ pub(super) enum Progress {
 }
 
 impl Search {
-    /// The first probe has no parts. If it fails, the probes do not work with this Envoy, and the search ends.
+    /// The first probe has no parts. If it fails, the probes do not work with this Envoy, and the
+    /// search ends.
     pub(super) fn start(resource: &str, parts: Parts) -> (Self, DeltaDiscoveryResponse) {
         let (probes, invalid) = Default::default();
         let mut search = Self {
@@ -53,6 +55,7 @@ impl Search {
             probes,
             invalid,
         };
+
         let first = search.probe(&[]);
         (search, first)
     }
@@ -65,7 +68,9 @@ impl Search {
             .as_ref()
             .map(error_text)
             .unwrap_or_default();
+
         let are_valid = error.is_empty() || error.contains(&nonce);
+
         let suspects = match names.as_slice() {
             [] if are_valid && !error.is_empty() => self.parts.keys().cloned().collect(),
             [name] if !are_valid => {
@@ -80,10 +85,12 @@ impl Search {
             _ if are_valid => Vec::new(),
             _ => names,
         };
+
         let probes = suspects
             .chunks(suspects.len().div_ceil(2).max(1))
             .map(|half| self.probe(half))
             .collect();
+
         Some(if self.probes.is_empty() {
             Progress::Ended(std::mem::take(&mut self.invalid))
         } else {
@@ -96,15 +103,18 @@ impl Search {
             &self.resource,
             names.iter().filter_map(|name| self.parts.get(name)),
         );
+
         // Errors quote the text of users, which cannot contain its own hash.
         let nonce = format!("isthmus.probe.{}", Resource::new(&listener).version);
         let missing = Filter {
             name: nonce.clone(),
             config_type: None,
         };
+
         // Envoy builds the default chain last.
         listener.default_filter_chain = Some(chain("end", vec![missing]));
         self.probes.insert(nonce.clone(), names.to_vec());
+
         let Resource { version, body } = Resource::new(&listener);
         let resource = WireResource {
             name: listener.name,
@@ -112,6 +122,7 @@ impl Search {
             resource: Some(body.to_any()),
             ..WireResource::default()
         };
+
         let type_url = ResourceType::Listener.type_url();
         DeltaDiscoveryResponse {
             resources: vec![resource],
@@ -130,6 +141,7 @@ fn listener<'a>(resource: &str, parts: impl Iterator<Item = &'a Part> + Clone) -
         routes: parts.clone().flat_map(|part| part.routes.clone()).collect(),
         ..VirtualHost::default()
     };
+
     let routes = RouteConfiguration {
         name: resource.to_owned(),
         virtual_hosts: vec![host],
@@ -137,10 +149,12 @@ fn listener<'a>(resource: &str, parts: impl Iterator<Item = &'a Part> + Clone) -
         max_direct_response_body_size_bytes: Some(MAX_RESPONSE),
         ..RouteConfiguration::default()
     };
+
     let manager = HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         ..http::manager(LISTENER, Vec::new(), Vec::new())
     };
+
     let with_routes = chain(
         "routes",
         vec![filter(
@@ -148,6 +162,7 @@ fn listener<'a>(resource: &str, parts: impl Iterator<Item = &'a Part> + Clone) -
             &manager,
         )],
     );
+
     let with_tls = parts
         .filter_map(|part| part.socket.clone())
         .enumerate()
@@ -162,6 +177,7 @@ fn listener<'a>(resource: &str, parts: impl Iterator<Item = &'a Part> + Clone) -
                 ..chain(&name, vec![refuse()])
             }
         });
+
     Listener {
         name: LISTENER.to_owned(),
         address: Some(address((Ipv4Addr::new(0, 0, 0, 1), 1).into())),

@@ -1,7 +1,8 @@
 //! Keeps a new Envoy from becoming ready without its routes.
 //!
-//! Envoy stops waiting for routes when it rejects them, and after 15 s. So a new Envoy also gets a listener without a socket, which waits
-//! without a timeout for a filter that the agent never sends. Removing that listener lets Envoy finish its start.
+//! Envoy stops waiting for routes when it rejects them, and after 15 s. So a new Envoy also gets a
+//! listener without a socket, which waits without a timeout for a filter that the agent never
+//! sends. Removing that listener lets Envoy finish its start.
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, LazyLock};
@@ -28,10 +29,12 @@ static LISTENER: LazyLock<ResourceSet> = LazyLock::new(|| {
         }),
         type_urls: vec![Rbac::type_url()],
     };
+
     let awaited = Filter {
         name: NAME.to_owned(),
         config_type: Some(ConfigType::ConfigDiscovery(source)),
     };
+
     let listener = Listener {
         name: NAME.to_owned(),
         address: Some(address((Ipv4Addr::new(0, 0, 0, 2), 1).into())),
@@ -63,13 +66,16 @@ impl Startup {
         {
             return false;
         }
+
         let held = &request.initial_resource_versions;
         let is_starting = held.is_empty() || held.contains_key(NAME);
+
         let needs_routes = wanted
             .resources(ResourceType::Route)
             .iter()
             .next()
             .is_some();
+
         *self = if is_starting && needs_routes {
             Self::Waiting
         } else {

@@ -11,9 +11,12 @@ use crate::session::fixture::{error_detail, format_resource, snapshot};
 
 const KIND: ResourceType = ResourceType::Endpoint;
 
-/// An Envoy that drops each response with a resource whose content is `bad`. Returns what it has applied.
+/// An Envoy that drops each response with a resource whose content is `bad`. Returns what it has
+/// applied.
 fn react(session: &mut Containment, responses: Vec<DeltaDiscoveryResponse>) -> Vec<String> {
-    let (mut queue, mut applied) = (VecDeque::from(responses), Vec::new());
+    let mut queue = VecDeque::from(responses);
+
+    let mut applied = Vec::new();
     while let Some(response) = queue.pop_front() {
         let bodies = response
             .resources
@@ -24,6 +27,7 @@ fn react(session: &mut Containment, responses: Vec<DeltaDiscoveryResponse>) -> V
         if is_valid {
             applied.extend(resources);
         }
+
         let request = DeltaDiscoveryRequest {
             type_url: response.type_url,
             response_nonce: response.nonce,
@@ -32,6 +36,7 @@ fn react(session: &mut Containment, responses: Vec<DeltaDiscoveryResponse>) -> V
         };
         queue.extend(session.on_request(request).responses);
     }
+
     applied.sort();
     applied
 }
@@ -85,7 +90,8 @@ fn virtual_host_is_removed_with_the_response_that_replaces_it_and_again_after_a_
         (change.resources.len(), change.removed_resources),
         (1, vec!["old".to_owned()])
     );
-    (request.response_nonce, request.error_detail) = (change.nonce, error_detail());
+    request.response_nonce = change.nonce;
+    request.error_detail = error_detail();
     let [again] = session.on_request(request).responses.try_into().unwrap();
     assert_eq!(
         (again.resources.len(), again.removed_resources),
@@ -105,11 +111,13 @@ fn route_that_changes_during_its_search_is_left_out_too() {
             routes: vec![route("HTTPRoute shop/web"), route(name)],
             ..VirtualHost::default()
         };
+
         Arc::new(Snapshot::new([(
             kind,
             Resources::shared([("host".to_owned(), Resource::new(&host))].into()),
         )]))
     };
+
     // Envoy rejects each probe. It names the nonce if nothing else is wrong.
     let answer = |response: DeltaDiscoveryResponse| {
         let bodies = response
@@ -120,11 +128,13 @@ fn route_that_changes_during_its_search_is_left_out_too() {
             .into_iter()
             .any(|body| String::from_utf8_lossy(&body.value).contains("invalid"));
         let is_probe = response.type_url != kind.type_url();
+
         let message = if is_bad {
             "no".to_owned()
         } else {
             response.nonce.clone()
         };
+
         DeltaDiscoveryRequest {
             error_detail: (is_bad || is_probe).then(|| Status {
                 message,
@@ -135,6 +145,7 @@ fn route_that_changes_during_its_search_is_left_out_too() {
             ..DeltaDiscoveryRequest::default()
         }
     };
+
     let mut session = Containment::new(with_route("HTTPRoute team/a, invalid 1"));
     let request = DeltaDiscoveryRequest {
         type_url: kind.type_url(),
@@ -143,15 +154,18 @@ fn route_that_changes_during_its_search_is_left_out_too() {
     let [first] = session.on_request(request).responses.try_into().unwrap();
     let mut queue = VecDeque::from(session.on_request(answer(first)).responses);
     queue.extend(session.on_snapshot(with_route("HTTPRoute team/a, invalid 2")));
+
     while let Some(response) = queue.pop_front() {
         queue.extend(session.on_request(answer(response)).responses);
     }
+
     let parts = Vec::from_iter(
         session
             .rejections()
             .into_iter()
             .map(|rejection| rejection.part),
     );
+
     assert_eq!(parts, [Some("HTTPRoute team/a".to_owned())]);
     assert!(session.is_accepted());
 }

@@ -19,16 +19,19 @@ impl Delta {
         removed: BTreeSet<String>,
     ) -> DeltaDiscoveryResponse {
         self.last_nonce += 1;
+
         let current = self.snapshot.resources(kind);
         let TypeState {
             subscription,
             unacknowledged,
         } = self.types.entry(kind).or_default();
+
         let mut resources = Vec::new();
         let sent = names
             .iter()
             .filter_map(|name| Some((name, current.get(name)?)));
         subscription.held.update(current, &names);
+
         for (name, resource) in sent {
             resources.push(WireResource {
                 name: name.clone(),
@@ -37,6 +40,7 @@ impl Delta {
                 ..WireResource::default()
             });
         }
+
         subscription.record_removed(&removed);
         let version = current.version().to_string();
         let sent = SentResponse {
@@ -44,6 +48,7 @@ impl Delta {
             names: names.into_iter().collect(),
             removed: removed.iter().cloned().collect(),
         };
+
         unacknowledged.insert(self.last_nonce, sent);
         DeltaDiscoveryResponse {
             system_version_info: version,
@@ -54,7 +59,8 @@ impl Delta {
         }
     }
 
-    /// The same, but each certificate of an ingress gateway gets its own response: Envoy reports an invalid secret only once.
+    /// The same, but each certificate of an ingress gateway gets its own response: Envoy reports an
+    /// invalid secret only once.
     pub(super) fn respond_separately(
         &mut self,
         kind: ResourceType,
@@ -64,10 +70,12 @@ impl Delta {
         let is_separate =
             |name: &String| kind == ResourceType::Secret && name.starts_with(CERTIFICATE_PREFIX);
         let separate: Vec<String> = names.extract_if(.., is_separate).collect();
+
         let mut responses = Vec::new();
         if separate.is_empty() || !names.is_empty() || !removed.is_empty() {
             responses.push(self.respond(kind, names, removed));
         }
+
         responses.extend(
             separate
                 .into_iter()
@@ -95,8 +103,11 @@ impl Delta {
         mut names: Vec<String>,
     ) -> Option<DeltaDiscoveryResponse> {
         names.retain(|name| self.snapshot.resources(kind).get(name).is_none());
-        (!names.is_empty())
-            .then(|| self.respond(kind, BTreeSet::new(), names.into_iter().collect()))
+        if names.is_empty() {
+            return None;
+        }
+
+        Some(self.respond(kind, BTreeSet::new(), names.into_iter().collect()))
     }
 
     /// Sends the current versions of resources again, if they are still subscribed to.
@@ -105,13 +116,15 @@ impl Delta {
         kind: ResourceType,
         names: &[String],
     ) -> Option<DeltaDiscoveryResponse> {
-        let (subscription, current) = (
-            &self.types.get(&kind)?.subscription,
-            self.snapshot.resources(kind),
-        );
+        let subscription = &self.types.get(&kind)?.subscription;
+        let current = self.snapshot.resources(kind);
         let is_needed =
             |name: &&String| subscription.contains(name, current) && current.get(name).is_some();
         let names: BTreeSet<String> = names.iter().filter(is_needed).cloned().collect();
-        (!names.is_empty()).then(|| self.respond(kind, names, BTreeSet::new()))
+        if names.is_empty() {
+            return None;
+        }
+
+        Some(self.respond(kind, names, BTreeSet::new()))
     }
 }

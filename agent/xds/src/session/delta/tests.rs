@@ -1,5 +1,5 @@
-//! Requests and snapshots with the expected responses. `cds +a=1 -b` stands for a response that adds `a` and removes
-//! `b`.
+//! Requests and snapshots with the expected responses. `cds +a=1 -b` stands for a response that
+//! adds `a` and removes `b`.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,11 +25,13 @@ fn format_response(response: &DeltaDiscoveryResponse) -> String {
     let kind = ResourceType::from_type_url(&response.type_url)
         .unwrap()
         .short_name();
+
     let added = response.resources.iter().map(|one| {
         let body = format_resource(&one.resource.as_ref().unwrap().value);
         assert_eq!(body.split('=').next(), Some(one.name.as_str()));
         format!(" +{body}")
     });
+
     let removed = response
         .removed_resources
         .iter()
@@ -85,11 +87,13 @@ impl Stream {
             error_detail: error_detail(),
             ..request(kind, "")
         };
+
         let (responses, acknowledgement) = self.send(request);
         assert_eq!(
             responses, [""; 0],
             "rejected resources are not sent again unchanged"
         );
+
         acknowledgement
     }
 
@@ -103,6 +107,7 @@ fn request(kind: ResourceType, names: &str) -> DeltaDiscoveryRequest {
     let (unsubscribe, subscribe): (Vec<&str>, Vec<&str>) = names
         .split_whitespace()
         .partition(|name| name.starts_with('-'));
+
     DeltaDiscoveryRequest {
         type_url: kind.type_url(),
         resource_names_subscribe: subscribe.into_iter().map(str::to_owned).collect(),
@@ -125,11 +130,13 @@ fn first_request_without_names_subscribes_to_all_clusters() {
         NO_RESPONSE,
         "only the first request does"
     );
+
     assert_eq!(
         stream.subscribe(Endpoint, ""),
         NO_RESPONSE,
         "endpoints have no wildcard by default"
     );
+
     assert_eq!(
         stream.set_snapshot(&[(Cluster, "a=2 b=1 c=1"), (Endpoint, "a=1")]),
         ["cds +a=2 +c=1"]
@@ -149,6 +156,7 @@ fn empty_wildcard_subscription_gets_a_response() {
         ["eds -a"],
         "a missing resource is reported as removed"
     );
+
     assert_eq!(
         stream.set_snapshot(&[(Endpoint, "a=1")]),
         ["eds +a=1"],
@@ -184,6 +192,7 @@ fn resource_is_sent_again_after_a_repeated_subscription() {
     assert_eq!(stream.subscribe(Endpoint, "-a"), NO_RESPONSE);
     assert_eq!(stream.set_snapshot(&[(Endpoint, "a=2")]), NO_RESPONSE);
     assert_eq!(stream.subscribe(Endpoint, "a"), ["eds +a=2"]);
+
     assert_eq!(
         stream.subscribe(Endpoint, "x -a"),
         ["eds -x"],
@@ -215,6 +224,7 @@ fn reconnected_envoy_gets_only_outdated_resources() {
             })
             .collect()
     };
+
     let mut stream = Stream::new(&[(Cluster, "a=1 b=2"), (Endpoint, "a=1 b=2")]);
     let initial_resource_versions = versions(&[("a", "1"), ("b", "1"), ("gone", "1")]);
     let first = DeltaDiscoveryRequest {
@@ -222,16 +232,19 @@ fn reconnected_envoy_gets_only_outdated_resources() {
         ..request(Cluster, "")
     };
     assert_eq!(stream.send(first).0, ["cds +b=2 -gone"]);
+
     let initial_resource_versions = versions(&[("a", "1"), ("other", "1")]);
     let first = DeltaDiscoveryRequest {
         initial_resource_versions,
         ..request(Endpoint, "a b")
     };
+
     assert_eq!(
         stream.send(first).0,
         ["eds +b=2"],
         "resources without a subscription are ignored"
     );
+
     // A replaced cluster needs its endpoints again, also if Envoy has them.
     for endpoints_first in [false, true] {
         let mut stream = Stream::new(&[(Cluster, "a=2"), (Endpoint, "a=1")]);
@@ -243,6 +256,7 @@ fn reconnected_envoy_gets_only_outdated_resources() {
             initial_resource_versions: versions(&[("a", "1")]),
             ..request(Endpoint, "a")
         };
+
         if endpoints_first {
             assert_eq!(stream.send(endpoints).0, NO_RESPONSE);
             assert_eq!(stream.send(clusters).0, ["cds +a=2", "eds +a=1"]);
@@ -251,6 +265,7 @@ fn reconnected_envoy_gets_only_outdated_resources() {
             assert_eq!(stream.send(endpoints).0, ["eds +a=1"]);
         }
     }
+
     // Without changes there is no response.
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     let initial_resource_versions = versions(&[("a", "1")]);
@@ -267,12 +282,14 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
+
     let version = stream
         .session
         .snapshot
         .resources(Cluster)
         .version()
         .to_string();
+
     assert_eq!(
         stream.ack(Cluster),
         Some(Acknowledgement::Ack {
@@ -288,17 +305,20 @@ fn response_is_acknowledged_once() {
 fn rejected_resources_are_sent_again_with_the_next_change_of_their_type() {
     let mut stream = Stream::new(&[(Cluster, "a=1 b=1"), (Listener, "l=1")]);
     stream.subscribe(Cluster, "");
+
     let rejected = Acknowledgement::Nack {
         kind: Cluster,
         error: "no".to_owned(),
     };
     assert_eq!(stream.nack(Cluster), Some(rejected));
     assert!(!stream.session.is_accepted());
+
     stream.subscribe(Listener, "");
     assert_eq!(
         stream.set_snapshot(&[(Cluster, "a=1 b=1"), (Listener, "l=2")]),
         ["lds +l=2"]
     );
+
     assert_eq!(
         stream.set_snapshot(&[(Cluster, "a=1 b=2"), (Listener, "l=2")]),
         ["cds +a=1 +b=2"]
@@ -327,6 +347,7 @@ fn updates_are_sent_before_removals() {
     for kind in ResourceType::ALL {
         stream.subscribe(kind, "*");
     }
+
     assert_eq!(
         stream.set_snapshot(&ResourceType::ALL.map(|kind| (kind, "x=2"))),
         [
@@ -355,6 +376,7 @@ fn unknown_types_and_excess_names_are_ignored() {
         ..request(Endpoint, "a")
     };
     assert_eq!(stream.send(unknown).0, NO_RESPONSE);
+
     let many: String = (0..super::MAX_NAMES + 10)
         .map(|n| format!("n{n} "))
         .collect();
@@ -384,7 +406,8 @@ fn any_resources() -> impl Strategy<Value = BTreeMap<char, u8>> {
 }
 
 proptest! {
-    /// A stream that knows what has changed sends the same as one that compares everything, also if it misses a version.
+    /// A stream that knows what has changed sends the same as one that compares everything, also if
+    /// it misses a version.
     #[test]
     fn known_changes_do_not_change_the_responses(
         versions in prop::collection::vec((any_resources(), any::<bool>()), 1..8),

@@ -1,5 +1,5 @@
-//! Requests and snapshots with the expected responses. `cds a=1 b=1` stands for a response with the clusters `a` and
-//! `b`.
+//! Requests and snapshots with the expected responses. `cds a=1 b=1` stands for a response with the
+//! clusters `a` and `b`.
 
 #![allow(
     clippy::unwrap_used,
@@ -85,16 +85,19 @@ fn empty_request_subscribes_to_all_clusters_until_names_are_given() {
         NO_RESPONSE,
         "an ACK gets no response"
     );
+
     assert_eq!(
         stream.set_snapshot(&[(Cluster, "a=2 b=1")]),
         ["cds a=2 b=1"],
         "Envoy deletes missing clusters"
     );
+
     assert_eq!(
         stream.subscribe(Cluster, "a"),
         NO_RESPONSE,
         "Envoy has it already"
     );
+
     assert_eq!(
         stream.subscribe(Cluster, ""),
         NO_RESPONSE,
@@ -113,6 +116,7 @@ fn subscription_to_missing_clusters_and_listeners_gets_a_response() {
         ["lds"],
         "the response shows that the listener does not exist"
     );
+
     assert_eq!(stream.subscribe(Endpoint, "x"), NO_RESPONSE);
     assert_eq!(
         stream.set_snapshot(&[(Endpoint, "x=1 y=1"), (Listener, "x=1")]),
@@ -129,12 +133,14 @@ fn endpoint_responses_contain_only_outdated_resources() {
         stream.set_snapshot(&[(Endpoint, "a=1 b=2 c=1")]),
         ["eds b=2"]
     );
+
     assert_eq!(stream.subscribe(Endpoint, "a"), NO_RESPONSE);
     assert_eq!(
         stream.subscribe(Endpoint, "a b"),
         ["eds b=2"],
         "Envoy may have dropped it after unsubscribing"
     );
+
     assert_eq!(
         stream.set_snapshot(&[(Endpoint, "a=1")]),
         NO_RESPONSE,
@@ -147,6 +153,7 @@ fn endpoint_responses_contain_only_outdated_resources() {
 fn request_with_a_stale_nonce_is_ignored() {
     let mut stream = Stream::new(&[(Endpoint, "a=1 b=1")]);
     stream.subscribe(Endpoint, "a");
+
     let stale = stream.request(Endpoint, "a b");
     stream.set_snapshot(&[(Endpoint, "a=2 b=1")]);
     assert_eq!(stream.send(stale), (Vec::new(), None));
@@ -162,12 +169,14 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
+
     let version = stream
         .session
         .snapshot
         .resources(Cluster)
         .version()
         .to_string();
+
     assert_eq!(
         stream.send(stream.request(Cluster, "")).1,
         Some(Acknowledgement::Ack {
@@ -183,20 +192,24 @@ fn response_is_acknowledged_once() {
 fn rejected_resources_are_sent_again_with_the_next_change_of_their_type() {
     let mut stream = Stream::new(&[(Endpoint, "a=1 b=1")]);
     stream.subscribe(Endpoint, "a b");
+
     let nack = DiscoveryRequest {
         error_detail: error_detail(),
         ..stream.request(Endpoint, "a b")
     };
+
     let rejected = Acknowledgement::Nack {
         kind: Endpoint,
         error: "no".to_owned(),
     };
     assert_eq!(stream.send(nack), (Vec::new(), Some(rejected)));
     assert!(!stream.session.is_accepted());
+
     assert_eq!(
         stream.set_snapshot(&[(Endpoint, "a=1 b=1"), (Route, "r=1")]),
         NO_RESPONSE
     );
+
     assert!(
         !stream.session.is_accepted(),
         "Envoy still has no usable endpoints"
@@ -224,6 +237,7 @@ fn clusters_are_deleted_after_the_routes_to_them() {
     stream.subscribe(Cluster, "");
     stream.subscribe(Listener, "");
     stream.subscribe(Route, "r");
+
     assert_eq!(
         stream.set_snapshot(&[(Cluster, "b=1 c=1"), (Listener, "l=1"), (Route, "r=2")]),
         ["cds b=1 c=1 a=1", "lds l=1", "rds r=2", "cds b=1 c=1"]
@@ -238,13 +252,16 @@ fn clusters_are_deleted_after_the_routes_to_them() {
 fn long_error_messages_are_truncated() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
+
     let mut nack = DiscoveryRequest {
         error_detail: error_detail(),
         ..stream.request(Cluster, "")
     };
     nack.error_detail.as_mut().unwrap().message = "ü".repeat(10_000);
+
     let Some(Acknowledgement::Nack { error, .. }) = stream.send(nack).1 else {
         panic!("expected a NACK")
     };
+
     assert_eq!(error, "ü".repeat(super::super::MAX_ERROR_BYTES / 2));
 }

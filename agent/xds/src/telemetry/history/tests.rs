@@ -9,10 +9,12 @@ fn settings(number: usize) -> Settings {
         format: LogFormat::Text(None),
         filter: Some(number.to_string()),
     };
+
     let signals = Signals {
         logs: vec![log],
         ..Signals::default()
     };
+
     Settings::new(
         signals,
         Signals::default(),
@@ -54,12 +56,14 @@ fn rejected_settings_are_not_sent_again() {
     ] {
         history.propose(settings(2));
         assert!(history.acknowledge(false));
+
         history.propose(settings(2));
         assert!(!history.acknowledge(true));
         assert_eq!(
             (history.versions(), history.has_rejected()),
             (vec![&remaining], true)
         );
+
         history.propose(settings(3));
         assert_eq!(
             (history.versions().len(), history.has_rejected()),
@@ -75,16 +79,19 @@ fn settings_are_sent_again_if_a_rejection_had_another_cause() {
         history.propose(settings(2));
         history.acknowledge(false);
     }
+
     history.propose(settings(2));
     assert_eq!(history.versions(), [&settings(1)]);
     assert!(history.acknowledge(true));
+
     history.propose(settings(2));
     assert_eq!(history.versions(), [&settings(2), &settings(1)]);
 }
 
 #[test]
 fn next_agent_restores_the_history_from_a_version() {
-    let (first, mut next) = (accepted([1, 2]), History::default());
+    let first = accepted([1, 2]);
+    let mut next = History::default();
     next.propose(settings(2));
     assert!(!next.restore(&["0123", "0123 telemetry:%%", "0123 telemetry:W10"]));
     assert!(next.restore(&[&format!("0123{} mtls_tcp=1", first.version_suffix())]));

@@ -11,7 +11,8 @@ use crate::common::messages::KEEPALIVE;
 const FAILOVER_SECONDS: u32 = 20;
 /// Silence after which an HTTP/2 connection through a gateway ends.
 const HTTP2_SECONDS: u32 = 10;
-/// The same for a distant cluster. At a round trip of 400 ms, TCP sends a segment six times within it.
+/// The same for a distant cluster. At a round trip of 400 ms, TCP sends a segment six times within
+/// it.
 const DISTANT_HTTP2_SECONDS: u32 = 30;
 
 /// When a connection without acknowledgments ends.
@@ -21,8 +22,8 @@ pub(crate) enum Liveness {
     Default,
     /// After this time, unless data is in flight.
     Idle { seconds: u32 },
-    /// After this time. That includes a server that pauses reading, so it is only for HTTP/2, where flow control stops the sender
-    /// before TCP does.
+    /// After this time. That includes a server that pauses reading, so it is only for HTTP/2, where
+    /// flow control stops the sender before TCP does.
     Always { seconds: u32 },
 }
 
@@ -42,8 +43,9 @@ impl Liveness {
         }
     }
 
-    /// TCP does not retransmit a probe, so the second half of the time has one each second. All must precede the user timeout: after
-    /// it, Linux closes the connection at the first unanswered probe.
+    /// TCP does not retransmit a probe, so the second half of the time has one each second. All
+    /// must precede the user timeout: after it, Linux closes the connection at the first unanswered
+    /// probe.
     pub(crate) fn keepalive(self) -> UpstreamConnectionOptions {
         let keepalive = match self {
             Self::Default => KEEPALIVE,
@@ -53,6 +55,7 @@ impl Liveness {
                 keepalive_probes: Some(seconds / 2),
             },
         };
+
         UpstreamConnectionOptions {
             tcp_keepalive: Some(keepalive),
         }
@@ -61,9 +64,11 @@ impl Liveness {
     pub(super) fn user_timeout(self) -> Option<BindConfig> {
         /// `IPPROTO_TCP` and `TCP_USER_TIMEOUT` on Linux.
         const OPTION: (i64, i64) = (6, 18);
+
         let Self::Always { seconds } = self else {
             return None;
         };
+
         Some(bind_option(
             "TCP_USER_TIMEOUT",
             OPTION,

@@ -1,4 +1,5 @@
-//! What lies between a proxy and the endpoints of a cluster, and the limits of HTTP connections that follow from it.
+//! What lies between a proxy and the endpoints of a cluster, and the limits of HTTP connections
+//! that follow from it.
 
 use std::time::Duration;
 
@@ -7,13 +8,15 @@ use agent_data_plane::{HTTP_ALPN, Via, proxy_timing};
 use agent_ir::{Endpoint, PortEndpoints};
 use federation_model::AppProtocol;
 
-/// Time until an idle HTTP/1.1 connection is closed. It is shorter than the 5 s after which many servers close theirs:
-/// a request that is sent at that moment would fail, and Envoy could not retry it.
+/// Time until an idle HTTP/1.1 connection is closed. It is shorter than the 5 s after which many
+/// servers close theirs: a request that is sent at that moment would fail, and Envoy could not
+/// retry it.
 const GATEWAY_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The same where a new connection is cheap. Gunicorn closes idle connections after 2 s.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Time after which an HTTP connection to an endpoint of an outdated list gets no more requests. The gateway selects a ready pod for the
-/// next one. It is shorter than the usual `preStop` delay of 5 s or more.
+/// Time after which an HTTP connection to an endpoint of an outdated list gets no more requests.
+/// The gateway selects a ready pod for the next one. It is shorter than the usual `preStop` delay
+/// of 5 s or more.
 const OUTDATED_CONNECTION_DURATION: Duration = Duration::from_secs(2);
 
 /// What lies between a proxy and the endpoints of a cluster.
@@ -56,30 +59,36 @@ impl Path {
         if port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
             return Self::Direct;
         }
+
         let is_outdated = |endpoint: &Endpoint| {
             endpoint
                 .remote
                 .as_ref()
                 .is_some_and(|remote| remote.is_outdated)
         };
+
         let selection = match has_gateway_target {
             true => Selection::Gateway,
             false if port.endpoints().any(is_outdated) => Selection::ProxyWithOutdatedList,
             false => Selection::Proxy,
         };
+
         let is_distant = proxy_timing::is_distant(port.connect_timeout);
         let is_http = port.app == AppProtocol::Http || alpn.contains(&HTTP_ALPN);
+
         let keeps = |endpoint: &Endpoint| {
             endpoint
                 .remote
                 .as_ref()
                 .is_some_and(|it| it.class.keeps_connections())
         };
+
         let pool = match is_distant && is_http {
             true if port.endpoints().all(keeps) => Pool::Kept,
             true => Pool::Announced,
             false => Pool::Unannounced,
         };
+
         Self::Gateways {
             selection,
             is_distant,

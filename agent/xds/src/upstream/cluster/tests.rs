@@ -11,6 +11,7 @@ use crate::standalone::tests::{cluster, render, target};
 fn remote(gateway: &str, keeps_connections: bool) -> Endpoint {
     let mut class = EndpointClass::default();
     class.set_keeps_connections(keeps_connections);
+
     let remote = RemoteEndpoint {
         cluster_tag: None,
         has_standby: false,
@@ -21,12 +22,14 @@ fn remote(gateway: &str, keeps_connections: bool) -> Endpoint {
         class: class.into(),
         is_outdated: false,
     };
+
     let expect = ExpectedPeer::AnyOfNamespace(parse("demo"));
     let via = Via::Mtls {
         sni: remote.sni(),
         trust_domain: parse("west.lab"),
         expect,
     };
+
     Endpoint {
         remote: Some(remote.into()),
         ..target(gateway, "west", via)
@@ -45,6 +48,7 @@ fn port(app: AppProtocol, round_trip_ms: u32, targets: Vec<Endpoint>) -> PortEnd
 #[test]
 fn proxy_keeps_idle_connections_only_if_no_application_can_close_them() {
     use AppProtocol::{Http, Undeclared};
+
     let keeping = || remote("192.0.2.1:15443", true);
     let cases = [
         (Http, "istio", 80, keeping(), (true, 20)),
@@ -66,6 +70,7 @@ fn proxy_keeps_idle_connections_only_if_no_application_can_close_them() {
         (Undeclared, HTTP_ALPN, 80, keeping(), (true, 20)),
         (Undeclared, "istio", 80, keeping(), (false, 4)),
     ];
+
     for (app, alpn, round_trip_ms, other, expected) in cases {
         let port = port(app, round_trip_ms, vec![keeping(), other]);
         let path = Path::of_import(&port, false, &[alpn]);
@@ -82,6 +87,7 @@ fn proxy_keeps_idle_connections_only_if_no_application_can_close_them() {
 #[test]
 fn idle_connection_survives_four_lost_keepalive_probes() {
     let gateways = ["192.0.2.1:15443", "192.0.2.2:15443"].map(|gateway| remote(gateway, false));
+
     for app in [AppProtocol::Tcp, AppProtocol::Http2] {
         for (round_trip_ms, count) in [(1, 1), (1, 2), (400, 1), (400, 2)] {
             let cluster = cluster(&port(
@@ -89,14 +95,17 @@ fn idle_connection_survives_four_lost_keepalive_probes() {
                 round_trip_ms,
                 gateways.iter().take(count).cloned().collect(),
             ));
+
             let keepalive = cluster
                 .upstream_connection_options
                 .unwrap()
                 .tcp_keepalive
                 .unwrap();
             assert!(keepalive.keepalive_probes > Some(4));
+
             let fifth_probe =
                 keepalive.keepalive_time.unwrap() + 4 * keepalive.keepalive_interval.unwrap();
+
             for option in cluster
                 .upstream_bind_config
                 .unwrap_or_default()
@@ -119,6 +128,7 @@ fn only_distant_clusters_have_the_large_window() {
             round_trip_ms,
             vec![remote("192.0.2.1:15443", false)],
         ));
+
         assert_eq!(
             render(&cluster).contains(&DISTANT_STREAM_WINDOW.to_string()),
             expected

@@ -1,7 +1,8 @@
 //! EDS: a listed endpoint of another cluster.
 //!
-//! Its first address is a placeholder that fails at once. Envoy then tries the east-west gateways one after the other, the next one after
-//! 300 ms without a TLS handshake (Happy Eyeballs). So a failed gateway does not count against the endpoint.
+//! Its first address is a placeholder that fails at once. Envoy then tries the east-west gateways
+//! one after the other, the next one after 300 ms without a TLS handshake (Happy Eyeballs). So a
+//! failed gateway does not count against the endpoint.
 
 use std::net::SocketAddr;
 
@@ -26,6 +27,7 @@ pub(super) fn apply(remote: &RemoteEndpoint, cluster: &ClusterId, endpoint: &mut
     if let Some(eds::lb_endpoint::HostIdentifier::Endpoint(host)) = &mut endpoint.host_identifier {
         host.hostname = remote.sni();
     }
+
     // The placeholder changes with the gateways, but clients must keep their endpoint.
     let key = struct_of("hash_key", &format!("{cluster}/{}", remote.selector.id));
     endpoint

@@ -25,7 +25,9 @@ fn moving(old: TunnelStream, polls: u32, new: Option<TunnelStream>) -> MovableSt
 
 /// Sends `data`, closes, and returns what the peer has sent.
 async fn exchange(stream: MovableStream, data: Vec<u8>) -> Vec<u8> {
-    let ((mut from, mut to), mut received) = (tokio::io::split(stream), Vec::new());
+    let (mut from, mut to) = tokio::io::split(stream);
+    let mut received = Vec::new();
+
     let send = async {
         for part in data.chunks(1_000) {
             to.write_all(part).await?;
@@ -33,19 +35,25 @@ async fn exchange(stream: MovableStream, data: Vec<u8>) -> Vec<u8> {
         }
         to.shutdown().await
     };
+
     tokio::try_join!(send, from.read_to_end(&mut received)).unwrap();
     received
 }
 
 #[tokio::test]
 async fn connection_keeps_its_data_whenever_it_moves() {
-    let (mut first, mut second) = (Session::start().await, Session::start().await);
+    let mut first = Session::start().await;
+
+    let mut second = Session::start().await;
     for seed in 0..300 {
         let mut random = StdRng::seed_from_u64(seed);
-        let (old, new) = (first.connect().await, second.connect().await);
+        let old = first.connect().await;
+        let new = second.connect().await;
+
         let [(up, client), (down, server)] = [(old.0, new.0), (old.1, new.1)].map(|(old, new)| {
             let mut data = vec![0; random.random_range(0..3) * random.random_range(0..10_000)];
             random.fill_bytes(&mut data);
+
             (
                 data.clone(),
                 tokio::spawn(exchange(
@@ -54,6 +62,7 @@ async fn connection_keeps_its_data_whenever_it_moves() {
                 )),
             )
         });
+
         assert!(
             server.await.unwrap() == up && client.await.unwrap() == down,
             "seed {seed}"
@@ -64,9 +73,12 @@ async fn connection_keeps_its_data_whenever_it_moves() {
 #[tokio::test]
 async fn failed_move_is_a_reset_and_not_the_end_of_the_data() {
     let mut session = Session::start().await;
-    let (old, new) = (session.connect().await, session.connect().await);
-    let (mut client, mut server) = (moving(old.0, 0, None), moving(old.1, 0, Some(new.1)));
+    let old = session.connect().await;
+    let new = session.connect().await;
+    let mut client = moving(old.0, 0, None);
+    let mut server = moving(old.1, 0, Some(new.1));
     server.write_all(b"lost").await.unwrap();
+
     assert_eq!(
         client.read_u8().await.unwrap_err().kind(),
         ErrorKind::ConnectionReset

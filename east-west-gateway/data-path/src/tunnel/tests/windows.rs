@@ -14,12 +14,12 @@ const MIB: usize = 1024 * 1024;
 
 /// A connection whose client adjusts its window for a round trip of one second.
 async fn connect(budget: &WindowBudget) -> (TunnelStream, TunnelStream) {
-    let ((near, far), load) = (tokio::io::duplex(MIB), Arc::<SessionLoad>::default());
+    let (near, far) = tokio::io::duplex(MIB);
+    let load = Arc::<SessionLoad>::default();
     let (requests, mut session) = client_options().handshake(near).await.unwrap();
-    let (mut window, mut ticks) = (
-        ReceiveWindow::new(Arc::clone(&load), budget.clone()),
-        interval(SECOND),
-    );
+    let mut window = ReceiveWindow::new(Arc::clone(&load), budget.clone());
+    let mut ticks = interval(SECOND);
+
     tokio::spawn(poll_fn(move |cx| {
         while ticks.poll_tick(cx).is_ready() {
             let timing = Timing {
@@ -29,8 +29,10 @@ async fn connect(budget: &WindowBudget) -> (TunnelStream, TunnelStream) {
             window.adjust(timing, |size| session.set_initial_window_size(size).is_ok());
             window.release();
         }
+
         Pin::new(&mut session).poll(cx)
     }));
+
     let (client, server) = Session {
         requests,
         accepted: serve(far),
@@ -41,7 +43,8 @@ async fn connect(budget: &WindowBudget) -> (TunnelStream, TunnelStream) {
 }
 
 async fn download((client, server): &mut (TunnelStream, TunnelStream), bytes: usize) {
-    let (sent, mut received) = (vec![0; bytes], vec![0; bytes]);
+    let sent = vec![0; bytes];
+    let mut received = vec![0; bytes];
     let both =
         async { tokio::try_join!(server.write_all(&sent), client.read_exact(&mut received)) };
     timeout(SECOND * 60, both)
@@ -57,10 +60,12 @@ async fn unused_window_returns_to_the_budget_and_the_connection_continues() {
     download(&mut connection, MIB).await;
     sleep(SECOND * 2).await;
     assert_eq!(budget.used_bytes(), 6 * MIB - MIN_WINDOW as usize);
+
     // Too little for a window update, and more than the next window.
     download(&mut connection, MIB).await;
     sleep(SECOND * 20).await;
     assert_eq!(budget.used_bytes(), 0);
+
     download(&mut connection, MIB).await;
 }
 
@@ -72,6 +77,7 @@ async fn unread_data_counts_until_its_connection_ends() {
     connection.1.write_all(&vec![0; 4 * MIB]).await.unwrap();
     sleep(SECOND * 60).await;
     assert_eq!(budget.used_bytes(), 4 * MIB - MIN_WINDOW as usize);
+
     drop(connection);
     sleep(SECOND * 2).await;
     assert_eq!(budget.used_bytes(), 0);

@@ -5,7 +5,8 @@ use agent_data_plane::GatewayConfig;
 use super::*;
 
 fn message(version: &str) -> wire::GatewayConfig {
-    let (cluster, trust_domain) = ("east".to_owned(), "east.lab".to_owned());
+    let cluster = "east".to_owned();
+    let trust_domain = "east.lab".to_owned();
     wire::GatewayConfig {
         version: version.to_owned(),
         cluster,
@@ -20,6 +21,7 @@ fn save(store: &mut Store, version: &str, base: Option<&str>) -> Result<(), File
         base_version: base.to_owned(),
         ..message(version)
     });
+
     store.save_configuration(
         &AppliedConfig {
             version: version.to_owned(),
@@ -110,6 +112,7 @@ fn identity_file_needs_certificate_and_key() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::open(directory.path()).unwrap();
     assert!(store.load_identity().unwrap().is_none());
+
     for text in ["", KEY_START, "\u{fffd}"] {
         std::fs::write(directory.path().join("identity.pem"), text).unwrap();
         assert!(

@@ -1,7 +1,9 @@
-//! Successive connections to endpoints, which look like one to the HTTP connection pool of a distant Envoy.
+//! Successive connections to endpoints, which look like one to the HTTP connection pool of a
+//! distant Envoy.
 //!
-//! An application can close an idle connection while a request is on the long link, and Envoy could not retry that request. So the
-//! gateway closes its idle connection first, keeps the client's, and connects again for the next request. It never sends a byte twice.
+//! An application can close an idle connection while a request is on the long link, and Envoy could
+//! not retry that request. So the gateway closes its idle connection first, keeps the client's, and
+//! connects again for the next request. It never sends a byte twice.
 
 use std::io::{self, Cursor};
 use std::pin::Pin;
@@ -20,8 +22,8 @@ use crate::relay;
 use crate::tls::http_rejection::http_response;
 use crate::tracker::EndpointRecorder;
 
-/// Time until an idle connection to an endpoint is closed. It is below the shortest usual timeout of servers, 1 s, and above the pause
-/// between successive requests of a distant client.
+/// Time until an idle connection to an endpoint is closed. It is below the shortest usual timeout
+/// of servers, 1 s, and above the pause between successive requests of a distant client.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(800);
 
 type Connecting<'a> = BoxFuture<'a, Result<TcpStream, RefusalReason>>;
@@ -82,12 +84,14 @@ impl<'a> HttpUpstream<'a> {
         let (State::Connected(server), true) = (&self.state, self.exchange.is_idle()) else {
             return;
         };
+
         let is_stale = match server.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
             // Some servers send the status 408 before they close. An HTTP/2 server can speak first.
             Poll::Ready(Ok(1..)) => self.has_client_sent,
             Poll::Ready(_closed) => true,
             Poll::Pending => self.idle_timeout.poll_unpin(cx).is_ready(),
         };
+
         if is_stale {
             self.state = State::Disconnected;
             self.endpoint.record(None);
@@ -109,6 +113,7 @@ impl AsyncRead for HttpUpstream<'_> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.disconnect_if_stale(cx);
+
         match &mut this.state {
             State::Disconnected | State::Connecting(_) => Poll::Pending,
             // A read could find a close that has arrived since the check.
@@ -134,6 +139,7 @@ impl AsyncWrite for HttpUpstream<'_> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         this.disconnect_if_stale(cx);
+
         loop {
             let next = match &mut this.state {
                 State::Connected(server) => {
@@ -152,6 +158,7 @@ impl AsyncWrite for HttpUpstream<'_> {
                 },
                 State::Ending(_) => return Poll::Ready(Ok(data.len())),
             };
+
             this.restart_timeout_if_idle();
             this.enter(next, cx);
         }
@@ -173,6 +180,7 @@ impl AsyncWrite for HttpUpstream<'_> {
             }
             State::Ending(_) => {}
         }
+
         Poll::Ready(Ok(()))
     }
 }

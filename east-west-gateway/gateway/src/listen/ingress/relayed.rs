@@ -1,10 +1,16 @@
 //! A connection whose TLS the gateway does not terminate.
 
-use crate::admission::Admitted;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+
+use futures::future::Either;
+
+use crate::forwarded::ForwardGuard;
 use crate::metrics::{Bytes, Direction, Mode};
-use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
-use crate::relay;
+use crate::relay::{self, RelayOutcome};
 use crate::reverse::copy::{Side, copy_tls};
 use crate::tracker::TrackedConnection;
 
@@ -16,24 +22,28 @@ pub(crate) struct Relayed {
     mode: Mode,
     /// Replaces the counters of ingress connections.
     bytes: Option<Bytes>,
-    _admitted: Option<Admitted>,
-    permit: Option<Permit>,
+    guard: Arc<ForwardGuard>,
 }
 
 impl Relayed {
     /// To an endpoint of this cluster.
     pub(super) fn to_endpoint(
-        sides: [Side; 2],
+        [client, server]: [Side; 2],
         tracked: TrackedConnection,
-        admitted: Admitted,
+        guard: ForwardGuard,
     ) -> Box<Self> {
+        let guard = Arc::new(guard);
+        let sides = [
+            client.guarded(&guard, relay::Direction::ToServer),
+            server.guarded(&guard, relay::Direction::ToClient),
+        ];
+
         Box::new(Self {
             sides,
             tracked,
             mode: Mode::Relay,
             bytes: None,
-            _admitted: Some(admitted),
-            permit: None,
+            guard,
         })
     }
 
@@ -41,52 +51,59 @@ impl Relayed {
     pub(crate) fn forwarded(
         sides: [Side; 2],
         tracked: TrackedConnection,
-        _admitted: Option<Admitted>,
+        guard: ForwardGuard,
         bytes: Option<Bytes>,
     ) -> Box<Self> {
-        let bytes = Some(bytes.unwrap_or_default());
-        Box::new(Self {
-            sides,
-            tracked,
-            mode: Mode::Forward,
-            bytes,
-            _admitted,
-            permit: None,
-        })
+        let mut relayed = Self::to_endpoint(sides, tracked, guard);
+        relayed.mode = Mode::Forward;
+        relayed.bytes = Some(bytes.unwrap_or_default());
+        relayed
     }
 
-    /// Adds its part of the connection limit.
-    pub(crate) fn with_permit(mut self: Box<Self>, permit: Permit) -> Box<Self> {
-        self.permit = Some(permit);
-        self
-    }
-
-    /// Forwards data until the connection ends. A reference, because a future contains its arguments twice.
-    pub(crate) async fn run(&mut self, proxy: &ProxyState) {
-        let Self {
-            sides: [client, server],
-            tracked,
-            mode,
-            bytes,
-            ..
-        } = self;
-        let _open = proxy.metrics.connection_opened(Direction::Ingress, *mode);
-        let bytes = bytes.get_or_insert_with(|| proxy.metrics.bytes(Direction::Ingress));
-        let outcome = if *mode == Mode::Forward || client.is_proxied() {
-            // Boxed, so that other connections do not pay for its size.
-            Box::pin(copy_tls(proxy, [client, server], bytes, tracked)).await
-        } else {
-            let (client, server) = (&mut client.stream, &mut server.stream);
-            relay::relay(
-                client,
-                server,
-                bytes,
-                &proxy.relay_limits,
+    /// Forwards data until the connection ends.
+    #[allow(
+        clippy::manual_async_fn,
+        reason = "an `async` function holds its arguments twice"
+    )]
+    pub(crate) fn run(&mut self, proxy: &ProxyState) -> impl Future<Output = ()> {
+        async move {
+            let Self {
+                sides: [client, server],
                 tracked,
-                relay::reset_both,
-            )
-            .await
-        };
-        proxy.metrics.connection_closed(outcome.label());
+                mode,
+                bytes,
+                guard,
+            } = self;
+            let _open = proxy.metrics.connection_opened(Direction::Ingress, *mode);
+            let bytes = bytes.get_or_insert_with(|| proxy.metrics.bytes(Direction::Ingress));
+            let outcome = {
+                let mut copying = pin!(if *mode == Mode::Forward || client.is_proxied() {
+                    // Boxed, so that other connections do not pay for its size.
+                    Either::Left(Box::pin(copy_tls(proxy, [client, server], bytes, tracked)))
+                } else {
+                    Either::Right(relay::relay(
+                        client,
+                        server,
+                        bytes,
+                        &proxy.relay_limits,
+                        tracked,
+                        |_, _| (),
+                    ))
+                });
+
+                poll_fn(move |cx| match copying.as_mut().poll(cx) {
+                    Poll::Pending => guard.poll_refused(cx).map(|_counted| RelayOutcome::Idle),
+                    ended => ended,
+                })
+                .await
+            };
+
+            if !matches!(outcome, RelayOutcome::Finished) {
+                self.sides
+                    .iter()
+                    .for_each(|side| relay::reset(&side.stream));
+            }
+            proxy.metrics.connection_closed(outcome.label());
+        }
     }
 }

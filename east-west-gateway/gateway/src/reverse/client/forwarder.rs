@@ -37,7 +37,8 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Short, because the cluster may be unreachable in the meantime.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// A younger session that is silent suggests an overloaded gateway. So the next one waits twice as long for a response.
+/// A younger session that is silent suggests an overloaded gateway. So the next one waits twice as
+/// long for a response.
 const STABLE_AFTER: Duration = Duration::from_secs(30);
 /// The largest factor of that wait.
 const MAX_PATIENCE: u32 = 8;
@@ -68,8 +69,9 @@ pub(super) struct Forwarder<'a> {
     domain: TrustDomain,
     /// From the last response of any replica.
     replicas: watch::Sender<BTreeSet<ReplicaId>>,
-    /// Cancelled when a replica closes its session, as it does when it begins to drain. Other gateways then replace the sessions that they
-    /// have opened through this cluster, before the drain ends them.
+    /// Cancelled when a replica closes its session, as it does when it begins to drain. Other
+    /// gateways then replace the sessions that they have opened through this cluster, before the
+    /// drain ends them.
     retired: Mutex<CancellationToken>,
 }
 
@@ -78,10 +80,9 @@ impl<'a> Forwarder<'a> {
         lock(&proxy.reverse_to.0)
             .entry(cluster.clone())
             .or_default();
-        let (replicas, retired) = (
-            watch::Sender::new([ReplicaId::default()].into()),
-            proxy.draining.child_token().into(),
-        );
+
+        let replicas = watch::Sender::new([ReplicaId::default()].into());
+        let retired = proxy.draining.child_token().into();
         Self {
             proxy,
             cluster,
@@ -92,17 +93,17 @@ impl<'a> Forwarder<'a> {
     }
 
     pub(super) async fn keep_sessions(self) -> Infallible {
-        let (mut changes, mut kept, mut running) = (
-            self.replicas.subscribe(),
-            BTreeSet::new(),
-            FuturesUnordered::new(),
-        );
+        let mut changes = self.replicas.subscribe();
+        let mut kept = BTreeSet::new();
+        let mut running = FuturesUnordered::new();
+
         loop {
             for replica in changes.borrow_and_update().iter().copied() {
                 if kept.len() < MAX_SESSIONS && kept.insert(replica) {
                     running.push(self.keep_session(replica).map(move |()| replica));
                 }
             }
+
             tokio::select! {
                 _sender_is_in_self = changes.changed() => {}
                 Some(replica) = running.next() => drop(kept.remove(&replica)),
@@ -110,22 +111,30 @@ impl<'a> Forwarder<'a> {
         }
     }
 
-    /// Reconnects while the replica is listed. An open session also continues without that, because a terminating replica still has clients.
+    /// Reconnects while the replica is listed. An open session also continues without that, because
+    /// a terminating replica still has clients.
     async fn keep_session(&self, replica: ReplicaId) {
-        let (mut retry, mut has_failed) = (Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY), false);
+        let mut retry = Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
+        let mut has_failed = false;
         let is_listed = || self.replicas.borrow().contains(&replica);
         let mut patience = 1;
+
         while is_listed() {
-            let (mut open, began_at) = (None, Instant::now());
+            let mut open = None;
+            let began_at = Instant::now();
             let Err(error) = self.serve(replica, patience, &mut open).await;
             let is_early_silence =
                 matches!(error, SessionError::Silent(_)) && began_at.elapsed() < STABLE_AFTER;
+
             patience = if is_early_silence {
                 (patience * 2).min(MAX_PATIENCE)
             } else {
                 1
             };
-            let (cluster, cause) = (&self.cluster, chain(&error).to_string());
+
+            let cluster = &self.cluster;
+            let cause = chain(&error).to_string();
+
             if open.take().is_some() {
                 if !matches!(error, SessionError::Silent(_)) {
                     self.retire_sessions();
@@ -136,6 +145,7 @@ impl<'a> Forwarder<'a> {
             } else if is_listed() && !std::mem::replace(&mut has_failed, true) {
                 tracing::warn!(%cluster, error = cause, "cannot open a reverse session, retrying");
             }
+
             retry.wait().await;
         }
     }
@@ -158,8 +168,10 @@ impl<'a> Forwarder<'a> {
                     )
                     .await
                     .map_err(DialError::Connect)?;
+
                 Ok(stream)
             };
+
             let target = MtlsTarget {
                 address,
                 sni: SERVER_NAME,
@@ -168,6 +180,7 @@ impl<'a> Forwarder<'a> {
             };
             dial::handshake(stream, target, self.proxy.credentials(), limit, &["istio"]).await
         };
+
         connect_any(self.proxy, &self.cluster, None, handshake).await
     }
 
@@ -179,16 +192,16 @@ impl<'a> Forwarder<'a> {
         open: &mut Option<Open<'a>>,
     ) -> Result<Infallible, SessionError> {
         let (peer, (stream, server)) = self.connect(replica).await?;
-        let (path, mut stream, mut pings) = (
-            self.proxy.peers.path(&peer),
-            framed(stream),
-            interval(PING_INTERVAL),
-        );
+        let path = self.proxy.peers.path(&peer);
+        let mut stream = framed(stream);
+        let mut pings = interval(PING_INTERVAL);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         // A new session costs little and ends no connection, so it follows a short silence.
         let next_deadline =
             || Instant::now() + PING_INTERVAL + path.timing().attempt_delay() * patience;
         let mut deadline = next_deadline();
+
         loop {
             let message = tokio::select! {
                 biased;
@@ -198,10 +211,12 @@ impl<'a> Forwarder<'a> {
                     continue;
                 }
             };
+
             deadline = next_deadline();
             if !self.proxy.bundles.load().still_trusts(&server) {
                 return Err(SessionError::Untrusted);
             }
+
             let notice = Notice::decode(message.freeze())?;
             if let Some(ticket) = notice.client_ticket() {
                 callback::spawn(
@@ -213,19 +228,23 @@ impl<'a> Forwarder<'a> {
                 );
                 continue;
             }
+
             let replicas: BTreeSet<_> = notice
                 .replicas
                 .into_iter()
                 .take(MAX_GATEWAYS)
                 .map(ReplicaId)
                 .collect();
+
             // Without a list, the agent of that cluster knows no ready gateway at present.
             if !replicas.is_empty() {
                 send_if_changed(&self.replicas, replicas);
             }
+
             if ReplicaId(notice.replica) != replica {
                 return Err(SessionError::OtherReplica);
             }
+
             open.get_or_insert_with(|| Open::new(&self.proxy.reverse_to, self.cluster.clone()));
         }
     }

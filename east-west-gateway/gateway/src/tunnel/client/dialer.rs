@@ -1,4 +1,5 @@
-//! Adds sessions to a pool. Each handshake has its own task, so it also completes if its connection has gone to another target.
+//! Adds sessions to a pool. Each handshake has its own task, so it also completes if its connection
+//! has gone to another target.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,8 +62,9 @@ impl Dials {
         if self.target.as_ref().is_none_or(|it| {
             (&*it.sni, &it.trust_domain, &it.expect) != (sni, trust_domain, expect)
         }) {
-            let (sni, trust_domain, expect) =
-                (sni.to_owned(), trust_domain.clone(), expect.clone());
+            let sni = sni.to_owned();
+            let trust_domain = trust_domain.clone();
+            let expect = expect.clone();
             self.target = Some(Arc::new(OwnedTarget {
                 sni,
                 trust_domain,
@@ -88,23 +90,29 @@ impl Dials {
 }
 
 impl Pool {
-    /// Connections that arrive together share handshakes. An older one may have begun during an outage, and fail after its end.
+    /// Connections that arrive together share handshakes. An older one may have begun during an
+    /// outage, and fail after its end.
     pub(super) fn dial_urgently(self: &Arc<Self>, target: MtlsTarget<'_>) -> DialResult {
-        let (timing, dials) = (self.path.timing(), &mut self.lock().dials);
+        let timing = self.path.timing();
+        let dials = &mut self.lock().dials;
         let max_age = timing.attempt_delay();
+
         let max_urgent = if timing.needs_own_sessions() && !dials.is_paused() {
             MAX_SPREAD
         } else {
             MAX_URGENT
         };
+
         dials
             .urgent
             .retain(|(began_at, result)| !result.initialized() && began_at.elapsed() < max_age);
+
         if dials.urgent.len() >= max_urgent
             && let Some((_, result)) = dials.urgent.choose(&mut rand::rng())
         {
             return Arc::clone(result);
         }
+
         dials.set_target(target);
         let result = self.spawn_dial(dials, None);
         dials.urgent.push((Instant::now(), Arc::clone(&result)));
@@ -117,6 +125,7 @@ impl Pool {
         if dials.is_paused() {
             return;
         }
+
         for _ in dials.running
             ..count
                 .min(MAX_RUNNING)
@@ -138,20 +147,26 @@ impl Pool {
         let Some(target) = dials.target.clone() else {
             return result;
         };
-        let (pool, published) = (Arc::clone(self), Arc::clone(&result));
+
+        let pool = Arc::clone(self);
+        let published = Arc::clone(&result);
         dials.running += 1;
+
         self.context.tasks.spawn("session handshake", async move {
             let dialed = pool.dial(&target, permit).await;
             let mut state = pool.lock();
             state.dials.running -= 1;
+
             match &dialed {
                 Ok(Some(session)) => state.sessions.push(Arc::clone(session)),
                 Ok(None) => state.dials.met_old_gateway_at = Some(Instant::now()),
                 Err(_) => state.dials.failed_at = Some(Instant::now()),
             }
+
             let _set_only_here = published.set(dialed.map(drop).map_err(Arc::new));
             pool.changed.notify_waiters();
         });
+
         result
     }
 
@@ -171,7 +186,9 @@ impl Pool {
             trust_domain,
             expect,
         };
+
         let identity = self.context.identity.get();
+
         let (stream, server) = dial::connect_gateway(
             &self.path,
             target,
@@ -182,6 +199,7 @@ impl Pool {
         if stream.get_ref().1.alpn_protocol() != Some(TUNNEL_ALPN.as_bytes()) {
             return Ok(None);
         }
+
         Session::start(self, (stream, server), identity, permit)
             .await
             .map(Some)

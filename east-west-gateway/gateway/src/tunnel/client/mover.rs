@@ -1,4 +1,5 @@
-//! Gives a busy connection on a long link a session of its own: the one that it has, or an empty one with the same gateway.
+//! Gives a busy connection on a long link a session of its own: the one that it has, or an empty
+//! one with the same gateway.
 
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
@@ -14,7 +15,8 @@ use super::pool::Pool;
 use super::session::Session;
 use crate::tunnel::request::MoveToken;
 
-/// A connection is busy if it transfers more than TCP's initial congestion window within [`PERIOD`].
+/// A connection is busy if it transfers more than TCP's initial congestion window within
+/// [`PERIOD`].
 const BUSY_BYTES: usize = 16 * 1024;
 /// The threshold doubles with each failed move, up to this one of bulk transfers.
 const BULK_BYTES: usize = 512 * 1024;
@@ -23,7 +25,8 @@ const PERIOD: Duration = Duration::from_secs(10);
 const MAX_RESERVED: usize = 256;
 /// So many of them are left for bulk transfers.
 const BULK_SESSIONS: usize = 64;
-/// How often one move looks for a session. A load balancer can send each handshake to another gateway.
+/// How often one move looks for a session. A load balancer can send each handshake to another
+/// gateway.
 const MAX_ROUNDS: usize = 8;
 
 pub(super) struct ClientMover {
@@ -60,13 +63,15 @@ enum Reservation {
 
 impl ClientMover {
     pub(super) fn new(pool: &Arc<Pool>, session: &Session, token: MoveToken) -> Self {
-        let (pool, load) = (Arc::downgrade(pool), Arc::clone(&session.load));
+        let pool = Arc::downgrade(pool);
+        let load = Arc::clone(&session.load);
         let origin = Origin {
             pool,
             load,
             gateway: session.gateway,
             token,
         };
+
         Self {
             origin,
             bytes: 0,
@@ -80,26 +85,32 @@ impl ClientMover {
 impl Mover for ClientMover {
     fn poll_move(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<Option<TunnelStream>> {
         if bytes > 0 && self.period_start.elapsed() >= PERIOD {
-            (self.bytes, self.period_start) = (0, Instant::now());
+            self.bytes = 0;
+            self.period_start = Instant::now();
         }
+
         self.bytes = self.bytes.saturating_add(bytes);
         if self.attempt.is_none() && self.bytes < self.threshold {
             return Poll::Pending;
         }
+
         let limit = if self.threshold < BULK_BYTES {
             MAX_RESERVED - BULK_SESSIONS
         } else {
             MAX_RESERVED
         };
+
         let attempt = self
             .attempt
             .get_or_insert_with(|| Box::pin(self.origin.clone().try_move(limit)));
+
         match ready!(attempt.as_mut().poll(cx)) {
             Outcome::Moved(stream) => Poll::Ready(Some(*stream)),
             Outcome::Stays => Poll::Ready(None),
             Outcome::RetryLater => {
-                (self.attempt, self.bytes, self.threshold) =
-                    (None, 0, BULK_BYTES.min(self.threshold * 2));
+                self.attempt = None;
+                self.bytes = 0;
+                self.threshold = BULK_BYTES.min(self.threshold * 2);
                 Poll::Pending
             }
         }
@@ -111,12 +122,14 @@ impl Origin {
         let (Some(pool), mut wrong_gateways) = (self.pool.upgrade(), Vec::new()) else {
             return Outcome::Stays;
         };
+
         for _ in 0..MAX_ROUNDS {
             match self.reserve(&pool, limit, &wrong_gateways) {
                 Reservation::Current => return Outcome::Stays,
                 Reservation::Denied => return Outcome::RetryLater,
                 Reservation::Pending => sleep(pool.path.timing().connect_time()).await,
-                // No timeout: once the other gateway has moved the connection, this one must follow.
+                // No timeout: once the other gateway has moved the connection, this one must
+                // follow.
                 Reservation::Empty(session, lease) => {
                     match session.send(self.token.to_request(), lease).await {
                         Ok((response, stream)) if response.status == StatusCode::OK => {
@@ -126,7 +139,8 @@ impl Origin {
                         Ok(_) => wrong_gateways.push(session.gateway),
                         Err(error) => {
                             pool.remove(&session);
-                            // Only a GOAWAY proves that the other gateway has not moved the connection.
+                            // Only a GOAWAY proves that the other gateway has not moved the
+                            // connection.
                             if !error.is_go_away() {
                                 return Outcome::Stays;
                             }
@@ -135,6 +149,7 @@ impl Origin {
                 }
             }
         }
+
         // If only other gateways have answered, this one has probably left its load balancer.
         if wrong_gateways.is_empty() {
             Outcome::RetryLater
@@ -149,18 +164,21 @@ impl Origin {
         if state.sessions.len() - unreserved >= limit {
             return Reservation::Denied;
         }
+
         let is_available = |session: &&Arc<Session>| {
             session.load.connections() == 0
                 && !session.is_stalled()
                 && !wrong_gateways.contains(&session.gateway)
                 && session.is_current(pool.context.credentials())
         };
+
         // The last unreserved session stays for new connections.
         if unreserved > 1 {
             if self.load.connections() == 1 {
                 self.load.reserve();
                 return Reservation::Current;
             }
+
             // Another id can be the same gateway with a renewed certificate.
             if let Some(session) = state
                 .unreserved()
@@ -172,8 +190,10 @@ impl Origin {
                 return Reservation::Empty(Arc::clone(session), lease);
             }
         }
+
         let running = state.dials.running();
         pool.dial_spares(&mut state, running + 1);
+
         if state.dials.running() > 0 {
             Reservation::Pending
         } else {

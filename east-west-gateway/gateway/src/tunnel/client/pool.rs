@@ -20,8 +20,8 @@ use tokio::time::{Instant, timeout};
 use super::dialer::Dials;
 use super::session::Session;
 
-/// An empty session of this age is replaced. After a lost PING, TCP would skip the slow start of its next connection. The new session
-/// can also reach a gateway that is new behind the address.
+/// An empty session of this age is replaced. After a lost PING, TCP would skip the slow start of
+/// its next connection. The new session can also reach a gateway that is new behind the address.
 const MAX_EMPTY_AGE: Duration = Duration::from_secs(30);
 
 /// What all pools of a gateway share.
@@ -158,16 +158,23 @@ impl Pool {
             )
             .await;
         }
+
         // The second handshake is for a certificate that was renewed during the first.
         for _ in 0..2 {
             if let Poll::Ready(leased) = self.try_checkout(target) {
                 return Ok(leased);
             }
+
             let dial = self.dial_urgently(target);
-            // A connection first waits for its own handshake, so that a burst does not go to the fastest gateway alone.
+
+            // A connection first waits for its own handshake, so that a burst does not go to the
+            // fastest gateway alone.
             let _slow = timeout(self.path.timing().connect_time(), dial.wait()).await;
+
             loop {
-                let (changed, result) = (self.changed.notified(), dial.get());
+                let changed = self.changed.notified();
+
+                let result = dial.get();
                 match (self.try_checkout(target), result) {
                     (Poll::Ready(leased), _) => return Ok(leased),
                     (Poll::Pending, None) => changed.await,
@@ -178,6 +185,7 @@ impl Pool {
                 }
             }
         }
+
         // The gateway has closed both sessions at once, as it does if it rejects our certificate.
         Err(DialError::Connect(
             std::io::ErrorKind::ConnectionAborted.into(),
@@ -202,6 +210,7 @@ impl Pool {
 
     fn place(&self, state: &mut PoolState, target: MtlsTarget<'_>) -> Option<Arc<Session>> {
         state.turn = state.turn.wrapping_add(1);
+
         loop {
             let (sessions, candidates) = state.candidates();
             let index = placement::place(
@@ -209,6 +218,7 @@ impl Pool {
                 self.path.timing().needs_own_sessions(),
                 state.turn,
             )?;
+
             let session = Arc::clone(sessions.get(index)?);
             if session.is_current(self.context.credentials())
                 && target
@@ -217,6 +227,7 @@ impl Pool {
             {
                 return Some(session);
             }
+
             state.remove(&session);
         }
     }
@@ -237,13 +248,15 @@ impl Pool {
         self.lock().remove(session);
     }
 
-    /// Ends an empty session that is spent or old. An idle pool stays warm, so that a rare connection needs no handshake.
+    /// Ends an empty session that is spent or old. An idle pool stays warm, so that a rare
+    /// connection needs no handshake.
     pub(super) fn retire_if_due(self: &Arc<Self>, session: &Arc<Session>) {
         let is_young = |session: &Arc<Session>| session.began_at.elapsed() < MAX_EMPTY_AGE;
         let mut state = self.lock();
         if session.load.connections() > 0 || (is_young(session) && !session.load.is_reserved()) {
             return;
         }
+
         if session.load.is_reserved() || state.unreserved().any(is_young) {
             state.remove(session);
         } else if state

@@ -54,16 +54,19 @@ impl Session {
             .handshake(BatchedIo::new(stream))
             .await
             .map_err(io::Error::other)?;
-        let (pings, load) = (
-            connection.ping_pong().expect("the connection is new"),
-            Arc::default(),
-        );
-        let (path, windows) = (Arc::clone(&pool.path), pool.context.windows.clone());
+
+        let pings = connection.ping_pong().expect("the connection is new");
+        let load = Arc::default();
+        let path = Arc::clone(&pool.path);
+        let windows = pool.context.windows.clone();
         let monitor = Monitor::start(pings, activity, path, Arc::clone(&load), windows);
+
         let gateway = GatewayId(
             BuildHasherDefault::<DefaultHasher>::new().hash_one(server.serial.to_string()),
         );
-        let (began_at, is_stalled) = (Instant::now(), watch::Sender::new(false));
+        let began_at = Instant::now();
+        let is_stalled = watch::Sender::new(false);
+
         let session = Arc::new(Self {
             requests,
             server,
@@ -73,11 +76,13 @@ impl Session {
             began_at,
             is_stalled,
         });
+
         let owner = Owner {
             pool: Arc::downgrade(pool),
             session: Arc::downgrade(&session),
             _permit: permit,
         };
+
         pool.context
             .tasks
             .spawn("session", run(Box::new(connection), monitor, owner));
@@ -125,6 +130,7 @@ impl Session {
             .ready()
             .await?
             .send_request(request, false)?;
+
         let (response, from_server) = response.await?.into_parts();
         Ok((
             response,
@@ -154,6 +160,7 @@ async fn run(
             );
             return Poll::Ready(false);
         }
+
         loop {
             match ready!(monitor.poll(cx, |size| connection.set_initial_window_size(size))) {
                 Liveness::Dead => return Poll::Ready(true),
@@ -162,12 +169,15 @@ async fn run(
         }
     })
     .await;
+
     let Some(pool) = owner.pool.upgrade() else {
         return;
     };
+
     if is_dead {
         pool.record_dead_session();
     }
+
     if let Some(session) = owner.session.upgrade() {
         pool.remove(&session);
     }
@@ -178,12 +188,14 @@ impl Owner {
         let (Some(pool), Some(session)) = (self.pool.upgrade(), self.session.upgrade()) else {
             return;
         };
+
         if session
             .is_stalled
             .send_if_modified(|state| std::mem::replace(state, is_stalled) != is_stalled)
         {
             pool.changed.notify_waiters();
         }
+
         pool.retire_if_due(&session);
     }
 }

@@ -6,32 +6,32 @@ use std::time::Duration;
 
 use agent_data_plane::{ClusterTag, GatewayConfig, ReverseCluster, ServicePortId, Target, Via};
 use east_west_gateway_gateway::config::Limits;
-use federation_kit::testing::eventually;
 use federation_model::testing::parse;
+use federation_testkit::eventually;
 
 use crate::balancer::Balancer;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, outbound, port, route, through_gateway, vip};
+use crate::fixture::{DEADLINE, TestGateway, TestPki, outbound, port, route, through_gateway};
+use federation_testkit::addresses::unused_address;
 
-pub(super) struct Cluster {
-    pub(super) gateways: Vec<TestGateway>,
+pub(crate) struct Cluster {
+    pub(crate) gateways: Vec<TestGateway>,
     config: GatewayConfig,
     agent: FakeAgent,
     _directory: tempfile::TempDir,
 }
 
 impl Cluster {
-    pub(super) async fn start(
+    pub(crate) async fn start(
         pki: &TestPki,
         config: GatewayConfig,
         replicas: usize,
         limits: Limits,
     ) -> Self {
-        let (agent, directory) = (
-            FakeAgent::start(pki, "v0", &config).await,
-            tempfile::tempdir().unwrap(),
-        );
+        let agent = FakeAgent::start(pki, "v0", &config).await;
+        let directory = tempfile::tempdir().unwrap();
         let mut gateways = Vec::new();
+
         for number in 0..replicas {
             let gateway = TestGateway::start_with(
                 &agent.address,
@@ -39,10 +39,12 @@ impl Cluster {
                 limits,
             )
             .await;
+
             gateway.ready().await;
             gateway.wait_applied("v0").await;
             gateways.push(gateway);
         }
+
         Self {
             gateways,
             config,
@@ -51,7 +53,7 @@ impl Cluster {
         }
     }
 
-    pub(super) async fn change(&mut self, version: &str, change: impl FnOnce(&mut GatewayConfig)) {
+    pub(crate) async fn change(&mut self, version: &str, change: impl FnOnce(&mut GatewayConfig)) {
         change(&mut self.config);
         self.agent.send_config(version, &self.config);
         for gateway in &self.gateways {
@@ -60,21 +62,21 @@ impl Cluster {
     }
 }
 
-pub(super) struct Relay {
-    pub(super) south: Cluster,
-    pub(super) west: Cluster,
+pub(crate) struct Relay {
+    pub(crate) south: Cluster,
+    pub(crate) west: Cluster,
     /// The address of `south` for clients.
-    pub(super) public: Balancer,
+    pub(crate) public: Balancer,
     /// Its address for `west`.
-    pub(super) nat: Balancer,
+    pub(crate) nat: Balancer,
 }
 
-pub(super) fn echo() -> ServicePortId {
+pub(crate) fn echo() -> ServicePortId {
     port("demo/echo", 80)
 }
 
 /// The server name of `demo/echo` in `west`.
-pub(super) fn name_in_west() -> String {
+pub(crate) fn name_in_west() -> String {
     echo().subset_sni(&ClusterTag::prepend(
         Some(ClusterTag::of(&parse("west"))),
         "",
@@ -83,7 +85,7 @@ pub(super) fn name_in_west() -> String {
 
 impl Relay {
     /// Returns when each replica has a reverse session.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         pki: &TestPki,
         backend: SocketAddr,
         replicas: usize,
@@ -130,8 +132,9 @@ impl Relay {
     }
 }
 
-/// Starts the gateway of `east`, which reaches `west` at these relays in order. Returns the address of the import.
-pub(super) async fn importer(pki: &TestPki, relays: &[SocketAddr]) -> (Cluster, SocketAddr) {
+/// Starts the gateway of `east`, which reaches `west` at these relays in order. Returns the address
+/// of the import.
+pub(crate) async fn importer(pki: &TestPki, relays: &[SocketAddr]) -> (Cluster, SocketAddr) {
     let target = |address: &SocketAddr| {
         let mut target: Target = through_gateway(*address, "west", &echo());
         if let Via::Mtls { sni, .. } = &mut target.via {
@@ -139,8 +142,11 @@ pub(super) async fn importer(pki: &TestPki, relays: &[SocketAddr]) -> (Cluster, 
         }
         vec![target]
     };
-    let (mut config, vip) = (pki.config("east"), vip());
+
+    let mut config = pki.config("east");
+    let vip = unused_address();
     config.peers = [(parse("west"), BTreeSet::from_iter(relays.iter().copied()))].into();
+
     config.paths.relay_addresses = [(
         parse("west"),
         relays
@@ -149,10 +155,12 @@ pub(super) async fn importer(pki: &TestPki, relays: &[SocketAddr]) -> (Cluster, 
             .collect(),
     )]
     .into();
+
     config.egress.insert(
         port("demo/echo", 18_080),
         outbound(vip, relays.iter().map(target).collect()),
     );
+
     (
         Cluster::start(pki, config, 1, Limits::default()).await,
         (vip, 18_080).into(),

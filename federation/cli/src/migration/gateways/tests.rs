@@ -4,7 +4,8 @@ use super::*;
 
 /// The gateways in the chart values, and the differences.
 fn convert(profile: &str, spec: Value) -> (Value, Vec<String>) {
-    let (mut fields, mut installation) = (Fields(spec), Installation::default());
+    let mut fields = Fields(spec);
+    let mut installation = Installation::default();
     let differences = of_operator(&mut fields, profile, "istio-system", &mut installation);
     (
         installation.values.at("/ingress/gateways").clone(),
@@ -18,6 +19,7 @@ fn gateways_have_the_ports_of_their_profile() {
         let describe = |port: &Value| format!("{} {}", port.text("/name"), port.number("/port"));
         Vec::from_iter(gateway.list("/ports").iter().map(describe)).join(", ")
     };
+
     for (profile, expected) in [
         ("default", vec!["status-port 15021, http2 80, https 443"]),
         (
@@ -63,11 +65,13 @@ fn running_gateway_keeps_its_node_ports_and_reports_other_fields() {
     let service =
         json!({"spec": {"ports": [port], "sessionAffinity": "None", "externalIPs": ["192.0.2.1"]}});
     let mut installation = Installation::default();
+
     let differences = of_deployment(
         &json!({"metadata": {"name": "edge"}}),
         &service,
         &mut installation,
     );
+
     assert_eq!(
         installation.values.at("/ingress/gateways/0/ports"),
         &json!([port])

@@ -9,7 +9,8 @@ use crate::failure::{Failure, Kind};
 use crate::json::{Fields, merged};
 use crate::setup::facts::Facts;
 
-/// The API server rejects a dry run in a namespace that does not exist. This one has the cluster's defaults, as a new one would.
+/// The API server rejects a dry run in a namespace that does not exist. This one has the cluster's
+/// defaults, as a new one would.
 pub(super) const STAND_IN: &str = "default";
 const WORKLOADS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
@@ -18,7 +19,8 @@ const WORKLOADS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 pub(super) struct Plan {
     /// The system namespace, or its stand-in.
     pub(super) namespace: String,
-    /// Without those that exist: their creation would conflict with themselves, for example in node ports and quotas.
+    /// Without those that exist: their creation would conflict with themselves, for example in node
+    /// ports and quotas.
     pub(super) new_objects: Vec<Value>,
     /// One for each workload.
     pub(super) pods: Vec<Value>,
@@ -36,6 +38,7 @@ pub(super) fn parse(manifests: &str) -> Result<Vec<Value>, Failure> {
             format!("helm printed invalid manifests: {error}"),
         )
     })?;
+
     objects.retain(|object| {
         !object.name().is_empty() && object.text("/kind") != "CustomResourceDefinition"
     });
@@ -52,6 +55,7 @@ pub(super) fn with_namespaces(objects: &[Value]) -> Vec<Value> {
         .map(namespace_of)
         .filter(|name| !name.is_empty())
         .collect();
+
     let namespaces = names
         .into_iter()
         .map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}));
@@ -65,6 +69,7 @@ impl Plan {
                 (it.text("/kind"), namespace_of(it), it.name()) == (kind, namespace, name)
             })
         };
+
         let is_missing =
             |kind: &str, namespace: &str, name: &str| !contains(existing, kind, namespace, name);
         let namespace = if is_missing("Namespace", "", system_namespace) {
@@ -72,12 +77,15 @@ impl Plan {
         } else {
             system_namespace
         };
+
         let mut plan = Self {
             namespace: namespace.to_owned(),
             ..Self::default()
         };
+
         for object in objects {
-            let (kind, own) = (object.text("/kind"), namespace_of(object));
+            let kind = object.text("/kind");
+            let own = namespace_of(object);
             let place = if own == system_namespace {
                 json!({"metadata": {"namespace": namespace}})
             } else if !own.is_empty() && is_missing("Namespace", "", own) {
@@ -86,12 +94,15 @@ impl Plan {
             } else {
                 Value::Null
             };
+
             let is_new = is_missing(kind, own, object.name());
             if is_new {
                 plan.new_objects.push(merged([object, &place]));
             }
+
             if WORKLOADS.contains(&kind) {
                 plan.is_installed |= !is_new;
+
                 // Admission rejects a pod that names an object which the chart has yet to create.
                 let mut pod = merged([&pod(object), &place]);
                 for (field, kind, namespace, substitute) in [
@@ -104,9 +115,11 @@ impl Plan {
                         pod = merged([&pod, &json!({"spec": {field: substitute}})]);
                     }
                 }
+
                 plan.pods.push(pod);
             }
         }
+
         plan
     }
 }
@@ -118,12 +131,14 @@ fn pod(workload: &Value) -> Value {
     let claims = claims.map(
         |claim| json!({"name": claim.name(), "persistentVolumeClaim": {"claimName": claim.name()}}),
     );
+
     let volumes: Vec<Value> = template
         .list("/spec/volumes")
         .iter()
         .cloned()
         .chain(claims)
         .collect();
+
     let identity = json!({"name": format!("{}-dry-run", workload.name()), "namespace": namespace_of(workload)});
     json!({
         "apiVersion": "v1",
@@ -136,11 +151,13 @@ fn pod(workload: &Value) -> Value {
 /// A derived Service and its EndpointSlice, with the fields that policies look at.
 pub(super) fn import(namespace: &str, values: &Value, facts: &Facts) -> [Value; 2] {
     const NAME: &str = "isthmus-dry-run-clusterset";
+
     let mut spec = json!({"type": "ClusterIP", "ipFamilyPolicy": "PreferDualStack", "ports": [{"name": "http", "port": 80}]});
     if values.text("/imports/addresses") == "vip" {
         let balancer = json!({"type": "LoadBalancer", "loadBalancerClass": "isthmus.dev/vip", "allocateLoadBalancerNodePorts": false});
         spec = merged([&spec, &balancer]);
     }
+
     // The slices point to gateway pods, and OpenShift restricts the addresses of the pod network.
     let in_range = || facts.pod_ranges.first()?.hosts().nth(1);
     let address = facts
@@ -149,8 +166,10 @@ pub(super) fn import(namespace: &str, values: &Value, facts: &Facts) -> [Value; 
         .copied()
         .or_else(in_range)
         .unwrap_or(IpAddr::V4(Ipv4Addr::new(10, 128, 0, 2)));
+
     let metadata = |labels| json!({"name": NAME, "namespace": namespace, "labels": labels});
     let labels = json!({"app.kubernetes.io/managed-by": "isthmus", "multicluster.kubernetes.io/service-name": "isthmus-dry-run"});
+
     [
         json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata(labels), "spec": spec}),
         json!({
@@ -170,6 +189,7 @@ pub(super) fn reasons(failure: &str) -> String {
         .strip_prefix("kubectl create failed: ")
         .unwrap_or(failure)
         .lines();
+
     let errors = lines.filter(|line| !line.starts_with("Warning: "));
     let errors = errors.map(|line| {
         line.split_once("\"STDIN\": ")

@@ -21,10 +21,8 @@ fn decide(
     is_installed: bool,
     chosen: Option<Exposure>,
 ) -> (bool, Value) {
-    let (facts, platform) = (
-        &Facts::new(objects.to_vec()),
-        &Platform::detect(objects, &[]),
-    );
+    let facts = &Facts::new(objects.to_vec());
+    let platform = &Platform::detect(objects, &[]);
     let service = Service {
         name: "isthmus-server",
         facts,
@@ -32,6 +30,7 @@ fn decide(
         own: own.clone(),
         is_installed,
     };
+
     (
         service.needs_choice(),
         service.values(chosen, Exposure::Internal),
@@ -49,6 +48,7 @@ fn unknown_platform_gets_a_load_balancer_only_if_it_is_private_or_chosen() {
         balanced("a", "10.0.0.9"),
         json!({"metadata": {"annotations": {"lb-internal": "true"}}}),
     );
+
     for (objects, chosen, expected) in [
         (vec![node("rke2://n1")], None, (false, "NodePort")),
         (
@@ -96,13 +96,16 @@ fn load_balancer_of_a_cloud_is_internal_unless_the_operator_chooses() {
         asks && values.to_string().contains("azure-load-balancer-internal"),
         "{values}"
     );
+
     assert_eq!(
         decide(&azure, &Value::Null, false, Some(Exposure::Public)).1,
         plain
     );
+
     for own in [plain.clone(), json!({"annotations": {"cost-center": "a"}})] {
         assert_eq!(decide(&azure, &own, false, None), (true, values.clone()));
     }
+
     for own in [
         json!({"annotations": {"service.beta.kubernetes.io/azure-load-balancer-internal": "false"}}),
         json!({"loadBalancerSourceRanges": ["10.0.0.0/8"]}),
@@ -113,21 +116,21 @@ fn load_balancer_of_a_cloud_is_internal_unless_the_operator_chooses() {
 
 #[test]
 fn existing_service_keeps_its_load_balancer_or_node_port() {
-    let (aws, balancer) = (
-        node("aws:///eu-west-1a/i-1"),
-        json!({"type": "LoadBalancer"}),
-    );
+    let aws = node("aws:///eu-west-1a/i-1");
+    let balancer = json!({"type": "LoadBalancer"});
     let existing = [aws.clone(), balanced("isthmus-server", "198.51.100.7")];
     assert_eq!(
         decide(&existing, &balancer, true, Some(Exposure::Internal)),
         (false, json!({}))
     );
+
     let node_port = json!({"kind": "Service", "metadata": {"name": "isthmus-server"}, "spec": {"type": "NodePort"}});
     let with_node_port = [aws.clone(), node_port];
     assert_eq!(
         decide(&with_node_port, &Value::Null, true, None),
         (false, json!({}))
     );
+
     // The release had no such Service, or it becomes a load balancer.
     for (objects, own) in [(&[aws][..], &Value::Null), (&with_node_port, &balancer)] {
         let (asks, values) = decide(objects, own, true, None);
@@ -141,10 +144,8 @@ fn existing_service_keeps_its_load_balancer_or_node_port() {
 #[test]
 fn internal_is_refused_for_a_load_balancer_of_an_unknown_cloud() {
     let choose_with = |objects: &[Value], own: Value, chosen| {
-        let (facts, platform) = (
-            &Facts::new(objects.to_vec()),
-            &Platform::detect(objects, &[]),
-        );
+        let facts = &Facts::new(objects.to_vec());
+        let platform = &Platform::detect(objects, &[]);
         let service = Service {
             name: "isthmus-gateway",
             facts,
@@ -152,18 +153,23 @@ fn internal_is_refused_for_a_load_balancer_of_an_unknown_cloud() {
             own,
             is_installed: false,
         };
+
         choose(&[service], Some(chosen), "east").map_err(|failure| failure.to_string())
     };
-    let (cloud, balancer) = ([node("hcloud://1")], json!({"type": "LoadBalancer"}));
+
+    let cloud = [node("hcloud://1")];
+    let balancer = json!({"type": "LoadBalancer"});
     let error = choose_with(&cloud, balancer.clone(), Exposure::Internal).unwrap_err();
     assert!(
         error.contains("isthmus-gateway has the type LoadBalancer"),
         "{error}"
     );
+
     assert_eq!(
         choose_with(&cloud, balancer.clone(), Exposure::Public),
         Ok(Exposure::Public)
     );
+
     for (objects, own) in [
         (
             &cloud[..],
@@ -182,12 +188,12 @@ fn internal_is_refused_for_a_load_balancer_of_an_unknown_cloud() {
 #[test]
 fn upgrade_makes_only_a_new_load_balancer_internal() {
     let upgrade = |objects: &[Value], values: Value, given: Value| {
-        let (facts, platform) = (
-            &Facts::new(objects.to_vec()),
-            &Platform::detect(objects, &[]),
-        );
+        let facts = &Facts::new(objects.to_vec());
+        let platform = &Platform::detect(objects, &[]);
         let mut release = Release::default();
-        (release.version, release.values) = (Some("0.2.0".into()), values);
+        release.version = Some("0.2.0".into());
+        release.values = values;
+
         of_upgrade(
             facts,
             platform,
@@ -198,16 +204,16 @@ fn upgrade_makes_only_a_new_load_balancer_internal() {
         )
         .unwrap()
     };
-    let (azure, gateway) = (
-        node("azure:///a"),
-        |is_enabled| json!({"gateway": {"enabled": is_enabled}}),
-    );
+
+    let azure = node("azure:///a");
+    let gateway = |is_enabled| json!({"gateway": {"enabled": is_enabled}});
     let existing = [azure.clone(), balanced("isthmus-gateway", "198.51.100.7")];
     assert_eq!(upgrade(&existing, gateway(true), Value::Null), json!({}));
     assert_eq!(
         upgrade(&existing[..1], gateway(false), Value::Null),
         json!({})
     );
+
     let values = upgrade(&[azure], gateway(false), gateway(true));
     assert!(
         values
@@ -223,10 +229,8 @@ fn cluster_without_inbound_address_gets_a_load_balancer_only_later_and_an_intern
     let service =
         json!({"kind": "Service", "metadata": {"name": GATEWAY}, "spec": {"type": "ClusterIP"}});
     let objects = [node("azure:///a"), service];
-    let (facts, platform) = (
-        &Facts::new(objects.to_vec()),
-        &Platform::detect(&objects, &[]),
-    );
+    let facts = &Facts::new(objects.to_vec());
+    let platform = &Platform::detect(&objects, &[]);
     let mut release = Release::default();
     let no_inbound = json!({"connectivity": {"inbound": false}});
     let new = Service::new(GATEWAY, facts, platform, &release, &no_inbound);
@@ -235,7 +239,8 @@ fn cluster_without_inbound_address_gets_a_load_balancer_only_later_and_an_intern
         (false, json!({}))
     );
 
-    (release.version, release.values) = (Some("0.2.0".into()), no_inbound);
+    release.version = Some("0.2.0".into());
+    release.values = no_inbound;
     for given in [json!({"inbound": true}), json!({"keepServiceType": true})] {
         let later = Service::new(
             GATEWAY,
@@ -244,6 +249,7 @@ fn cluster_without_inbound_address_gets_a_load_balancer_only_later_and_an_intern
             &release,
             &json!({"connectivity": given}),
         );
+
         let values = later.values(None, Exposure::Internal).to_string();
         assert!(
             later.needs_choice() && values.contains("azure-load-balancer-internal"),
@@ -259,17 +265,20 @@ fn annotation_makes_no_load_balancer_public_by_accident() {
         "service.beta.kubernetes.io/aws-load-balancer-scheme",
         "internal",
     );
+
     let (asks, values) = decide(&[node("aws:///a")], &scheme, false, None);
     assert!(
         !asks && values.to_string().contains("aws-load-balancer-internal"),
         "{values}"
     );
+
     let regional = annotated(
         "networking.gke.io/internal-load-balancer-allow-global-access",
         "false",
     );
     let (asks, values) = decide(&[node("gce://a")], &regional, false, None);
     assert!(asks && values.to_string().contains("Internal"), "{values}");
+
     let cloud = [node("hcloud://1"), balanced("a", "198.51.100.7")];
     for (own, expected) in [
         (annotated("cost-center", "a"), (true, "NodePort")),

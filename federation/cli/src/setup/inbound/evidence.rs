@@ -1,4 +1,5 @@
-//! What the catalog, the values and the Service of the gateways say about the paths to a new cluster. Pure.
+//! What the catalog, the values and the Service of the gateways say about the paths to a new
+//! cluster. Pure.
 
 use federation_model::{Cluster, ClusterId, FederationView, Lease, Link};
 use serde_json::{Value, json};
@@ -13,7 +14,8 @@ use crate::setup::{GATEWAY, abbreviate, problem};
 /// What the probes of all east-west gateways show about one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Observation {
-    /// Another cluster has reached its gateways, or there is no other. An outage must not change the values of a member.
+    /// Another cluster has reached its gateways, or there is no other. An outage must not change
+    /// the values of a member.
     Reachable,
     /// It has not registered, or no probe shows a path in one direction only.
     Unclear,
@@ -28,8 +30,10 @@ impl Observation {
         let Some(own) = catalog.view.clusters.get(name) else {
             return Self::Unclear;
         };
+
         let link =
             |from: &ClusterId, to: &ClusterId| catalog.failover_inputs.get(from)?.links.get(to);
+
         let others = || {
             catalog
                 .view
@@ -37,20 +41,24 @@ impl Observation {
                 .values()
                 .filter(|other| other.id != *name)
         };
+
         // A link keeps its round trip while it is down.
         let has_answered = |link: &Link| link.round_trip.is_some() && link.relays.is_empty();
         if others().any(|other| link(&other.id, name).is_some_and(has_answered)) {
             return Self::Reachable;
         }
+
         let addresses = own.gateway_host_ports();
         if addresses.is_empty() {
             return Self::NoAddress(format!(
                 "the Service {GATEWAY} in {name} has had no address"
             ));
         }
+
         if others().next().is_none() {
             return Self::Reachable;
         }
+
         let is_one_way = |other: &&Cluster| {
             matches!(other.lease, Lease::Held { .. })
                 && link(name, &other.id)
@@ -58,6 +66,7 @@ impl Observation {
                 && link(&other.id, name)
                     .is_some_and(|link| !link.is_reachable() || !link.relays.is_empty())
         };
+
         let names: Vec<String> = others()
             .filter(is_one_way)
             .map(|other| other.id.to_string())
@@ -65,14 +74,17 @@ impl Observation {
         if names.is_empty() {
             return Self::Unclear;
         }
-        let (names, addresses) = (abbreviate(&names), abbreviate(&addresses));
+
+        let names = abbreviate(&names);
+        let addresses = abbreviate(&addresses);
         Self::OneWay(format!(
             "{name} has reached {names}, but no cluster has reached its gateways at {addresses}"
         ))
     }
 }
 
-/// False if the values, without the defaults, say whether or where other clusters reach the gateways.
+/// False if the values, without the defaults, say whether or where other clusters reach the
+/// gateways.
 pub(super) fn may_detect(values: &Value) -> bool {
     values.at("/connectivity/inbound").is_null()
         && !values.is_true("/connectivity/relay")
@@ -81,7 +93,8 @@ pub(super) fn may_detect(values: &Value) -> bool {
             .all(|list| values.list(list).is_empty())
 }
 
-/// The values after a detection. For a member, the cause can be an outage, and a deleted load balancer would not get its address back.
+/// The values after a detection. For a member, the cause can be an outage, and a deleted load
+/// balancer would not get its address back.
 pub(super) fn without_inbound(is_member: bool, services: &[Value]) -> Value {
     if is_member
         && services
@@ -93,8 +106,8 @@ pub(super) fn without_inbound(is_member: bool, services: &[Value]) -> Value {
     json!({"connectivity": {"inbound": false}})
 }
 
-/// Whether a controller may still be creating a load balancer. Those of the clouds add a finalizer first. So does ServiceLB of k3s,
-/// which works as soon as it lists the nodes.
+/// Whether a controller may still be creating a load balancer. Those of the clouds add a finalizer
+/// first. So does ServiceLB of k3s, which works as soon as it lists the nodes.
 pub(super) fn may_be_starting(service: &Value, facts: &Facts) -> bool {
     let is_node = |entry: &Value| facts.node_rank(entry.text("/ip")).is_some();
     service.text("/spec/type") == "LoadBalancer"
@@ -121,7 +134,8 @@ pub(crate) fn needs_inbound(
     ))
 }
 
-/// Why no cluster could reach the cluster `name` through a reverse session, if earlier releases are the cause.
+/// Why no cluster could reach the cluster `name` through a reverse session, if earlier releases are
+/// the cause.
 pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'static str> {
     let is_outdated = |cluster: &Cluster| cluster.connectivity.is_none();
     let others = || view.clusters.values().filter(|other| other.id != *name);
@@ -129,12 +143,15 @@ pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'stat
         Some(_) => others().all(is_outdated),
         None => view.clusters.get(name).is_some_and(is_outdated),
     };
-    is_outdated.then_some(
-        "a federation server or all other clusters run a release without reverse sessions",
-    )
+    if !is_outdated {
+        return None;
+    }
+
+    Some("a federation server or all other clusters run a release without reverse sessions")
 }
 
-/// Warnings about the relays in the `values` of the cluster `name`. They can still join or opt in later.
+/// Warnings about the relays in the `values` of the cluster `name`. They can still join or opt in
+/// later.
 pub(crate) fn unusable_relays(
     name: &ClusterId,
     values: &Value,
@@ -161,15 +178,18 @@ pub(crate) fn unusable_relays(
                 format!("with the context of {relay}: {opt_in}"),
             ),
         };
+
         Some(problem(
             format!("no connections reach {name} through {relay} yet: {relay} {cause}"),
             next,
         ))
     };
+
     let relays = values
         .list("/connectivity/relays")
         .iter()
         .filter_map(|relay| relay.as_str()?.parse().ok());
+
     relays
         .filter(|relay| relay != name)
         .filter_map(warning)

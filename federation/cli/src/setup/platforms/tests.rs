@@ -21,6 +21,7 @@ fn each_row_has_a_source_an_earlier_base_and_a_line_in_the_guide() {
     );
     let guide = std::fs::read_to_string(guide).unwrap();
     let mut earlier = Vec::new();
+
     for row in &TABLE.platforms {
         assert!(!row.sources.is_empty(), "{}", row.name);
         assert!(
@@ -40,6 +41,7 @@ fn chosen_platform_replaces_the_detected_one_but_not_the_cni() {
         json!({"kind": "ConfigMap", "metadata": {"name": "cilium-config"}}),
     ];
     assert_eq!(Platform::detect(&objects, &[]).names(), ["k3s", "cilium"]);
+
     let chosen = Platform::detect(&objects, &["gke-cloud-dns".to_owned()]);
     assert_eq!(chosen.names(), ["gke-cloud-dns", "cilium"]);
     assert_eq!(
@@ -62,6 +64,7 @@ fn standard_cluster_with_the_crds_of_autopilot_is_not_autopilot() {
 #[test]
 fn socket_load_balancer_fails_only_with_proxies() {
     let cilium = |data| config("ConfigMap", "cilium-config", "data", data);
+
     let calico = |spec| config("FelixConfiguration", "default", "spec", spec);
     for (objects, fails) in [
         (
@@ -105,10 +108,12 @@ fn exclusive_cilium_fails_only_with_the_cni_plugin() {
         "data",
         json!({"cni-exclusive": "true"}),
     );
+
     assert_eq!(
         failed_checks(&objects, &json!({"ambient": {"enabled": true}})),
         [Check::Cni]
     );
+
     assert_eq!(
         failed_checks(
             &objects,
@@ -123,12 +128,14 @@ fn installed_release_gets_only_the_values_of_unused_features() {
     let suggested = json!({"clusterDomain": "corp.internal", "sidecars": {"capture": "node"}, "ambient": {"cni": {"binDir": "/bin"}}});
     let mut release = Release::default();
     assert_eq!(applicable(&suggested, &release), suggested);
+
     release.version = Some("0.1.0".to_owned());
     release.values = json!({"sidecars": {"enabled": true}});
     assert_eq!(
         applicable(&suggested, &release),
         json!({"ambient": {"cni": {"binDir": "/bin"}}})
     );
+
     release.values = json!({"ambient": {"enabled": true}});
     assert_eq!(applicable(&suggested, &release), json!({}));
 }

@@ -28,12 +28,15 @@ fn kind_cluster() -> Vec<Value> {
 fn causes(objects: &[Value], given: &Value) -> Vec<String> {
     let facts = Facts::new(objects.to_vec());
     let node_ports = json!({"gateway": {"service": {"type": "NodePort"}}});
+
     let mut east = SavedCluster {
         network: "east".to_owned(),
         pod_ranges: facts.pod_ranges.clone(),
         ..SavedCluster::default()
     };
+
     east.access.namespace = "isthmus-system".to_owned();
+
     let preflight = Preflight {
         name: &"west".parse().unwrap(),
         namespace: "isthmus-system",
@@ -47,6 +50,7 @@ fn causes(objects: &[Value], given: &Value) -> Vec<String> {
             ..Clusterset::default()
         },
     };
+
     [preflight.problems(), preflight.warnings()]
         .concat()
         .iter()
@@ -119,6 +123,7 @@ fn only_node_ports_need_a_node_with_an_internal_address() {
             .concat()
             .contains("no ready node with an internal address")
     );
+
     let balancer = json!({"service": {"type": "LoadBalancer"}});
     assert_eq!(
         causes(&objects, &json!({"server": balancer, "gateway": balancer})),
@@ -137,6 +142,7 @@ fn addresses_of_pods_decide_without_pod_ranges() {
         ["2001:db8::7", "2001:db8::1", "10.0.0.7"].map(listen),
         ["[::]", "0.0.0.0", "0.0.0.0"]
     );
+
     let objects = [kind_cluster(), vec![slice("247.240.3.4")]].concat();
     assert!(
         causes(&objects, &json!({}))
@@ -174,11 +180,13 @@ fn foreign_cpu_and_default_deny_are_warnings_until_the_values_handle_them() {
     objects.push(
         json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": {"podSelector": {}}}),
     );
+
     let found = causes(&objects, &json!({})).concat();
     assert!(
         found.contains("has s390x nodes") && found.contains("deny in west isolates"),
         "{found}"
     );
+
     let values = json!({"networkPolicy": {"enabled": true}, "agent": {"nodeSelector": {"kubernetes.io/arch": "amd64"}}});
     assert_eq!(causes(&objects, &values), [""; 0]);
 }
@@ -189,6 +197,7 @@ fn address_of_the_control_plane_ranks_before_other_nodes() {
     control_plane["metadata"] =
         json!({"labels": {"node-role.kubernetes.io/control-plane": "true"}});
     control_plane["status"]["addresses"] = json!([{"type": "ExternalIP", "address": "192.0.2.9"}]);
+
     let facts = Facts::new(vec![node("k3s://a"), control_plane]);
     assert_eq!(
         ["lb.example", "192.0.2.9", "172.18.0.2"].map(|it| facts.node_rank(it)),

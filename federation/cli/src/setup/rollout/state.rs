@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use crate::json::{Fields, of_kind};
 
-/// Registries and dependencies can fail for a moment, and a pod of an earlier attempt needs time to recover.
+/// Registries and dependencies can fail for a moment, and a pod of an earlier attempt needs time to
+/// recover.
 const PATIENCE: Duration = Duration::from_secs(30);
 const IMAGE_HINT: &str = "push the image of `make images` to a registry, or load it with `kind load docker-image`; then set image.repository and image.tag";
 
@@ -50,16 +51,19 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
     let Some(workload) = objects.iter().find(|object| object.text("/kind") != "Pod") else {
         return waiting("it does not exist");
     };
+
     let kind = workload.text("/kind");
     if kind != "Job"
         && workload.number("/status/observedGeneration") < workload.number("/metadata/generation")
     {
         return waiting("its controller has not seen the change");
     }
+
     let (ending, pods): (Vec<&Value>, Vec<&Value>) =
         of_kind(objects, "Pod").partition(|pod| !pod.at("/metadata/deletionTimestamp").is_null());
     let (new, old): (Vec<&Value>, Vec<&Value>) =
         pods.into_iter().partition(|pod| is_new(pod, workload));
+
     let is_ready = |pod: &&&Value| pod.condition("Ready", "True").is_some();
     if let Some(pod) = old
         .iter()
@@ -67,6 +71,7 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
     {
         return State::Outdated(pod.name().to_owned());
     }
+
     let (wanted, updated) = match kind {
         // Its status counts a node as updated only after the old pod has drained.
         "DaemonSet" => (
@@ -75,10 +80,12 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
         ),
         _ => ("/spec/replicas", "/status/updatedReplicas"),
     };
+
     let wanted = workload.at(wanted).as_u64().unwrap_or(1);
     let is_updated = kind == "Job"
         || workload.number(updated) >= wanted.max(workload.number("/status/replicas"));
     let is_done = is_updated && new.iter().filter(is_ready).count() as u64 >= wanted;
+
     match until {
         Until::Started
             if new
@@ -104,9 +111,11 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
     }
 }
 
-/// The hash of a Deployment's template is only in its ReplicaSet. The image and the configuration decide whether a pod can start.
+/// The hash of a Deployment's template is only in its ReplicaSet. The image and the configuration
+/// decide whether a pod can start.
 fn is_new(pod: &Value, workload: &Value) -> bool {
     let template = workload.at("/spec/template");
+
     match workload.text("/kind") {
         "StatefulSet" => {
             pod.text("/metadata/labels/controller-revision-hash")
@@ -132,10 +141,9 @@ fn is_new(pod: &Value, workload: &Value) -> bool {
 
 fn obstacle(pod: &Value) -> Obstacle {
     let container = pod.at("/status/containerStatuses/0");
-    let (reason, message) = (
-        container.text("/state/waiting/reason"),
-        container.text("/state/waiting/message"),
-    );
+    let reason = container.text("/state/waiting/reason");
+    let message = container.text("/state/waiting/message");
+
     let missing_image = |patience| Obstacle {
         cause: format!(
             "its node cannot get the image {} ({reason})",
@@ -145,12 +153,14 @@ fn obstacle(pod: &Value) -> Obstacle {
         pod_with_log: None,
         patience: Some(patience),
     };
+
     let in_log = |cause: &str, patience| Obstacle {
         cause: cause.to_owned(),
         next: None,
         pod_with_log: Some(pod.name().to_owned()),
         patience,
     };
+
     match (pod.condition("PodScheduled", "False"), reason) {
         (Some(condition), _) => Obstacle {
             cause: condition.text("/message").to_owned(),
@@ -203,16 +213,19 @@ mod tests {
     #[test]
     fn rollout_is_done_when_only_new_ready_pods_remain() {
         let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
-        let (new, old) = (pod("mirror/isthmus:2", &ready), pod("isthmus:1", &ready));
+        let new = pod("mirror/isthmus:2", &ready);
+        let old = pod("isthmus:1", &ready);
         assert_eq!(
             cause(&[deployment(1, 2), new.clone(), old.clone()], Until::Ready),
             "it has too few new pods None"
         );
+
         let ending = [
             deployment(1, 1),
             new,
             merged([&old, &json!({"metadata": {"deletionTimestamp": "now"}})]),
         ];
+
         assert_eq!(
             [Until::Ready, Until::Replaced].map(|until| cause(&ending, until)),
             ["Done", "its old pods are ending None"]
@@ -230,6 +243,7 @@ mod tests {
             )
             .ends_with("isthmus:2 (ErrImageNeverPull) Some(0ns)")
         );
+
         assert!(
             cause(
                 &[deployment(1, 2), pod("isthmus:1", &failing)],
@@ -237,6 +251,7 @@ mod tests {
             )
             .ends_with("None")
         );
+
         let set = json!({"kind": "StatefulSet", "status": {"updateRevision": "2"}});
         assert_eq!(
             state(&[set, pod("isthmus:1", &failing)], Until::Ready),

@@ -8,7 +8,8 @@ use crate::setup::problem;
 /// What k3s, RKE2, kubeadm, Rancher and MicroK8s call each of their clusters.
 const GENERIC: [&str; 4] = ["default", "kubernetes", "local", "microk8s"];
 
-/// A cluster keeps its name. That of a new one is the end of its context: `kind-east`, `gke_shop_eu_east`, `arn:...:cluster/east`.
+/// A cluster keeps its name. That of a new one is the end of its context: `kind-east`,
+/// `gke_shop_eu_east`, `arn:...:cluster/east`.
 pub(super) fn choose_name(
     given: Option<ClusterId>,
     known: Option<ClusterId>,
@@ -22,13 +23,16 @@ pub(super) fn choose_name(
             "omit --cluster, or uninstall it first",
         ));
     }
+
     let last = context.rsplit(['/', '@', '_']).next().unwrap_or(context);
+
     // A context of OpenShift is `project/host:port/user`.
     let is_generic = GENERIC.contains(&last)
         || context
             .split('/')
             .nth(1)
             .is_some_and(|host| host.contains(':'));
+
     let derived = if is_generic {
         None
     } else {
@@ -38,6 +42,7 @@ pub(super) fn choose_name(
             .parse()
             .ok()
     };
+
     given.or(known).or(derived).ok_or_else(|| {
         Failure::new(
             Kind::Usage,
@@ -62,6 +67,7 @@ mod tests {
         ] {
             assert_eq!(choose_name(None, None, context).unwrap().as_str(), "east");
         }
+
         for context in [
             "api.example.com:6443",
             "default",
@@ -74,6 +80,7 @@ mod tests {
                 "{context}"
             );
         }
+
         assert!(choose_name("a".parse().ok(), "b".parse().ok(), "c").is_err());
         assert_eq!(
             choose_name(None, "b".parse().ok(), "c").unwrap().as_str(),

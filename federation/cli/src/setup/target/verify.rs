@@ -19,6 +19,7 @@ impl TargetCluster<'_> {
         let values = self.all_values();
         let preflight = self.preflight(&values);
         preflight.warnings().iter().for_each(warn);
+
         let mut problems = preflight.problems();
         let notes = self.platform.notes(&self.facts.objects, &values);
         problems.extend(triage(
@@ -26,11 +27,14 @@ impl TargetCluster<'_> {
             preflight.skipped,
             self.agent.version.is_some(),
         ));
+
         let context = &self.cluster.context;
+
         for release in [&self.agent, &self.server] {
             let Some(version) = &release.version else {
                 continue;
             };
+
             let other = release.values.text("/clusterset");
             if other != clusterset.as_str() {
                 let next =
@@ -55,6 +59,7 @@ impl TargetCluster<'_> {
                 ));
             }
         }
+
         for secret in values
             .list("/image/pullSecrets")
             .iter()
@@ -65,6 +70,7 @@ impl TargetCluster<'_> {
                     "create the namespace, then: {} create secret docker-registry {secret} ...",
                     self.cluster.kubectl_text()
                 );
+
                 problems.push(problem(
                     format!(
                         "the pull secret {}/{secret} does not exist in {context}",
@@ -74,6 +80,7 @@ impl TargetCluster<'_> {
                 ));
             }
         }
+
         problems.dedup();
         Ok(problems)
     }
@@ -86,6 +93,7 @@ impl TargetCluster<'_> {
             arguments,
             ..
         } = self;
+
         Preflight {
             name,
             namespace: &self.cluster.namespace,
@@ -99,7 +107,8 @@ impl TargetCluster<'_> {
         }
     }
 
-    /// Fails if the API server would reject the `manifests`, their pods, or the objects of an import.
+    /// Fails if the API server would reject the `manifests`, their pods, or the objects of an
+    /// import.
     pub(crate) async fn verify(&self, manifests: &str) -> Result<(), Failure> {
         let Self {
             cluster,
@@ -108,6 +117,7 @@ impl TargetCluster<'_> {
             arguments,
             ..
         } = self;
+
         let dry_run = DryRun {
             cluster,
             facts,
@@ -115,29 +125,35 @@ impl TargetCluster<'_> {
             skipped: &arguments.chart.skipped,
             progress,
         };
+
         let verdict = dry_run.run(manifests).await?;
         if verdict.problems.is_empty() || !verdict.used_stand_in || arguments.chart.dry_run {
             return report_all(verdict.problems);
         }
+
         // Many clusters have rules for only the namespace `default`.
         progress.step(format_args!(
             "repeating the rejected dry runs in a new namespace {}",
             cluster.namespace
         ));
         self.create_namespace().await?;
+
         let result = dry_run
             .run(manifests)
             .await
             .and_then(|verdict| report_all(verdict.problems));
+
         if result.is_err() {
             cluster.delete(&["namespace", &cluster.namespace]).await?;
         }
+
         result
     }
 
     /// Prints what the operator must do or know if the agent does not configure the cluster's DNS.
     pub(crate) async fn explain_dns(&self) -> Result<(), Failure> {
         let Self { cluster, name, .. } = self;
+
         let values = self.all_values();
         match values.text("/dns/coredns") {
             "print" => {
@@ -146,8 +162,10 @@ impl TargetCluster<'_> {
                     .await?
                     .pop()
                     .unwrap_or_default();
+
                 let address = service.text("/spec/clusterIP");
                 let backend = self.platform.dns_backend().unwrap_or("corefile");
+
                 warn(&problem(
                     format!(
                         "the DNS of {name} must forward clusterset.local to {address}, and the agent does not configure it"
@@ -168,6 +186,7 @@ impl TargetCluster<'_> {
             )),
             _ => {}
         }
+
         Ok(())
     }
 }

@@ -37,16 +37,19 @@ pub fn convert(domain: &TrustDomain, path: &Path, options: Options) -> Result<St
     })
 }
 
-/// Reads a bundle from a JWK set, a PEM file of CA certificates, or a directory with a cluster's CA. From a directory,
-/// the bundle contains the cluster's CA only, not a root that it shares with other clusters.
+/// Reads a bundle from a JWK set, a PEM file of CA certificates, or a directory with a cluster's
+/// CA. From a directory, the bundle contains the cluster's CA only, not a root that it shares with
+/// other clusters.
 ///
 /// # Errors
 /// When the bundle cannot be read, or has a certificate that is not a CA of `domain`.
 pub fn read_bundle(domain: &TrustDomain, path: &Path) -> Result<Bundle, Failure> {
     let invalid =
         |problem: String| Failure::new(Kind::Refused, format!("{}: {problem}", path.display()));
+
     if path.is_dir() {
         let files = CaFiles::find(path)?;
+
         // Skips the root CA of `ca init`, which signs for all clusters.
         let files = files.iter().find(|files| files.name != "root-cert.pem");
         let chain = files
@@ -55,6 +58,7 @@ pub fn read_bundle(domain: &TrustDomain, path: &Path) -> Result<Bundle, Failure>
         chain
             .check_trust_domain(domain)
             .map_err(|error| invalid(error.to_string()))?;
+
         return Ok(Bundle::new(
             domain.clone(),
             vec![CaCertificate(chain.ca().to_vec())],
@@ -62,12 +66,14 @@ pub fn read_bundle(domain: &TrustDomain, path: &Path) -> Result<Bundle, Failure>
             0,
         ));
     }
+
     let text = read(path)?;
     let bundle = if text.trim_start().starts_with('{') {
         from_jwks(domain, &text).map_err(|error| failure(path.display(), &error))?
     } else {
         bundle_from_pem(domain, &text).map_err(|error| ca_failure(&error))?
     };
+
     match BundleSet::from_bundles([&bundle]).1.into_iter().next() {
         Some((_, problem)) => Err(invalid(problem.to_string())),
         None => Ok(bundle),

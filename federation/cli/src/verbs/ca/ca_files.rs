@@ -1,5 +1,5 @@
-//! Reads CAs in the file names of Istio, cert-manager and `ca init`, from a directory, a Kubernetes Secret or a PEM
-//! file.
+//! Reads CAs in the file names of Istio, cert-manager and `ca init`, from a directory, a Kubernetes
+//! Secret or a PEM file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,7 +26,8 @@ struct Layout {
     root: Option<&'static str>,
 }
 
-/// Supported layouts in search order. The root of `ca init` comes first, because its directory also has a `ca.pem`.
+/// Supported layouts in search order. The root of `ca init` comes first, because its directory also
+/// has a `ca.pem`.
 const LAYOUTS: [Layout; 4] = [
     Layout {
         certificate: "root-cert.pem",
@@ -89,8 +90,10 @@ impl CaFiles {
                 None => return Ok(vec![Self::from_pem(path, text)]),
             }
         };
+
         // Istio and cert-manager leave entries empty that they do not use.
         contents.retain(|_, text| !text.trim().is_empty());
+
         let found: Vec<Self> = LAYOUTS
             .iter()
             .filter_map(|layout| Self::new(layout, &contents))
@@ -103,6 +106,7 @@ impl CaFiles {
                 ),
             );
         }
+
         Ok(found)
     }
 
@@ -122,17 +126,17 @@ impl CaFiles {
     }
 
     fn new(layout: &Layout, contents: &Contents) -> Option<Self> {
-        let (certificate, key) = (
-            contents.get(layout.certificate),
-            contents.get(layout.key).cloned(),
-        );
+        let certificate = contents.get(layout.certificate);
+        let key = contents.get(layout.key).cloned();
         let chain = layout
             .chain
             .and_then(|name| contents.get(name).map(|text| (name, text)));
+
         // Without its key, root-cert.pem is only the root of another CA.
         if key.is_none() && layout.key == "root-key.pem" {
             return None;
         }
+
         let (name, certificates) =
             chain.or_else(|| certificate.map(|text| (layout.certificate, text)))?;
         Some(Self {
@@ -146,7 +150,12 @@ impl CaFiles {
     }
 
     fn from_pem(path: &Path, text: Zeroizing<String>) -> Self {
-        let key = text.contains("PRIVATE KEY-----").then(|| text.clone());
+        let key = if text.contains("PRIVATE KEY-----") {
+            Some(text.clone())
+        } else {
+            None
+        };
+
         Self {
             name: path.display().to_string(),
             certificates: text,
@@ -165,6 +174,7 @@ impl CaFiles {
         let invalid =
             |error: &TrustError| failure(format!("{} is not a valid CA", self.name), error);
         let chain = CaChain::from_pem(&self.certificates).map_err(|error| invalid(&error))?;
+
         if let Some(certificate) = &self.certificate {
             let certificate = read_certificates(certificate).map_err(|error| invalid(&error))?;
             if certificate.first() != Some(chain.ca()) {
@@ -177,9 +187,11 @@ impl CaFiles {
                 ));
             }
         }
+
         let Some(root) = &self.root else {
             return Ok(chain);
         };
+
         let roots = read_certificates(root).map_err(|error| invalid(&error))?;
         chain
             .complete_with(&roots)
@@ -191,6 +203,7 @@ impl CaFiles {
 pub(crate) fn ca_in_secret(manifest: &str, domain: &TrustDomain) -> Result<DomainCa, Failure> {
     let mut contents = parse_secret(manifest).transpose()?.unwrap_or_default();
     contents.retain(|name, text| name != "root-key.pem" && !text.trim().is_empty());
+
     let mut found = LAYOUTS
         .iter()
         .filter_map(|layout| CaFiles::new(layout, &contents));
@@ -200,6 +213,7 @@ pub(crate) fn ca_in_secret(manifest: &str, domain: &TrustDomain) -> Result<Domai
             "it has neither cert-chain.pem and ca-key.pem, nor tls.crt and tls.key",
         ));
     };
+
     DomainCa::load(domain, &files.chain()?.to_pem(), &key)
         .map_err(|error| failure(&files.name, &error))
 }
@@ -239,12 +253,13 @@ struct Secret {
     string_data: BTreeMap<String, String>,
 }
 
-/// The CA files in a Secret manifest, YAML or JSON. None if the text is not a Secret. Other entries, such as keystores,
-/// are ignored.
+/// The CA files in a Secret manifest, YAML or JSON. None if the text is not a Secret. Other
+/// entries, such as keystores, are ignored.
 fn parse_secret(text: &str) -> Option<Result<Contents, Failure>> {
     if text.trim_start().starts_with("-----BEGIN") {
         return None;
     }
+
     let secret: Secret = serde_saphyr::from_str(text)
         .ok()
         .filter(|secret: &Secret| secret.kind == "Secret")?;
@@ -252,11 +267,13 @@ fn parse_secret(text: &str) -> Option<Result<Contents, Failure>> {
     let mut contents: Contents = plain
         .map(|(name, text)| (name, Zeroizing::new(text)))
         .collect();
+
     for (name, value) in secret.data {
         let value = Zeroizing::new(value);
         if contents.contains_key(&name) || !names().any(|known| known == name) {
             continue;
         }
+
         let unusable =
             |cause: &str| Failure::new(Kind::Usage, format!("{name} in the Secret: {cause}"));
         let packed = Zeroizing::new(value.split_whitespace().collect::<String>());
@@ -264,10 +281,12 @@ fn parse_secret(text: &str) -> Option<Result<Contents, Failure>> {
             Ok(bytes) => text_of_file(bytes).map_err(|error| unusable(&error.to_string())),
             Err(_) => Err(unusable("the value is not base64")),
         };
+
         match decoded {
             Ok(text) => contents.insert(name, text),
             Err(failure) => return Some(Err(failure)),
         };
     }
+
     Some(Ok(contents))
 }

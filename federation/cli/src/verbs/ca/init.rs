@@ -23,6 +23,7 @@ pub fn init(
     let ca = root
         .issue(clusterset, key_kind, lifetime(days))
         .map_err(|error| ca_failure(&error))?;
+
     let mut files = out.write(&[
         ("root-cert.pem", &root.chain().to_pem()),
         ("root-key.pem", &root.key_pem()),
@@ -30,10 +31,12 @@ pub fn init(
         ("ca.pem", &ca.cert_pem()),
         ("ca-key.pem", &ca.key_pem()),
     ])?;
+
     let admin_dir = OutputDir {
         path: &out.path.join("admin"),
         ..out
     };
+
     files.extend(admin::issue(
         &ca,
         "operator",

@@ -56,7 +56,8 @@ pub struct Certificate {
     pub serial: String,
     /// SHA-256 of the certificate in hex.
     pub sha256: String,
-    /// Id of the CA, as in `trust status` and in the agent's `/status`; absent for other certificates.
+    /// Id of the CA, as in `trust status` and in the agent's `/status`; absent for other
+    /// certificates.
     pub ca_id: Option<String>,
     /// Maximum number of CAs below this one.
     pub path_length: Option<u32>,
@@ -80,6 +81,7 @@ pub fn inspect(paths: &[impl AsRef<Path>]) -> Result<Inspection, Failure> {
             inspected.push(file);
         }
     }
+
     Ok(Inspection { files: inspected })
 }
 
@@ -92,7 +94,11 @@ fn inspect_file(files: &CaFiles) -> Result<InspectedFile, Failure> {
         .as_ref()
         .zip(ders.first())
         .and_then(|(key, first)| key_problem(key, first));
-    let (mut certificates, mut problems, mut is_ca) = (Vec::new(), Vec::new(), files.is_ca);
+
+    let mut certificates = Vec::new();
+    let mut problems = Vec::new();
+    let mut is_ca = files.is_ca;
+
     for (index, der) in ders.iter().enumerate() {
         match ca::inspect(der, now) {
             Ok(info) => {
@@ -102,6 +108,7 @@ fn inspect_file(files: &CaFiles) -> Result<InspectedFile, Failure> {
             Err(problem) => problems.push(format!("certificate {}: {problem}", index + 1)),
         }
     }
+
     if is_ca {
         problems.extend(
             files
@@ -112,6 +119,7 @@ fn inspect_file(files: &CaFiles) -> Result<InspectedFile, Failure> {
     } else {
         problems.extend(issuer_problem(ders));
     }
+
     problems.extend(key_problem);
     Ok(InspectedFile {
         file: files.name.clone(),
@@ -137,6 +145,7 @@ fn key_problem(key: &str, certificate: &CertificateDer<'static>) -> Option<Strin
     let error = PrivateKey::from_pem(key)
         .and_then(|key| key.matches_certificate(certificate))
         .err()?;
+
     Some(match error {
         TrustError::KeyMismatch(_) => {
             "the private key does not belong to the first certificate; use the matching key"
@@ -151,6 +160,7 @@ impl Certificate {
         let now_seconds = now
             .duration_since(SystemTime::UNIX_EPOCH)
             .map_or(0, |since| since.as_secs());
+
         let seconds_left = info.lifetime.not_after.saturating_sub_unsigned(now_seconds);
         Self {
             kind: info.kind.to_string(),
@@ -175,20 +185,25 @@ impl Certificate {
         } else {
             self.names.join(", ")
         };
+
         let path_length = self
             .path_length
             .map_or(String::new(), |length| format!(", path length {length}"));
+
         let mut text = format!(
             "  {number}  {:<12}  {name}\n     Key:      {}{path_length}\n     Expires:  {} ({} days left)\n     \
              Issuer:   {}\n     SHA-256:  {}\n",
             self.kind, self.key, self.not_after, self.days_left, self.issuer, self.sha256
         );
+
         if let Some(id) = &self.ca_id {
             text.push_str(&format!("     CA:       {id}\n"));
         }
+
         for warning in &self.warnings {
             text.push_str(&format!("     Warning:  {warning}\n"));
         }
+
         text
     }
 }
@@ -204,6 +219,7 @@ impl Inspection {
                     .map(|certificate| certificate.warnings.len())
                     .sum::<usize>()
         });
+
         match problems.sum::<usize>() {
             0 => Ok(()),
             count => Err(Failure::new(
@@ -226,6 +242,7 @@ impl Report for Inspection {
                 text.push_str(&format!("  Problem: {problem}\n"));
             }
         }
+
         text
     }
 }

@@ -1,4 +1,5 @@
-//! `ca issue`: issues a cluster's CA from a shared root, in the files that the agent and Istio read.
+//! `ca issue`: issues a cluster's CA from a shared root, in the files that the agent and Istio
+//! read.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -38,12 +39,14 @@ pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, 
             format!("{} cannot sign certificates now: {error}", signer.name),
         )
     })?;
+
     let root = RootCa::load(&chain.to_pem(), &key).map_err(|error| {
         failure(
             format!("{} cannot sign the CA of a cluster", signer.name),
             &error,
         )
     })?;
+
     let issued = root
         .issue(options.domain, options.key_kind, lifetime(options.days))
         .map_err(|error| ca_failure(&error))?;
@@ -56,6 +59,7 @@ pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, 
             "add the certificates up to the root to cert-chain.pem, or the root to root-cert.pem",
         ));
     }
+
     Ok(issued)
 }
 
@@ -65,23 +69,25 @@ pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, 
 /// When `ca` has no CA that can currently sign it, or a file cannot be written.
 pub fn issue(ca: &Path, options: &Options<'_>, out: OutputDir<'_>) -> Result<WrittenCa, Failure> {
     let issued = sign_new_ca(ca, options)?;
-    let (certificate, key) = (issued.cert_pem(), issued.key_pem());
-    let (chain, root) = (
-        issued.chain().to_pem(),
-        write_certificates(issued.chain().root()),
-    );
+    let certificate = issued.cert_pem();
+    let key = issued.key_pem();
+    let chain = issued.chain().to_pem();
+    let root = write_certificates(issued.chain().root());
+
     let mut files: Vec<(&str, &str)> = vec![
         ("ca-cert.pem", &certificate),
         ("ca-key.pem", &key),
         ("cert-chain.pem", &chain),
         ("root-cert.pem", &root),
     ];
+
     let secret = options
         .secret_namespace
         .map(|namespace| secret_manifest(namespace, &files));
     if let Some(secret) = &secret {
         files.push(("secret.yaml", secret));
     }
+
     let files = out.write(&files)?;
     Ok(WrittenCa::new(&issued, files))
 }

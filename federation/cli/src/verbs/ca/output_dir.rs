@@ -17,8 +17,8 @@ pub struct OutputDir<'a> {
 }
 
 impl OutputDir<'_> {
-    /// Writes files, given by name and content, and returns their paths. Writes none if one exists and may not be
-    /// overwritten.
+    /// Writes files, given by name and content, and returns their paths. Writes none if one exists
+    /// and may not be overwritten.
     pub fn write(self, files: &[(&str, &str)]) -> Result<Vec<PathBuf>, Failure> {
         fs::DirBuilder::new()
             .recursive(true)
@@ -30,6 +30,7 @@ impl OutputDir<'_> {
                     format!("cannot create {}: {error}", self.path.display()),
                 )
             })?;
+
         let paths: Vec<PathBuf> = files.iter().map(|(name, _)| self.path.join(name)).collect();
         if let Some(path) = paths
             .iter()
@@ -37,9 +38,12 @@ impl OutputDir<'_> {
         {
             return Err(already_exists(path));
         }
+
         for (path, (_, text)) in paths.iter().zip(files) {
             self.write_file(path, text)?;
+            crate::home::sync_parents(path);
         }
+
         Ok(paths)
     }
 
@@ -50,14 +54,17 @@ impl OutputDir<'_> {
         } else {
             path.to_owned()
         };
+
         if self.overwrite {
             let _ = fs::remove_file(&target);
         }
+
         let opened = fs::OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(&target);
+
         let written = opened.and_then(|mut file| {
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
@@ -67,6 +74,7 @@ impl OutputDir<'_> {
                 Ok(())
             }
         });
+
         written.map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists => already_exists(path),
             _ => Failure::new(

@@ -10,8 +10,8 @@ use super::ca_files::CaFiles;
 use super::{ca_failure, failure, lifetime, read};
 use crate::failure::Failure;
 
-/// Signs the request in file `request` (`-`: standard input) as the CA of `domain`. Returns the PEM chain up to the
-/// root.
+/// Signs the request in file `request` (`-`: standard input) as the CA of `domain`. Returns the PEM
+/// chain up to the root.
 ///
 /// # Errors
 /// When the request is invalid, or `ca` has no CA that can sign it.
@@ -30,6 +30,7 @@ pub(super) fn sign(
             &error,
         )
     })?;
+
     let chain = root
         .sign_request(domain, &csr, lifetime(days))
         .map_err(|error| ca_failure(&error))?;

@@ -36,10 +36,12 @@ fn issue_options(domain: &TrustDomain) -> issue::Options<'_> {
     }
 }
 
-/// A temporary directory with the output of `ca init` in `ca` and of `ca issue` for east.lab in `east`.
+/// A temporary directory with the output of `ca init` in `ca` and of `ca issue` for east.lab in
+/// `east`.
 fn root_and_east() -> (tempfile::TempDir, PathBuf, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
-    let (ca, east) = (dir.path().join("ca"), dir.path().join("east"));
+    let ca = dir.path().join("ca");
+    let east = dir.path().join("east");
     init_lab(&ca);
     issue(&ca, &issue_options(&domain("east.lab")), new_dir(&east)).unwrap();
     (dir, ca, east)
@@ -110,6 +112,7 @@ fn admin_issues_certificates_from_the_same_ca() {
         (second.trust_domain.as_str(), second.ca_sha256),
         ("lab", first.ca_sha256)
     );
+
     let text = |name: &str| fs::read_to_string(out.join(name)).unwrap();
     let alice = Identity::from_pem(&text("cert.pem"), &text("key.pem")).unwrap();
     assert_eq!(alice.id().to_string(), "spiffe://lab/isthmus/admin/alice");
@@ -121,9 +124,11 @@ fn admin_rejects_missing_and_invalid_cas() {
     let out = dir.path().join("out");
     let failure = admin(&domain("lab"), dir.path(), "alice", new_dir(&out), 1).unwrap_err();
     assert!(failure.to_string().contains("ca init"), "{failure}");
+
     fs::write(dir.path().join("ca.pem"), "no certificate").unwrap();
     fs::write(dir.path().join("ca-key.pem"), "no key").unwrap();
     assert!(admin(&domain("lab"), dir.path(), "alice", new_dir(&out), 1).is_err());
+
     let ca = dir.path().join("ca");
     init_lab(&ca);
     let failure = admin(&domain("lab"), &ca, "no/slash or space", new_dir(&out), 1).unwrap_err();
@@ -159,6 +164,7 @@ fn issue_writes_the_files_that_istio_reads() {
     for path in [east.clone(), east.join("secret.yaml")] {
         let report = inspect(&[path]).unwrap();
         report.to_result().unwrap();
+
         let certificates = &report.files[0].certificates;
         let kinds: Vec<_> = certificates
             .iter()
@@ -212,6 +218,7 @@ fn verify_uses_the_bundle_of_the_chains_own_trust_domain() {
     let chain = ca.join("admin/cert.pem");
     let verified = verify(&chain, &domain("lab"), &ca.join("ca.pem")).unwrap();
     assert_eq!(verified.id, "spiffe://lab/isthmus/admin/operator");
+
     let failure = verify(&chain, &domain("east.lab"), &east).unwrap_err();
     assert_eq!(
         failure.reason(),
@@ -224,6 +231,7 @@ fn verify_uses_the_bundle_of_the_chains_own_trust_domain() {
 fn inspect_reports_problems_with_the_next_step() {
     let (dir, ca, east) = root_and_east();
     let copy = |from: &str, to: &str| fs::copy(ca.join(from), east.join(to)).unwrap();
+
     let problems = || {
         let report = inspect(std::slice::from_ref(&east)).unwrap();
         assert_eq!(
@@ -232,22 +240,26 @@ fn inspect_reports_problems_with_the_next_step() {
         );
         report.to_text()
     };
+
     copy("ca-key.pem", "ca-key.pem");
     assert!(
         problems().contains("the private key does not belong to the first certificate"),
         "{}",
         problems()
     );
+
     copy("ca.pem", "ca-cert.pem");
     assert!(
         problems().contains("does not start with the certificate of ca-cert.pem"),
         "{}",
         problems()
     );
+
     copy("root-cert.pem", "cert-chain.pem");
     copy("root-cert.pem", "ca-cert.pem");
     copy("ca.pem", "root-cert.pem");
     assert!(problems().contains("did not sign the"), "{}", problems());
+
     let failure = inspect(&[dir.path()]).unwrap_err();
     assert!(failure.to_string().contains("ca-cert.pem"), "{failure}");
 }
@@ -256,6 +268,7 @@ fn inspect_reports_problems_with_the_next_step() {
 fn secrets_are_read_as_cert_manager_and_istio_write_them() {
     let (dir, _, east) = root_and_east();
     let base64 = |name: &str| STANDARD.encode(fs::read(east.join(name)).unwrap());
+
     let secret = |entries: &[(&str, String)]| {
         let path = dir.path().join("secret.json");
         let data: serde_json::Map<_, _> = entries
@@ -266,12 +279,12 @@ fn secrets_are_read_as_cert_manager_and_istio_write_them() {
         fs::write(&path, manifest.to_string()).unwrap();
         inspect(&[path]).unwrap()
     };
-    let (cert, key, root) = (
-        base64("ca-cert.pem"),
-        base64("ca-key.pem"),
-        base64("root-cert.pem"),
-    );
+
+    let root = base64("root-cert.pem");
+    let key = base64("ca-key.pem");
+    let cert = base64("ca-cert.pem");
     let keystore = STANDARD.encode([0xFE, 0xED, 0xFE, 0xED]);
+
     for issuer in [root, String::new()] {
         let entries = [
             ("tls.crt", cert.clone()),
@@ -281,6 +294,7 @@ fn secrets_are_read_as_cert_manager_and_istio_write_them() {
         ];
         secret(&entries).to_result().unwrap();
     }
+
     let empty = String::new;
     let istio = [
         ("ca-cert.pem", cert),
@@ -299,14 +313,17 @@ fn certificate_that_is_not_a_ca_is_reported() {
     fs::create_dir(&leaf).unwrap();
     fs::copy(ca.join("admin/cert.pem"), leaf.join("tls.crt")).unwrap();
     fs::copy(ca.join("admin/key.pem"), leaf.join("tls.key")).unwrap();
+
     let report = inspect(&[&leaf, &east]).unwrap();
     assert!(report.to_result().is_err());
+
     let text = report.to_text();
     assert!(text.contains("is not a CA certificate"), "{text}");
     assert!(
         text.contains("leaf/tls.crt") && text.contains("east/cert-chain.pem"),
         "{text}"
     );
+
     inspect(&[ca.join("admin/cert.pem")])
         .unwrap()
         .to_result()

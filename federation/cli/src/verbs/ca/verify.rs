@@ -29,7 +29,8 @@ impl Report for VerifiedChain {
     }
 }
 
-/// Verifies a chain, leaf certificate first, against the bundle of `domain`, as servers, agents and gateways do.
+/// Verifies a chain, leaf certificate first, against the bundle of `domain`, as servers, agents and
+/// gateways do.
 ///
 /// # Errors
 /// When they would reject the chain.
@@ -42,6 +43,7 @@ pub fn verify(chain: &Path, domain: &TrustDomain, bundle: &Path) -> Result<Verif
         let reason = error.reason();
         failure("certificate chain rejected", &error).with_reason(reason)
     })?;
+
     let leaf = certificates.first().map(Svid::parse).and_then(Result::ok);
     let leaf =
         leaf.ok_or_else(|| Failure::new(Kind::Refused, "the chain has no leaf certificate"))?;

@@ -1,7 +1,8 @@
 //! The checks `webhook`, `sidecar`, `ambient` and `socket-lb` in one cluster.
 //!
-//! The webhook ignores the system namespace, so the pods with a proxy run in a namespace of their own. They only send requests to the
-//! probe without a proxy. Authorization policies apply at servers, so the experiments need no exception from them.
+//! The webhook ignores the system namespace, so the pods with a proxy run in a namespace of their
+//! own. They only send requests to the probe without a proxy. Authorization policies apply at
+//! servers, so the experiments need no exception from them.
 
 use std::time::Duration;
 
@@ -45,6 +46,7 @@ async fn in_namespace(site: &Site<'_>, progress: &Progress) -> Result<[Verdict; 
     if !checks.into_iter().any(|check| site.runs(check)) {
         return Ok([Verdict::SKIPPED; 3]);
     }
+
     if let Err(failure) = site.probe.create_namespace(&site.agent).await {
         let verdict = verdicts::without_namespace(site.name.as_str(), failure.cause());
         return Ok(checks.map(|check| {
@@ -55,12 +57,14 @@ async fn in_namespace(site: &Site<'_>, progress: &Progress) -> Result<[Verdict; 
             }
         }));
     }
+
     let sidecar = site.probe.with_proxy("sidecar", (INJECT_LABEL, "enabled"));
     let ambient = site.probe.with_proxy("ambient", (MODE_LABEL, "ambient"));
     let webhook = webhook(site, &sidecar, progress).await?;
     if webhook.outcome == Outcome::Failed {
         return Ok([webhook, Verdict::SKIPPED, Verdict::SKIPPED]);
     }
+
     let (sidecar, ambient) = tokio::try_join!(
         through_proxy(site, Check::Sidecar, &sidecar, progress),
         through_proxy(site, Check::Ambient, &ambient, progress)
@@ -73,29 +77,38 @@ async fn settle(
     progress: &Progress,
     mut attempt: impl AsyncFnMut() -> Result<Verdict, Failure>,
 ) -> Result<Verdict, Failure> {
-    let (started, mut since, mut obstacle) = (Instant::now(), Instant::now(), None);
+    let started = Instant::now();
+    let mut since = Instant::now();
+    let mut obstacle = None;
+
     loop {
         let verdict = attempt().await?;
         if verdict.next != obstacle {
-            (since, obstacle) = (Instant::now(), verdict.next.clone());
+            since = Instant::now();
+            obstacle = verdict.next.clone();
         }
+
         if !verdict.can_change(since.elapsed(), progress.timeout)
             || started.elapsed() >= progress.timeout
         {
             return Ok(verdict);
         }
+
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Only the agent rejects this annotation, so the result does not depend on the admission checks that follow.
+/// Only the agent rejects this annotation, so the result does not depend on the admission checks
+/// that follow.
 async fn webhook(site: &Site<'_>, probe: &Probe, progress: &Progress) -> Result<Verdict, Failure> {
     if !site.runs(Check::Webhook) {
         return Ok(Verdict::SKIPPED);
     }
+
     let metadata = json!({"name": probe.name(), "annotations": {EXCLUDE_INBOUND_PORTS: "invalid"}});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata});
     let pod = merged([&probe.template(&site.agent), &pod]).to_string();
+
     settle(progress, async || {
         let create = ["create", "--dry-run=server", "--validate=false", "-f", "-"];
         let rejection = probe.cluster.run_with(&create, &pod).await.err();
@@ -123,23 +136,30 @@ async fn through_proxy(
     if !site.runs(check) {
         return Ok(Verdict::SKIPPED);
     }
+
     probe.create(&site.agent).await?;
-    let (cluster, started) = (site.name.as_str(), Instant::now());
+
+    let cluster = site.name.as_str();
+
+    let started = Instant::now();
     let verdict = settle(progress, async || {
         let objects = probe.cluster.get(&["pods,events"]).await?;
         let pod = of_kind(&objects, "Pod").find(|pod| pod.name().starts_with(probe.name()));
         let subject = pod.map_or_else(|| probe.name(), Fields::name);
+
         // The names of Events end with their time.
         let warning = of_kind(&objects, "Event")
             .filter(|event| {
                 event.text("/type") == "Warning" && event.text("/involvedObject/name") == subject
             })
             .last();
+
         let log = match pod {
             Some(pod) if started.elapsed() >= USUAL_START => logs(probe, check, pod).await,
             _ => String::new(),
         };
         let warning = warning.map_or("", |event| event.text("/message"));
+
         Ok(verdicts::start(&Start {
             cluster,
             check,
@@ -150,9 +170,11 @@ async fn through_proxy(
         }))
     })
     .await?;
+
     if verdict.outcome != Outcome::Passed {
         return Ok(verdict);
     }
+
     let service = site
         .probe
         .cluster
@@ -160,6 +182,7 @@ async fn through_proxy(
         .await?
         .pop()
         .unwrap_or_default();
+
     let target = [service.text("/spec/clusterIP").to_owned()];
     settle(progress, async || {
         let calls: Vec<Calls> = probe.run(&["call", "--wait", "3"], &target).await?;
@@ -169,6 +192,7 @@ async fn through_proxy(
         else {
             return Ok(Verdict::PASSED);
         };
+
         let rules = if check == Check::Sidecar {
             mesh_wide_rules(site).await
         } else {
@@ -179,11 +203,13 @@ async fn through_proxy(
     .await
 }
 
-/// The logs of the container that holds up the pod, and of the component that redirects connections on its node.
+/// The logs of the container that holds up the pod, and of the component that redirects connections
+/// on its node.
 async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
     let Some(container) = verdicts::blocking_container(pod) else {
         return String::new();
     };
+
     let own = [
         "logs",
         pod.name(),
@@ -191,17 +217,20 @@ async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
         container.text("/name"),
         "--tail=20",
     ];
+
     let mut log = probe.cluster.run(&own).await.unwrap_or_default();
     let component = if check == Check::Sidecar {
         "isthmus-capture"
     } else {
         "isthmus-node"
     };
+
     let selector = format!("--selector=app.kubernetes.io/name={component}");
     let node = format!(
         "--field-selector=spec.nodeName={}",
         pod.text("/spec/nodeName")
     );
+
     for daemon in probe
         .cluster
         .get(&["pods", "--all-namespaces", &selector, &node])
@@ -215,6 +244,7 @@ async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
             .await
             .unwrap_or_default();
     }
+
     log
 }
 
@@ -226,6 +256,7 @@ async fn mesh_wide_rules(site: &Site<'_>) -> Vec<String> {
         .unwrap_or_default();
     roots.push(site.probe.cluster.namespace.clone());
     let mut rules = Vec::new();
+
     // One missing CRD would hide the other kinds in a common request.
     for kind in ["sidecars", "destinationrules", "envoyfilters"] {
         let all = [&format!("{kind}.networking.istio.io"), "--all-namespaces"];
@@ -238,15 +269,17 @@ async fn mesh_wide_rules(site: &Site<'_>) -> Vec<String> {
             }
         }
     }
+
     rules
 }
 
-/// A socket load balancer changes the sockets of all pods, so the probe without a proxy shows it. The Service of the agent is old enough
-/// for each node to know it.
+/// A socket load balancer changes the sockets of all pods, so the probe without a proxy shows it.
+/// The Service of the agent is old enough for each node to know it.
 async fn socket_lb(site: &Site<'_>) -> Result<Verdict, Failure> {
     let (true, Ok(address)) = (site.runs(Check::SocketLb), site.agent_address.parse()) else {
         return Ok(Verdict::SKIPPED);
     };
+
     let service = std::net::SocketAddr::new(address, XDS_PORT);
     let connections: Vec<Connection> = site.probe.run(&["connect"], &[service.to_string()]).await?;
     Ok(verdicts::socket_lb(

@@ -1,4 +1,5 @@
-//! The checks `dns` and `import`: requests from the probe of one cluster to the probes of the others.
+//! The checks `dns` and `import`: requests from the probe of one cluster to the probes of the
+//! others.
 
 use std::time::Duration;
 
@@ -27,11 +28,13 @@ pub struct Path {
     pub from: ClusterId,
     /// The cluster of the server.
     pub to: ClusterId,
-    /// The path in use: `direct`, `reverse`, `relay NAME`, or `local` within a cluster. Absent if the clusters have none.
+    /// The path in use: `direct`, `reverse`, `relay NAME`, or `local` within a cluster. Absent if
+    /// the clusters have none.
     pub path: Option<String>,
     /// The median round trip between the east-west gateways on that path.
     pub round_trip_micros: Option<u32>,
-    /// All data from the cluster of the client to that of the server within the last minute. Absent without a measurement.
+    /// All data from the cluster of the client to that of the server within the last minute. Absent
+    /// without a measurement.
     pub sent_bytes_per_second: Option<u64>,
     /// The same in the other direction.
     pub received_bytes_per_second: Option<u64>,
@@ -67,6 +70,7 @@ pub(super) async fn send<'a>(
         .collect();
     let is_alone = targets.len() == 1;
     targets.retain(|to| from.runs(Check::Import) && (to.name != from.name || is_alone));
+
     let client = catalog.view.clusters.get(&from.name);
     let expected = client.map(|client| gateway_id(&client.trust_domain).to_string());
     let request = |to: &Site<'_>| Request {
@@ -76,6 +80,7 @@ pub(super) async fn send<'a>(
         identity: expected.clone(),
         ..Request::default()
     };
+
     let mut requests: Vec<_> = targets.into_iter().map(|to| (to, request(to))).collect();
     let mut zone = ForwardedZone {
         is_managed: from.setting("manage_coredns") == Some("true"),
@@ -83,10 +88,12 @@ pub(super) async fn send<'a>(
         namespace: from.probe.cluster.namespace.clone(),
         reported: None,
     };
+
     if !requests.is_empty() {
         find_imports(from, &mut requests, progress).await?;
         call(from, &mut requests, &mut zone, progress).await?;
     }
+
     Ok(Sent {
         from,
         requests,
@@ -98,6 +105,7 @@ fn route(from: &Site<'_>, to: &Site<'_>, catalog: &CatalogView) -> Route {
     let service = format!("{}/{}", to.probe.cluster.namespace, to.probe.name())
         .parse::<ServiceId>()
         .ok();
+
     Route::find(
         catalog,
         [&from.name, &to.name],
@@ -107,22 +115,30 @@ fn route(from: &Site<'_>, to: &Site<'_>, catalog: &CatalogView) -> Route {
 }
 
 impl Sent<'_> {
-    /// `catalog` is from after the requests: gateways measure the path through a relay only to clusters with an export.
+    /// `catalog` is from after the requests: gateways measure the path through a relay only to
+    /// clusters with an export.
     pub(super) fn into_results(self, catalog: &CatalogView) -> Results {
         let Self {
             from,
             requests,
             zone,
         } = self;
-        let (mut connectivity, mut of_dns, mut of_imports) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut connectivity = Vec::new();
+        let mut of_dns = Vec::new();
+        let mut of_imports = Vec::new();
+
         for (to, mut request) in requests {
             if request.route.path().is_some() {
                 request.route = route(from, to, catalog);
             }
-            let (dns, import) = (verdicts::dns(&request, &zone), verdicts::import(&request));
+
+            let dns = verdicts::dns(&request, &zone);
+            let import = verdicts::import(&request);
             let failed = [&dns, &import]
                 .into_iter()
                 .find(|verdict| verdict.outcome == Outcome::Failed);
+
             let link = catalog
                 .failover_inputs
                 .get(&from.name)
@@ -131,6 +147,7 @@ impl Sent<'_> {
                 .filter(|link| link.is_reachable())
                 .and_then(|link| link.round_trip);
             let path = request.route.path().map(ToString::to_string);
+
             connectivity.push(Path {
                 from: from.name.clone(),
                 to: to.name.clone(),
@@ -147,14 +164,17 @@ impl Sent<'_> {
                 problem: failed.and_then(|verdict| verdict.problem.clone()),
                 next: failed.and_then(|verdict| verdict.next.clone()),
             });
+
             of_dns.push(dns);
             of_imports.push(import);
         }
+
         // All names have the same DNS servers, so one problem stands for the others.
         let dns = summarize(of_dns)
             .into_iter()
             .take(1)
             .map(|verdict| (Check::Dns, verdict));
+
         let imports = summarize(of_imports)
             .into_iter()
             .map(|verdict| (Check::Import, verdict));
@@ -162,6 +182,7 @@ impl Sent<'_> {
             .chain(imports)
             .filter_map(|(check, verdict)| from.result(check, verdict))
             .collect();
+
         Results {
             connectivity,
             experiments,
@@ -176,6 +197,7 @@ fn summarize(mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
     } else {
         Verdict::SKIPPED
     };
+
     verdicts.retain(|verdict| verdict.problem.is_some());
     if verdicts.is_empty() {
         vec![single]
@@ -184,25 +206,29 @@ fn summarize(mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
     }
 }
 
-/// Waits for the addresses of the imports. An earlier lookup would leave a negative answer in the caches of DNS.
+/// Waits for the addresses of the imports. An earlier lookup would leave a negative answer in the
+/// caches of DNS.
 async fn find_imports(
     from: &Site<'_>,
     requests: &mut [(&Site<'_>, Request)],
     progress: &Progress,
 ) -> Result<(), Failure> {
     let started = Instant::now();
+
     loop {
         let imports = from
             .probe
             .cluster
             .get(&["serviceimports.multicluster.x-k8s.io"])
             .await?;
+
         for (to, request) in &mut *requests {
             let import = imports
                 .iter()
                 .find(|import| import.name() == to.probe.name());
             request.import = import.cloned().unwrap_or_default();
         }
+
         let mut missing = requests
             .iter()
             .map(|(_, it)| it)
@@ -212,6 +238,7 @@ async fn find_imports(
         }) {
             return Ok(());
         }
+
         sleep(mesh::POLL_INTERVAL).await;
     }
 }
@@ -228,15 +255,21 @@ async fn call(
         .map(|(to, request)| (*to, request))
         .collect();
     open.retain(|(_, request)| request.address().is_some() && request.route.path().is_some());
-    let (started, mut is_first, mut is_quiet) = (Instant::now(), true, true);
+
+    let started = Instant::now();
+    let mut is_first = true;
+    let mut is_quiet = true;
+
     while !open.is_empty() {
         let mut hosts: Vec<String> = open
             .iter()
             .filter_map(|(_, it)| Some(it.address()?.to_owned()))
             .collect();
+
         if from.runs(Check::Dns) {
             hosts.extend(open.iter().map(|(to, _)| to.probe.host()));
         }
+
         let results: Vec<Calls> = from.probe.run(&["call", "--wait", "3"], &hosts).await?;
         let mut by_name = results.iter().skip(open.len());
         for ((to, request), by_address) in open.iter_mut().zip(&results) {
@@ -247,11 +280,14 @@ async fn call(
                     ..by_address.clone()
                 },
             };
+
             if is_first && request.calls.tcp.error.is_some() && to.name != from.name {
                 request.denial = denial(from, to).await;
             }
         }
+
         is_first = false;
+
         if started.elapsed() >= QUIET && open.iter().any(|(_, it)| it.calls.dns.error.is_some()) {
             if std::mem::take(&mut is_quiet) {
                 progress.step(format_args!(
@@ -259,11 +295,13 @@ async fn call(
                     from.name
                 ));
             }
+
             let pages = from.agent_pages("status").await;
             zone.reported = pages
                 .iter()
                 .find_map(|it| Some(it.at("/kubernetes/dns/problem").as_str()?.to_owned()));
         }
+
         open.retain(|(_, request)| {
             let verdicts = [verdicts::dns(request, zone), verdicts::import(request)];
             verdicts
@@ -271,6 +309,7 @@ async fn call(
                 .any(|verdict| verdict.can_change(started.elapsed(), progress.timeout))
         });
     }
+
     Ok(())
 }
 
@@ -279,7 +318,9 @@ async fn denial(from: &Site<'_>, to: &Site<'_>) -> Option<String> {
     if !to.has(Check::Webhook) {
         return None;
     }
-    let (namespace, name) = (&to.probe.cluster.namespace, to.probe.name());
+
+    let namespace = &to.probe.cluster.namespace;
+    let name = to.probe.name();
     let pages = to
         .agent_pages(&format!(
             "access/{namespace}/{name}?client={}/none&tcp=",

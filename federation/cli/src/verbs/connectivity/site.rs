@@ -35,6 +35,7 @@ impl<'a> Site<'a> {
         let found = cluster
             .get(&["deployment,configmap,service", AGENT, GATEWAY])
             .await?;
+
         let find = |kind, name| of_kind(&found, kind).find(|object| object.name() == name);
         let config_map = find("ConfigMap", AGENT).cloned().unwrap_or_default();
         let name = setting(&config_map, "cluster").and_then(|name| name.parse().ok());
@@ -48,9 +49,11 @@ impl<'a> Site<'a> {
                 format!("isthmus join --context {}", cluster.context),
             ));
         };
+
         let agent_address = find("Service", AGENT)
             .map_or("", |it| it.text("/spec/clusterIP"))
             .to_owned();
+
         let has_gateways = find("Deployment", GATEWAY).is_some();
         Ok(Self {
             name,
@@ -105,26 +108,30 @@ impl<'a> Site<'a> {
 
     /// No result if the check does not apply to the cluster.
     pub(super) fn result(&self, check: Check, verdict: Verdict) -> Option<Experiment> {
-        self.has(check).then(|| Experiment {
-            cluster: self.name.clone(),
-            check,
-            verdict,
-        })
+        if self.has(check) {
+            Some(Experiment {
+                cluster: self.name.clone(),
+                check,
+                verdict,
+            })
+        } else {
+            None
+        }
     }
 
     /// A page of each agent that responds. The pages only improve a message, so errors are ignored.
     pub(super) async fn agent_pages(&self, path: &str) -> Vec<Value> {
-        let (cluster, selector) = (
-            &self.probe.cluster,
-            format!("--selector=app.kubernetes.io/name={AGENT}"),
-        );
+        let cluster = &self.probe.cluster;
+        let selector = format!("--selector=app.kubernetes.io/name={AGENT}");
         let pods = cluster.get(&["pods", &selector]).await.unwrap_or_default();
+
         let pages = pods.iter().map(async |pod| {
             let pages = Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT))
                 .await
                 .ok()?;
             serde_json::from_str(&pages.get(path).await.ok()?).ok()
         });
+
         futures::future::join_all(pages)
             .await
             .into_iter()

@@ -36,20 +36,26 @@ pub(super) async fn run(
             )
             .hint("choose another port with --port, or omit it")
         })?;
+
     let port = listener.local_addr().map_err(Failure::from_io)?.port();
     let (server, current) = watch::channel(String::new());
     let routes = proxy::routes(port, first.tls.clone(), current)?;
+
     let announce = |location: &Location, tunnel: &ForwardedPort| {
         server.send_replace(format!("https://{}", tunnel.address));
+
         let url = format!(
             "http://127.0.0.1:{port}/dashboard/#link={}",
             location.response.secret
         );
-        let (server, life) = (location.response.server_id, location.response.life_seconds);
+
+        let server = location.response.server_id;
+        let life = location.response.life_seconds;
         note(format_args!(
             "Forwarding 127.0.0.1:{port} to the dashboard of server {server} until Ctrl-C. The link works once, within {}.",
             format_age(life.saturating_mul(1_000))
         ));
+
         print(
             &DashboardLink {
                 server,
@@ -60,8 +66,10 @@ pub(super) async fn run(
         )
         .map(|()| url)
     };
+
     let mut tunnel = first.forward().await?;
     let url = announce(&first, &tunnel)?;
+
     let reconnect = async {
         loop {
             tunnel.ended().await;
@@ -69,6 +77,7 @@ pub(super) async fn run(
                 "The connection to the server has ended. If its pod was replaced, sign in again with the next link.",
             );
             tokio::time::sleep(RECONNECT_DELAY).await;
+
             let connect = async || {
                 let location = locate(connection).await?;
                 Ok((location.forward().await?, location))
@@ -78,12 +87,14 @@ pub(super) async fn run(
             announce(&location, &tunnel)?;
         }
     };
+
     let browse = async {
         if !arguments.no_browser {
             open_browser(&url).await;
         }
         std::future::pending().await
     };
+
     tokio::select! {
         served = axum::serve(listener, routes).into_future() => served.map_err(Failure::from_io),
         failed = reconnect => failed,
@@ -97,11 +108,13 @@ async fn open_browser(url: &str) {
     } else {
         "xdg-open"
     };
+
     let program = std::env::var("BROWSER")
         .ok()
         .filter(|it| !it.is_empty())
         .unwrap_or_else(|| default.to_owned());
     let mut browser = Command::new(&program);
+
     // In its own process group, a new browser does not end with Ctrl-C.
     browser
         .arg(url)
@@ -109,6 +122,7 @@ async fn open_browser(url: &str) {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .process_group(0);
+
     if !browser.status().await.is_ok_and(|status| status.success()) {
         note(format_args!(
             "{program} did not open a browser. Open the link yourself."

@@ -1,7 +1,8 @@
 //! Serves the HTTPS port of the dashboard as HTTP on the loopback address of this machine.
 //!
-//! The CLI verifies the certificate of the server, which a browser cannot do. The proxy has no credentials: the server still requires the
-//! session of a sign-in link, so other users of this machine and other websites get no data.
+//! The CLI verifies the certificate of the server, which a browser cannot do. The proxy has no
+//! credentials: the server still requires the session of a sign-in link, so other users of this
+//! machine and other websites get no data.
 
 use std::time::Duration;
 
@@ -44,6 +45,7 @@ pub(super) fn routes(
         .connect_timeout(CONNECT_TIMEOUT)
         .build()
         .map_err(|error| Failure::new(Kind::Refused, error_chain(&error)))?;
+
     Ok(Router::new()
         .fallback(forward)
         .with_state(Proxy { port, http, server }))
@@ -51,8 +53,10 @@ pub(super) fn routes(
 
 async fn forward(State(proxy): State<Proxy>, request: Request) -> Response {
     let (mut head, body) = request.into_parts();
+
     // A website can make its own name resolve to 127.0.0.1.
     let host = head.headers.remove(header::HOST);
+
     if !["127.0.0.1", "localhost"].iter().any(|name| {
         host.iter()
             .any(|it| *it == format!("{name}:{}", proxy.port))
@@ -63,6 +67,7 @@ async fn forward(State(proxy): State<Proxy>, request: Request) -> Response {
         )
             .into_response();
     }
+
     let path = head
         .uri
         .path_and_query()
@@ -71,9 +76,11 @@ async fn forward(State(proxy): State<Proxy>, request: Request) -> Response {
     let (Some(path), Ok(body)) = (path, to_bytes(body, MAX_REQUEST_BYTES).await) else {
         return StatusCode::BAD_REQUEST.into_response();
     };
+
     // Cookies do not depend on the port, so each proxy has its own name.
     let cookie = format!("isthmus-dashboard-{}", proxy.port);
     rename_request_cookie(&mut head.headers, &cookie);
+
     let url = format!("{}{path}", *proxy.server.borrow());
     match proxy
         .http
@@ -130,11 +137,10 @@ mod tests {
 
     /// Starts the proxy before a server that returns the cookies of a request, and sets its own.
     async fn start() -> u16 {
-        let (server, local) = (
-            TcpListener::bind("127.0.0.1:0").await.unwrap(),
-            TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        );
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let local = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (_, address) = watch::channel(format!("http://{}", server.local_addr().unwrap()));
+
         let echo = async |headers: HeaderMap| {
             let cookie = format!(
                 "{SERVER_COOKIE}=new; Path=/; Max-Age=9; Secure; HttpOnly; SameSite=Strict"
@@ -142,6 +148,7 @@ mod tests {
             let seen = [header::COOKIE.as_str(), "sec-fetch-site"].map(|name| headers.get(name));
             ([(header::SET_COOKIE, cookie)], format!("{seen:?}"))
         };
+
         tokio::spawn(axum::serve(server, Router::new().fallback(echo)).into_future());
         let tls = ClientConfig::builder_with_provider(federation_trust::provider());
         let tls = tls.with_safe_default_protocol_versions().unwrap();
@@ -171,12 +178,14 @@ mod tests {
             .send()
             .await
             .unwrap();
+
         assert_eq!(
             response.headers()["set-cookie"],
             format!(
                 "isthmus-dashboard-{port}=new; Path=/dashboard/api/; Max-Age=9; HttpOnly; SameSite=Strict"
             )
         );
+
         assert_eq!(
             response.text().await.unwrap(),
             format!(r#"[Some("{SERVER_COOKIE}=own"), Some("cross-site")]"#)
@@ -190,6 +199,7 @@ mod tests {
     #[tokio::test]
     async fn proxy_rejects_other_host_names() {
         let port = start().await;
+
         for (host, status) in [
             ("localhost", 200),
             ("rebound.example", 421),

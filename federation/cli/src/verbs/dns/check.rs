@@ -58,15 +58,18 @@ impl Problem {
     }
 }
 
-/// Reads the catalog, and checks the zone. The name servers work without federation servers, so they are tested in any case.
+/// Reads the catalog, and checks the zone. The name servers work without federation servers, so
+/// they are tested in any case.
 pub(super) async fn run(connection: &ConnectionArgs, arguments: &ZoneArgs) -> ZoneCheck {
     let catalog = async { Client::connect(connection).await?.catalog(None).await }.await;
     let mut check = check_zone(arguments, catalog.as_ref().ok()).await;
+
     if let Err(failure) = catalog {
         let text = format!(
             "the answers for the granted hosts were not tested: {}",
             failure.cause()
         );
+
         if failure.kind() == Kind::Usage && connection.servers.is_empty() {
             check.notes.push(text);
         } else {
@@ -77,36 +80,43 @@ pub(super) async fn run(connection: &ConnectionArgs, arguments: &ZoneArgs) -> Zo
             check.healthy = false;
         }
     }
+
     check
 }
 
 /// Checks the zone, and with a catalog also its granted hosts.
 pub async fn check_zone(arguments: &ZoneArgs, catalog: Option<&CatalogView>) -> ZoneCheck {
-    let (mut problems, mut notes) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut notes = Vec::new();
     let delegated = find_name_servers(arguments, &mut problems).await;
     let all_hosts = catalog
         .map(|catalog| hosts::report(catalog).hosts)
         .unwrap_or_default();
     let hosts = expected::answers(&all_hosts, &arguments.zone, &mut problems);
+
     if catalog.is_some() && hosts.is_empty() {
         notes.push(
             "no granted host of this zone has an address; list the hosts: isthmus dns hosts"
                 .to_owned(),
         );
     }
+
     if delegated.len() == 1 {
         notes.push(
             "the zone has only one name server, so it does not survive the loss of that cluster"
                 .to_owned(),
         );
     }
+
     let names = delegated.keys().cloned().collect();
     let expectation = Expectation {
         zone: to_name(&arguments.zone),
         name_servers: names,
         hosts: &hosts,
     };
+
     let mut addresses = Vec::new();
+
     for (name, all) in &delegated {
         for &address in all {
             if all.iter().any(SocketAddr::is_ipv4) && lacks_ipv6_route(address) {
@@ -118,12 +128,14 @@ pub async fn check_zone(arguments: &ZoneArgs, catalog: Option<&CatalogView>) -> 
             }
         }
     }
+
     let found = join_all(
         addresses
             .iter()
             .map(|(name, address)| expectation.test(name, *address)),
     )
     .await;
+
     let mut name_servers = Vec::new();
     for ((name, address), found) in addresses.into_iter().zip(found) {
         name_servers.push(TestedAddress {
@@ -133,6 +145,7 @@ pub async fn check_zone(arguments: &ZoneArgs, catalog: Option<&CatalogView>) -> 
         });
         problems.extend(found);
     }
+
     let hosts = hosts.into_iter().map(|expected| expected.host).collect();
     ZoneCheck {
         zone: arguments.zone.clone(),
@@ -153,6 +166,7 @@ async fn find_name_servers(arguments: &ZoneArgs, problems: &mut Vec<Problem>) ->
                 NameServers::new()
             });
     }
+
     let mut given = NameServers::new();
     for server in &arguments.name_servers {
         let address = (server.address, server.port.unwrap_or(arguments.port)).into();
@@ -161,6 +175,7 @@ async fn find_name_servers(arguments: &ZoneArgs, problems: &mut Vec<Problem>) ->
             .or_default()
             .insert(address);
     }
+
     given
 }
 
@@ -200,16 +215,19 @@ impl Report for ZoneCheck {
                 if *healthy { "ok" } else { "failed" }.to_owned(),
             ]);
         }
+
         let mut text = if self.name_servers.is_empty() {
             String::new()
         } else {
             table.to_text()
         };
+
         text.extend(
             self.problems
                 .iter()
                 .map(|it| format!("Problem: {}\n    next: {}\n", it.text, it.next)),
         );
+
         text.extend(self.notes.iter().map(|note| format!("Note: {note}\n")));
         if self.healthy {
             text += &format!(
@@ -218,6 +236,7 @@ impl Report for ZoneCheck {
                 self.hosts.len()
             );
         }
+
         text
     }
 }

@@ -52,18 +52,22 @@ pub(super) async fn fetch(
                 format!("the name server {name} has a port, but resolvers use only port 53");
             return Err(Failure::new(Kind::Usage, cause).hint("give the address without a port"));
         }
+
         if is_in_zone(&name, &zone) {
             let cause = format!("the name server {name} is inside the zone {zone}");
             return Err(Failure::new(Kind::Usage, cause).hint("use a name of the parent zone"));
         }
+
         name_servers.entry(name).or_default().insert(address);
     }
+
     let mut lists = Vec::new();
     for context in contexts {
         let services = Cluster::open(Some(context), namespace)
             .await?
             .get(&["service", SERVICE])
             .await?;
+
         let service = services.first().ok_or_else(|| {
             Failure::new(
                 Kind::NotFound,
@@ -73,14 +77,17 @@ pub(super) async fn fetch(
                 "set the chart values globalDns.enabled, globalDns.zone and globalDns.nameServers",
             )
         })?;
+
         let Published {
             name,
             addresses,
             listed,
         } = read_service(service, &zone, context)?;
+
         name_servers.entry(name).or_default().extend(addresses);
         lists.push((context, listed));
     }
+
     for (context, listed) in lists
         .iter()
         .filter(|(_, listed)| !listed.iter().eq(name_servers.keys()))
@@ -90,6 +97,7 @@ pub(super) async fn fetch(
             "warning: {context} lists other name servers than these records: {listed}; pass --context for each cluster, and set the same globalDns.nameServers in all"
         ));
     }
+
     Ok(Delegation { zone, name_servers })
 }
 
@@ -103,6 +111,7 @@ fn read_service(service: &Value, zone: &GlobalHost, context: &str) -> Result<Pub
             "use that zone, or change the chart value globalDns.zone",
         ));
     }
+
     let names = service.annotation("isthmus.dev/name-servers").split(',');
     let listed: BTreeSet<GlobalHost> = names.filter_map(|name| name.trim().parse().ok()).collect();
     let name = service
@@ -110,6 +119,7 @@ fn read_service(service: &Value, zone: &GlobalHost, context: &str) -> Result<Pub
         .parse()
         .ok()
         .or_else(|| named_after(&listed, context));
+
     let name = name.ok_or_else(|| {
         let cause = format!("the name of the name server in {context} is unknown");
         fail(
@@ -117,11 +127,13 @@ fn read_service(service: &Value, zone: &GlobalHost, context: &str) -> Result<Pub
             "set the chart value globalDns.nameServer, or use --name-server NAME=ADDRESS",
         )
     })?;
+
     let balancers = service.list("/status/loadBalancer/ingress");
     let mut addresses: Vec<IpAddr> = balancers
         .iter()
         .filter_map(|it| it.text("/ip").parse().ok())
         .collect();
+
     if addresses.is_empty() {
         addresses.extend(
             service
@@ -130,12 +142,14 @@ fn read_service(service: &Value, zone: &GlobalHost, context: &str) -> Result<Pub
                 .filter_map(|it| it.text("").parse::<IpAddr>().ok()),
         );
     }
+
     if addresses.is_empty() {
         // The target of an NS record must not be an alias (RFC 2181, section 10.3).
         let cause = format!("the Service {SERVICE} in {context} has no external IP address");
         let hint = "wait for its load balancer. If that has only a host name, give it fixed addresses, and use --name-server NAME=ADDRESS";
         return Err(fail(cause, hint));
     }
+
     Ok(Published {
         name,
         addresses,
@@ -153,6 +167,7 @@ fn named_after(names: &BTreeSet<GlobalHost>, context: &str) -> Option<GlobalHost
             .and_then(|label| label.strip_suffix(context));
         start.is_some_and(|start| start.is_empty() || start.ends_with('-'))
     });
+
     match (matching.next(), matching.next()) {
         (Some(name), None) => Some(name.clone()),
         _ => None,
@@ -168,20 +183,24 @@ impl Report for Delegation {
             .map(|name| name.as_str().len() + 1)
             .max()
             .unwrap_or(0);
+
         let record = |owner: &GlobalHost, kind: &str, data: String| {
             format!(
                 "{:<width$} {TTL_SECONDS} IN {kind:<4} {data}\n",
                 format!("{owner}.")
             )
         };
+
         let mut text = format!(
             "; Add these records to the parent zone, and then run: isthmus dns check {zone}\n"
         );
+
         text.extend(
             name_servers
                 .keys()
                 .map(|name| record(zone, "NS", format!("{name}."))),
         );
+
         for (name, addresses) in name_servers {
             text.extend(addresses.iter().map(|it| {
                 record(
@@ -191,6 +210,7 @@ impl Report for Delegation {
                 )
             }));
         }
+
         text
     }
 }

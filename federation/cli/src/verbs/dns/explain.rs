@@ -25,9 +25,7 @@ use crate::verbs::explain::{self, Outcome};
 /// The answer to a query, and its reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct DnsExplanation {
-    /// The name.
     pub name: String,
-    /// The type of the records.
     #[serde(rename = "type")]
     pub record_type: String,
     /// The client cluster.
@@ -70,12 +68,14 @@ pub fn report(
             .hint("use A, AAAA, SRV or TXT")
     })?;
     let name = full_name(name)?;
+
     let table = visible
         .view
         .clusters
         .get(from)
         .and_then(|cluster| table(visible, cluster))
         .unwrap_or_default();
+
     let (code, records, reason) = match look_up(Some(&table), &name, kind) {
         None => {
             let reason =
@@ -101,7 +101,11 @@ pub fn report(
             why_missing(all, visible, &table, &name, from),
         ),
     };
-    let (name, record_type, from) = (name.to_string(), kind.to_string(), from.to_string());
+
+    let name = name.to_string();
+    let record_type = kind.to_string();
+    let from = from.to_string();
+
     Ok(DnsExplanation {
         name,
         record_type,
@@ -125,6 +129,7 @@ fn table(visible: &CatalogView, cluster: &Cluster) -> Option<Arc<DnsTable>> {
         pod_access: PodAccess::default(),
         paths: agent_imports::LocalPaths::default(),
     };
+
     Some(
         plan(
             &visible.view,
@@ -144,10 +149,12 @@ fn full_name(text: &str) -> Result<Name, Failure> {
     } else {
         None
     };
+
     let full = service.map_or_else(
         || text.trim_end_matches('.').to_owned(),
         |service| service.host(),
     );
+
     Name::from_ascii(format!("{full}.")).map_err(|error| {
         Failure::new(Kind::Usage, format!("invalid name {text}: {error}"))
             .hint("use a full name, or a service such as echo.demo")
@@ -175,12 +182,14 @@ fn why_found(table: &DnsTable, name: &Name) -> String {
     else {
         return "the agent has this record itself".to_owned();
     };
+
     let kind = match &service.kind {
         DnsKind::Vip(_) => {
             "the service has a VIP, which routes to all clusters that export it (in its own range if the cluster has a `vip_view`). With imports.addresses=clusterIP, pods get the ClusterIP of the ServiceImport instead"
         }
         DnsKind::Headless(_) => "the service is headless, so clients get its ready endpoints",
     };
+
     format!(
         "{kind}. A Kubernetes cluster without the namespace {} answers NXDOMAIN instead",
         id.namespace
@@ -200,6 +209,7 @@ fn why_missing(
     if table.services.contains_key(&service) {
         return format!("{service} exists, but not this port, cluster or endpoint");
     }
+
     match explain::report(all, visible, &service, from).outcome {
         Outcome::NotExported => format!("no cluster exports {service}"),
         Outcome::OutOfScope => format!("{service} is not exported to cluster {from}"),
@@ -214,6 +224,7 @@ impl DnsExplanation {
         if self.code != Some("NXDOMAIN") {
             return Ok(());
         }
+
         Err(Failure::new(
             Kind::NotFound,
             format!("{name} does not exist in cluster {from}"),
@@ -232,6 +243,7 @@ impl Report for DnsExplanation {
             reason,
             ..
         } = self;
+
         let code = self.code.unwrap_or("depends on the upstream servers");
         let records: String = records
             .iter()

@@ -34,6 +34,7 @@ pub(super) fn grants(arguments: &GrantArgs) -> Result<Grants, Failure> {
             Failure::new(Kind::Usage, "--order has too many clusters").hint("list at most 255")
         );
     }
+
     let nearest = clusters.iter().map(|cluster| (cluster, 0, None));
     let ordered = order
         .iter()
@@ -43,6 +44,7 @@ pub(super) fn grants(arguments: &GrantArgs) -> Result<Grants, Failure> {
         .iter()
         .map(|(cluster, weight)| (cluster, 0, Some(*weight)));
     let mut grants = Grants::new();
+
     for (cluster, priority, weight) in nearest.chain(ordered).chain(weighted) {
         if grants
             .insert(cluster.clone(), HostGrant { priority, weight })
@@ -52,6 +54,7 @@ pub(super) fn grants(arguments: &GrantArgs) -> Result<Grants, Failure> {
             return Err(Failure::new(Kind::Usage, cause).hint("list each cluster once"));
         }
     }
+
     Ok(grants)
 }
 
@@ -68,10 +71,12 @@ pub(super) async fn set(
             .map(|(cluster, grant)| (cluster.to_string(), grant.into()))
             .collect(),
     };
+
     let revision = client
         .call(client.admin.grant_host(&request))
         .await?
         .revision;
+
     Ok(GrantedHost {
         host,
         grants,
@@ -79,25 +84,30 @@ pub(super) async fn set(
     })
 }
 
-/// Removes the grants of `host`. It is no error if there are none, so that a script can repeat the command.
+/// Removes the grants of `host`. It is no error if there are none, so that a script can repeat the
+/// command.
 pub(super) async fn revoke(client: &Client, host: GlobalHost) -> Result<GrantedHost, Failure> {
     let clusters = client.catalog(None).await?.view.clusters;
     let revoked = set(client, host.clone(), Grants::new()).await?;
+
     let is_granted = |pattern: &GlobalHost| {
         clusters
             .values()
             .any(|it| it.host_grants.contains_key(pattern))
     };
+
     if !is_granted(&host) {
         note(format_args!(
             "note: {host} had no grant; list the hosts: isthmus dns hosts"
         ));
     }
+
     if let Some(wildcard) = host.patterns().skip(1).find(is_granted) {
         note(format_args!(
             "note: the grant of {wildcard} applies to {host}"
         ));
     }
+
     Ok(revoked)
 }
 
@@ -148,6 +158,7 @@ mod tests {
         else {
             return None;
         };
+
         let grants = grants(&grant)
             .ok()?
             .into_iter()

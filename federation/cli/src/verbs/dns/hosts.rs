@@ -1,4 +1,5 @@
-//! `dns hosts`: the global hosts, and the answers of each cluster's name server. Uses the same ranking as the agents.
+//! `dns hosts`: the global hosts, and the answers of each cluster's name server. Uses the same
+//! ranking as the agents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -55,9 +56,12 @@ pub fn report(catalog: &CatalogView) -> Hosts {
 
 fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
     let clusters = &catalog.view.clusters;
-    // The measurements of a cluster without a lease are outdated, and its name server is probably down.
+
+    // The measurements of a cluster without a lease are outdated, and its name server is probably
+    // down.
     let has_leases = clusters.values().any(|it| it.lease.is_held());
     let mut targets = BTreeMap::new();
+
     for from in clusters
         .values()
         .filter(|it| it.lease.is_held() || !has_leases)
@@ -67,6 +71,7 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
             .get(&from.id)
             .cloned()
             .unwrap_or_default();
+
         let caller = Caller {
             cluster: &from.id,
             clusters,
@@ -74,17 +79,21 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
             loads: &NO_LOADS,
             now: catalog.now,
         };
+
         for target in caller.rank_host(host, true) {
-            let (state, share) = (target.state, target.share);
+            let state = target.state;
+            let share = target.share;
             let (worst, shares) = targets
                 .entry(target.cluster.clone())
                 .or_insert((target, BTreeMap::new()));
             worst.state = state.max(worst.state);
+
             if share > 0 {
                 shares.insert(from.id.clone(), share);
             }
         }
     }
+
     let rows = clusters.values().filter_map(|cluster| {
         let (
             HostTarget {
@@ -95,16 +104,17 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
             },
             answered_by,
         ) = targets.remove(&cluster.id)?;
+
         let is_published = host.find_in(&cluster.ingress_hosts).is_some();
         let state = if is_published {
             state.as_str()
         } else {
             NOT_PUBLISHED
         };
-        let (addresses, alias) = (
-            ingress.addresses,
-            ingress.alias.map(|alias| alias.to_string()),
-        );
+
+        let addresses = ingress.addresses;
+        let alias = ingress.alias.map(|alias| alias.to_string());
+
         Some(HostCluster {
             cluster: cluster.id.clone(),
             addresses,
@@ -114,6 +124,7 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
             answered_by,
         })
     });
+
     rows.collect()
 }
 
@@ -126,6 +137,7 @@ impl Host {
 
     fn note(&self) -> Option<String> {
         let host = &self.host;
+
         let names = |keep: fn(&&HostCluster) -> bool| {
             Vec::from_iter(
                 self.clusters
@@ -135,6 +147,7 @@ impl Host {
             )
             .join(",")
         };
+
         let not_granted = names(|it| it.state == HostState::NotGranted.as_str());
         if !not_granted.is_empty() {
             // A new grant replaces the order or the weights of the present one.
@@ -143,14 +156,20 @@ impl Host {
             } else {
                 format!("isthmus dns grant '{host}' --clusters {not_granted}")
             };
+
             return Some(format!(
                 "Note: {host} is published by {not_granted} without a grant\n    next: {next}\n"
             ));
         }
+
         let not_published = names(|it| it.state == NOT_PUBLISHED);
-        (!not_published.is_empty() && !self.is_unpublished_wildcard()).then(|| format!(
-            "Note: {host} is granted to {not_published}, but not published there\n    next: add the host to a Gateway with the annotation isthmus.dev/global: \"true\"\n"
-        ))
+        if !not_published.is_empty() && !self.is_unpublished_wildcard() {
+            Some(format!(
+                "Note: {host} is granted to {not_published}, but not published there\n    next: add the host to a Gateway with the annotation isthmus.dev/global: \"true\"\n"
+            ))
+        } else {
+            None
+        }
     }
 }
 
@@ -159,6 +178,7 @@ impl Report for Hosts {
         if self.hosts.is_empty() {
             return "No global hosts. To publish one, annotate its Gateway with isthmus.dev/global: \"true\"\n".to_owned();
         }
+
         let mut table = Table::new(&[
             "HOST",
             "CLUSTER",
@@ -167,6 +187,7 @@ impl Report for Hosts {
             "STATE",
             "ANSWERED BY",
         ]);
+
         for Host { host, clusters } in &self.hosts {
             for row in clusters {
                 let addresses = row
@@ -174,10 +195,12 @@ impl Report for Hosts {
                     .iter()
                     .map(ToString::to_string)
                     .chain(row.alias.clone());
+
                 let answered_by = row.answered_by.iter().map(|(from, share)| match *share {
                     TOTAL_SHARE => from.to_string(),
                     share => format!("{from} {}", format_share(share)),
                 });
+
                 table.row([
                     host.to_string(),
                     row.cluster.to_string(),
@@ -188,6 +211,7 @@ impl Report for Hosts {
                 ]);
             }
         }
+
         table.to_text() + &String::from_iter(self.hosts.iter().filter_map(Host::note))
     }
 }

@@ -1,4 +1,5 @@
-//! Sends one DNS query to one server, and returns the response as it is. A resolver library would hide flags and retry elsewhere.
+//! Sends one DNS query to one server, and returns the response as it is. A resolver library would
+//! hide flags and retry elsewhere.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -35,6 +36,7 @@ impl Server {
             .edns
             .insert(Edns::new())
             .set_max_payload(MAX_UDP_BYTES);
+
         for _ in 0..ATTEMPTS {
             let Ok(response) = timeout(TIMEOUT, self.exchange(&query)).await else {
                 continue;
@@ -45,11 +47,13 @@ impl Server {
             }
             self.transport = Transport::Tcp;
         }
+
         Err(io::ErrorKind::TimedOut.into())
     }
 
     async fn exchange(self, query: &Message) -> io::Result<Message> {
         let packet = query.to_vec().map_err(io::Error::other)?;
+
         let mut received = Vec::with_capacity(u16::MAX.into());
         if self.transport == Transport::Udp {
             let any: IpAddr = if self.address.is_ipv4() {
@@ -57,6 +61,7 @@ impl Server {
             } else {
                 Ipv6Addr::UNSPECIFIED.into()
             };
+
             let socket = UdpSocket::bind((any, 0)).await?;
             socket.connect(self.address).await?;
             socket.send(&packet).await?;
@@ -70,6 +75,7 @@ impl Server {
             received.resize(stream.read_u16().await?.into(), 0);
             stream.read_exact(&mut received).await?;
         }
+
         match Message::from_vec(&received) {
             Ok(response)
                 if response.id == query.id && response.message_type == MessageType::Response =>

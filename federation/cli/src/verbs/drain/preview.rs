@@ -33,14 +33,18 @@ impl Preview {
             options,
             ..
         } = request;
+
         if request.over_seconds > MAX_OVER_MILLIS / 1_000 {
             let cause = format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000);
             return Err(Failure::new(Kind::Refused, cause));
         }
+
         let scenario = Event::Drained(cluster.clone(), scope.clone()).into();
+
         // The servers reject an unknown cluster, service or zone with this exit code.
         let simulation =
             simulate::report(catalog, &scenario, None).map_err(|it| it.with_kind(Kind::Refused))?;
+
         let needs_agent = matches!(scope, DrainScope::Zone(_)) || options.close_after_ms.is_some();
         if needs_agent
             && catalog
@@ -56,6 +60,7 @@ impl Preview {
                 Failure::new(Kind::Refused, cause).hint("upgrade the cluster: isthmus upgrade")
             );
         }
+
         Ok(Self {
             accepted: request.force || simulation.stranded.is_empty(),
             simulation,
@@ -80,6 +85,7 @@ impl Report for Preview {
             (true, false) => "accept this drain only because of --force",
             (false, _) => "reject this drain",
         };
+
         format!(
             "{}\nThe servers would {verdict}. Nothing has changed.\n",
             self.simulation.to_text()

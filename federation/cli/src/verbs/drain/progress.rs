@@ -15,7 +15,8 @@ const ABORT_DELAY: Duration = Duration::from_secs(15);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the command waits for the last connection after the time to close it.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Each lease renewal raises the revision. A server whose revision stays the same for this long has no quorum.
+/// Each lease renewal raises the revision. A server whose revision stays the same for this long has
+/// no quorum.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A server reads its clock after the catalog, so the time can belong to a later log entry.
 const CLOCK_MARGIN_MS: u64 = 10_000;
@@ -69,6 +70,7 @@ impl<'a> Progress<'a> {
         let is_reported = |cluster: &Cluster| {
             cluster.connectivity.is_some() && self.request.traffic_in(cluster) == Traffic::NONE
         };
+
         self.until == Wait::Settled
             && self.request.gateway.is_none()
             && self.request.traffic == Traffic::NONE
@@ -79,7 +81,8 @@ impl<'a> Progress<'a> {
                 .is_some_and(is_reported)
     }
 
-    /// Takes the catalog, the new audit entries, and the time since the servers accepted the request.
+    /// Takes the catalog, the new audit entries, and the time since the servers accepted the
+    /// request.
     ///
     /// # Errors
     /// When the request was aborted or replaced, or can no longer complete.
@@ -89,8 +92,10 @@ impl<'a> Progress<'a> {
         audit: &[AuditEntry],
         elapsed: Duration,
     ) -> Result<Step, Failure> {
-        let (request, revision) = (self.request, catalog.view.revision.0);
+        let request = self.request;
+        let revision = catalog.view.revision.0;
         audit.iter().try_for_each(|entry| self.read(entry))?;
+
         if revision > self.latest.0 {
             self.latest = (revision, elapsed);
         } else if elapsed.saturating_sub(self.latest.1) >= STALL_TIMEOUT {
@@ -101,14 +106,17 @@ impl<'a> Progress<'a> {
             return Err(Failure::new(Kind::Unreachable, cause)
                 .hint("check the servers and agents: isthmus status"));
         }
+
         // A follower can lag behind the request.
         if revision < self.revision {
             return Ok(Step::Waiting(None));
         }
+
         let Some(cluster) = catalog.view.clusters.get(&request.cluster) else {
             let cause = format!("cluster {} was removed during the drain", request.cluster);
             return Err(Failure::new(Kind::NotFound, cause));
         };
+
         let started_at = *self.started_at.get_or_insert(catalog.now);
         let expires_at = request
             .options
@@ -118,6 +126,7 @@ impl<'a> Progress<'a> {
         let traffic = request.traffic_in(cluster);
         let mut drains = catalog.drains.iter().flatten();
         let listed = drains.find(|it| it.cluster == request.cluster && it.scope == request.scope);
+
         let status = DrainStatus {
             target: Drained::new(&request.cluster, &request.scope, request.gateway),
             percent: traffic.get(),
@@ -130,14 +139,17 @@ impl<'a> Progress<'a> {
             },
             open_connections: listed.and_then(|listed| listed.open_connections),
         };
+
         if self.until == Wait::Accepted || has_expired {
             return Ok(Step::Done(status));
         }
+
         if traffic == request.traffic {
             let moved_at = *self.moved_at.get_or_insert(elapsed);
             let expects_report = catalog.drains.is_some() && cluster.lease.is_held();
             return self.settle(status, expects_report, moved_at, elapsed);
         }
+
         // For example, the gateway is gone, or a backup was restored.
         if catalog.now.since(started_at)
             > request
@@ -153,16 +165,19 @@ impl<'a> Progress<'a> {
             return Err(Failure::new(Kind::Refused, cause)
                 .hint("show its state: isthmus drains, isthmus clusters"));
         }
+
         Ok(Step::Waiting(Some(status.summary())))
     }
 
-    /// Fails if the entry ends the request. Unlike `Drains`, the audit log also covers gateways and servers of earlier releases.
+    /// Fails if the entry ends the request. Unlike `Drains`, the audit log also covers gateways and
+    /// servers of earlier releases.
     fn read(&mut self, entry: &AuditEntry) -> Result<(), Failure> {
         self.audit_position = entry.number;
         let subject = self.request.subject();
         let Some(rest) = entry.subject.strip_prefix(&subject) else {
             return Ok(());
         };
+
         match entry.action.as_str() {
             "drain_aborted" if entry.revision > self.revision && rest.starts_with(':') => {
                 Err(Failure::new(
@@ -175,9 +190,11 @@ impl<'a> Progress<'a> {
                 if entry.revision == self.revision {
                     self.started_at = Some(UnixMillis(entry.at_unix_millis));
                 }
+
                 if entry.revision <= self.revision {
                     return Ok(());
                 }
+
                 let cause = format!(
                     "another request replaced this one: {} set {subject}{rest}",
                     entry.actor
@@ -197,13 +214,18 @@ impl<'a> Progress<'a> {
         moved_at: Duration,
         elapsed: Duration,
     ) -> Result<Step, Failure> {
-        let (options, since) = (self.request.options, elapsed.saturating_sub(moved_at));
-        // The delay of closing begins after `--over`, also if an earlier drain has already moved the traffic.
+        let options = self.request.options;
+        let since = elapsed.saturating_sub(moved_at);
+
+        // The delay of closing begins after `--over`, also if an earlier drain has already moved
+        // the traffic.
         let since_end =
             elapsed.saturating_sub(moved_at.max(Duration::from_secs(self.request.over_seconds)));
+
         if self.until != Wait::Settled {
             return Ok(Step::Done(status));
         }
+
         if options.max_error_increase.is_some() && since < ABORT_DELAY {
             let line = format!(
                 "all traffic has moved; watching for errors for {} s",
@@ -211,6 +233,7 @@ impl<'a> Progress<'a> {
             );
             return Ok(Step::Waiting(Some(line)));
         }
+
         match (
             options.close_after_ms.map(Duration::from_millis),
             status.open_connections,
@@ -228,6 +251,7 @@ impl<'a> Progress<'a> {
                         self.request.subject()
                     ),
                 };
+
                 Err(Failure::new(Kind::Refused, cause)
                     .hint("check the cluster's agent and east-west gateways: isthmus status"))
             }

@@ -57,13 +57,15 @@ impl Request {
             .filter(ignores)
             .map(|it| it.id.as_str())
             .collect();
-        (!names.is_empty()).then(|| {
-            format!(
-                "warning: clients in {} keep calling {}: their agents have an earlier release, which ignores the drain of a service",
-                names.join(", "),
-                self.subject()
-            )
-        })
+        if names.is_empty() {
+            return None;
+        }
+
+        Some(format!(
+            "warning: clients in {} keep calling {}: their agents have an earlier release, which ignores the drain of a service",
+            names.join(", "),
+            self.subject()
+        ))
     }
 
     /// The target, as the audit log names it.

@@ -39,7 +39,8 @@ pub struct DrainStatus {
     /// The rise of failed calls above which the servers abort the drain, in thousandths.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_error_increase: Option<u32>,
-    /// The connections that the east-west gateways still have to the drained endpoints, if the agent reports them.
+    /// The connections that the east-west gateways still have to the drained endpoints, if the
+    /// agent reports them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_connections: Option<u32>,
 }
@@ -55,6 +56,7 @@ impl Drained {
             DrainScope::Service(service) => (Some(service.to_string()), None),
             DrainScope::Zone(zone) => (None, Some(zone.to_string())),
         };
+
         Self {
             cluster: cluster.to_string(),
             gateway,
@@ -84,6 +86,7 @@ impl DrainStatus {
             .part()
             .map(|part| format!("{part} of "))
             .unwrap_or_default();
+
         let state = match (self.percent, self.open_connections) {
             (0, None) => "is drained; open connections may continue".to_owned(),
             (0, Some(0)) => {
@@ -96,6 +99,7 @@ impl DrainStatus {
             (100, _) => "receives its normal traffic".to_owned(),
             (percent, _) => format!("receives {percent} % of its normal traffic"),
         };
+
         format!("{part}cluster {} {state}", self.target.cluster)
     }
 }
@@ -109,12 +113,14 @@ impl Report for DrainStatus {
                 format_unix_millis(at)
             ));
         }
+
         if let Some(limit) = self.max_error_increase {
             text.push_str(&format!(
                 "The servers keep watching, and abort the drain if the failed calls of a service rise by more than {}.\n",
                 format_share(limit)
             ));
         }
+
         text
     }
 }

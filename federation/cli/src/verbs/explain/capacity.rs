@@ -10,7 +10,8 @@ use federation_model::{Cluster, ClusterId, DrainScope, Export, ServiceId, Traffi
 use super::Explanation;
 use crate::catalog::CatalogView;
 
-/// The load of `from` on `service`, which depends on the demand of all clusters. Empty unless an exporter declares a capacity.
+/// The load of `from` on `service`, which depends on the demand of all clusters. Empty unless an
+/// exporter declares a capacity.
 pub(super) fn loads(all: &CatalogView, service: &ServiceId, from: &ClusterId) -> ClientLoads {
     let load = all.routing().client_loads(service).remove(from);
     ClientLoads::from_iter(load.map(|load| (service.clone(), load)))
@@ -31,6 +32,7 @@ pub(super) fn drained_zones(cluster: Option<&Cluster>, export: &Export) -> BTree
         DrainScope::Zone(zone) if scope.affects(export) => Some((zone.to_string(), traffic.get())),
         _ => None,
     };
+
     cluster
         .into_iter()
         .flat_map(|cluster| &cluster.partial_traffic)
@@ -47,6 +49,7 @@ pub(super) fn to_text(explanation: &Explanation) -> String {
             explanation.from, demand.0
         ));
     }
+
     for exporter in &explanation.exporters {
         for (zone, percent) in &exporter.drained_zones {
             text.push_str(&format!(
@@ -55,5 +58,6 @@ pub(super) fn to_text(explanation: &Explanation) -> String {
             ));
         }
     }
+
     text
 }

@@ -19,7 +19,6 @@ pub struct EndpointRow {
     pub id: String,
     /// `ready`, `terminating` or `not_ready`.
     pub state: EndpointState,
-    /// Its zone.
     pub zone: Option<Zone>,
     /// The hostname of its pod.
     pub hostname: Option<String>,
@@ -44,6 +43,7 @@ pub(super) fn rows(export: &Export) -> Option<Vec<EndpointRow>> {
             identity: endpoint.class.identity.clone(),
             labels: endpoint.class.pod_labels(),
         });
+
     let mut rows: Vec<_> = rows.collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.state));
     Some(rows)
@@ -59,6 +59,7 @@ pub(super) fn to_text(exporters: &[ExporterRow]) -> String {
     if listed().all(|(_, rows)| rows.is_empty()) {
         return String::new();
     }
+
     let mut table = Table::new(&["EXPORTER", "ENDPOINT", "STATE", "ZONE", "SIDECAR", "LABELS"]);
     for (cluster, rows) in listed() {
         for row in rows.iter().take(MAX_ROWS) {
@@ -67,6 +68,7 @@ pub(super) fn to_text(exporters: &[ExporterRow]) -> String {
                 .iter()
                 .map(|(key, value)| format!("{key}={value}"))
                 .collect();
+
             table.row([
                 cluster.clone(),
                 row.hostname.clone().unwrap_or_else(|| row.id.clone()),
@@ -83,6 +85,7 @@ pub(super) fn to_text(exporters: &[ExporterRow]) -> String {
             ]);
         }
     }
+
     match listed()
         .map(|(_, rows)| rows.len().saturating_sub(MAX_ROWS))
         .sum()

@@ -17,7 +17,8 @@ pub struct PathRow {
     pub path: String,
     /// Whether connections take it.
     pub state: PathState,
-    /// The addresses that clients dial. Empty on the reverse path, where they dial the internal port of their own gateways.
+    /// The addresses that clients dial. Empty on the reverse path, where they dial the internal
+    /// port of their own gateways.
     pub addresses: Vec<String>,
 }
 
@@ -42,10 +43,12 @@ pub(super) fn rows(
     let fails = |from, to, path: &Path| {
         link(from, to).is_some_and(|link| !link.is_reachable() || !link.may_use(path))
     };
+
     // The link to the exporter says nothing about the relays while another path works.
     let is_relay_down =
         |relay| fails(from, relay, &Path::Direct) || fails(&exporter.cluster, relay, &Path::Direct);
     let mut rows = Vec::new();
+
     for path in &exporter.paths {
         let state = match path.relay() {
             _ if fails(from, &exporter.cluster, path) => PathState::Down,
@@ -53,16 +56,19 @@ pub(super) fn rows(
             Some(relay) if is_relay_down(relay) => PathState::Down,
             _ => PathState::Standby,
         };
+
         let to = catalog
             .view
             .clusters
             .get(path.relay().unwrap_or(&exporter.cluster));
+
         rows.push(PathRow {
             path: path.to_string(),
             state,
             addresses: host_ports(catalog, from, to),
         });
     }
+
     rows
 }
 
@@ -94,18 +100,21 @@ pub(super) fn addresses(
         .collect()
 }
 
-/// One table for all ports, which have the same paths. Empty if only the client cluster exports the service.
+/// One table for all ports, which have the same paths. Empty if only the client cluster exports the
+/// service.
 pub(super) fn to_text(from: &str, ports: &[PortRouting]) -> String {
     let routes = ports
         .iter()
         .flat_map(|port| &port.order)
         .filter(|route| route.cluster != from);
+
     let routes: BTreeMap<&str, &ExporterRoute> = routes
         .map(|route| (route.cluster.as_str(), route))
         .collect();
     if routes.is_empty() {
         return String::new();
     }
+
     let mut table = Table::new(&[
         "CLUSTER",
         "PATH",
@@ -115,11 +124,13 @@ pub(super) fn to_text(from: &str, ports: &[PortRouting]) -> String {
         "SENT/S",
         "RECEIVED/S",
     ]);
+
     for route in routes.into_values() {
         let bytes = |rate: Option<u64>| rate.map(format_bytes).unwrap_or_default();
         if route.paths.is_empty() {
             table.row([route.cluster.clone(), "none".to_owned()]);
         }
+
         for PathRow {
             path,
             state,
@@ -141,12 +152,14 @@ pub(super) fn to_text(from: &str, ports: &[PortRouting]) -> String {
                 PathState::Standby => ("standby", Default::default()),
                 PathState::Down => ("down", Default::default()),
             };
+
             let is_reverse = *path == Path::Reverse.to_string();
             let addresses = if is_reverse {
                 format!("internal port of {from}")
             } else {
                 addresses.join(",")
             };
+
             let cells = [
                 route.cluster.clone(),
                 path.clone(),
@@ -156,6 +169,7 @@ pub(super) fn to_text(from: &str, ports: &[PortRouting]) -> String {
             table.row(cells.into_iter().chain(figures));
         }
     }
+
     format!(
         "\nPaths from {from}, with the bytes of all services:\n{}",
         table.to_text()

@@ -20,34 +20,43 @@ impl Report for Explanation {
             }
             Outcome::CallsFail => format!("traffic from cluster {from} to {host} fails"),
         };
+
         let mut text = format!("{summary} (revision {})\n", self.revision);
         if let (Some(health), Some(reason)) = (self.health, &self.health_reason) {
             text.push_str(&format!("Health: {health}, because {reason}\n"));
         }
+
         if let Some(vip) = &self.vip {
             text.push_str(&format!(
                 "VIP: {vip} (clients in {from} use the address in its ServiceImport, which can be another)\n"
             ));
         }
+
         if !self.conflicts.is_empty() {
             let conflicts = self.conflicts.join(", ");
             text.push_str(&format!(
                 "Conflicting exports ({conflicts}): the oldest export applies\n"
             ));
         }
+
         if !self.exporters.is_empty() {
             let has_capacity = self
                 .exporters
                 .iter()
                 .any(|exporter| exporter.capacity_per_second.is_some());
+
             let mut headings = vec!["EXPORTER", "SCOPE", "READY", "AGE", "VISIBLE"];
-            headings.extend(has_capacity.then_some("CAPACITY"));
+            if has_capacity {
+                headings.push("CAPACITY");
+            }
+
             let mut table = Table::new(&headings);
             for exporter in &self.exporters {
                 let capacity = exporter
                     .capacity_per_second
                     .map(|it| it.0.to_string())
                     .unwrap_or_default();
+
                 let cells = [
                     exporter.cluster.clone(),
                     exporter
@@ -58,12 +67,16 @@ impl Report for Explanation {
                     format_age(exporter.age_millis),
                     if exporter.visible { "yes" } else { "no" }.to_owned(),
                 ];
+
                 table.row(cells.into_iter().chain(has_capacity.then_some(capacity)));
             }
+
             text.push_str(&format!("\n{}", table.to_text()));
         }
+
         text.push_str(&capacity::to_text(self));
         text.push_str(&endpoints::to_text(&self.exporters));
+
         for port in &self.ports {
             if let Some(problem) = port.problem
                 && port.order.is_empty()
@@ -74,17 +87,21 @@ impl Report for Explanation {
                 ));
                 continue;
             }
+
             let mut table =
                 Table::new(&["TRAFFIC", "TIER", "CLUSTER", "RTT", "REASON", "GATEWAYS"]);
+
             for route in &port.order {
                 let gateways = if route.cluster == *from {
                     "direct".to_owned()
                 } else {
                     route.gateways.join(",")
                 };
+
                 let round_trip = route
                     .round_trip_micros
                     .map(|micros| RoundTrip::from(micros).to_string());
+
                 table.row([
                     format_share(route.share),
                     route.tier.to_string(),
@@ -94,17 +111,21 @@ impl Report for Explanation {
                     gateways,
                 ]);
             }
+
             let policy = port.policy.as_ref();
             let policy = policy.map_or_else(
                 || "default policy".to_owned(),
                 |scope| format!("policy {scope}"),
             );
-            let (port, protocol) = (&port.port, &port.application_protocol);
+
+            let protocol = &port.application_protocol;
+            let port = &port.port;
             text.push_str(&format!(
                 "\nRouting of port {port}, {protocol} ({policy}):\n{}",
                 table.to_text()
             ));
         }
+
         text.push_str(&paths::to_text(from, &self.ports));
         text
     }

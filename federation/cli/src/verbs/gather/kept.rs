@@ -1,6 +1,8 @@
-//! What the archive keeps. The lists are words with spaces between them. A text that they do not name is removed, so a new field cannot leak.
+//! What the archive keeps. The lists are words with spaces between them. A text that they do not
+//! name is removed, so a new field cannot leak.
 
-/// Fields in the `spec` of a custom resource. A text stays only if the list has each field on its path.
+/// Fields in the `spec` of a custom resource. A text stays only if the list has each field on its
+/// path.
 pub(super) const CUSTOM_SPEC: &str = "\
     accessLogging action address addresses allowedRegions allowedRoutes appProtocol applyTo audiences authority backendRef backendRefs \
     caCertificateRefs certificateRefs clusters configPatches connectTimeout connectionPool consistentHash context credentialName \
@@ -13,12 +15,14 @@ pub(super) const CUSTOM_SPEC: &str = "\
     serviceAccount serviceAccounts services sessionAffinity simple sni sniHosts source subjectAltNames subset subsets targetRef targetRefs \
     tcp timeout timeouts tls to tracing trafficPolicy trustDomains type uri";
 
-/// Fields of a custom resource with values of headers, parameters or claims. Only the `name` or `key` of their entries stays.
+/// Fields of a custom resource with values of headers, parameters or claims. Only the `name` or
+/// `key` of their entries stays.
 pub(super) const ENTRY_LISTS: &str =
     "headers queryParams requestHeaderModifier responseHeaderModifier when";
 
-/// Fields of built-in kinds, and the metadata and status of all kinds. A text stays only if the list has each field on its path.
-/// `args`, `command`, the `value` of a variable and the `httpHeaders` of a probe are not among them.
+/// Fields of built-in kinds, and the metadata and status of all kinds. A text stays only if the
+/// list has each field on its path. `args`, `command`, the `value` of a variable and the
+/// `httpHeaders` of a probe are not among them.
 pub(super) const OBJECT: &str = "\
     accessModes acquireTime action add address addressType addresses affinity allocatable ancestorRef ancestors apiGroup apiVersion \
     appArmorProfile appProtocol architecture audience capabilities capacity cidr claimName cluster clusterIP clusterIPs clusters component \
@@ -48,7 +52,8 @@ pub(super) const OBJECT_MAPS: &str = "allocatable capacity limits requests";
 pub(super) const ANNOTATIONS: &str =
     "deployment.kubernetes.io/revision isthmus.dev/ meta.helm.sh/ prometheus.io/";
 
-/// Fields of status pages, and of the reports of the CLI. They have maps by cluster or address, so only the last field of a path counts.
+/// Fields of status pages, and of the reports of the CLI. They have maps by cluster or address, so
+/// only the last field of a path counts.
 pub(super) const PAGE: &str = "\
     action actor address ambient_pods_to_replace api because client cluster clusters clusterset commit conflicts external field file \
     gateway gateway_hosts gateways host id identity incoming instance kind leader listen mode mtls name namespace network next_command node \
@@ -66,7 +71,8 @@ pub(super) const METRICS: [&str; 6] = [
     "# EOF", "# HELP ", "# TYPE ", "# UNIT ", "isthmus_", "istio_",
 ];
 
-/// The endings of the keys of a ConfigMap whose [`SETTINGS`] stay: the configuration files of the components and of CoreDNS.
+/// The endings of the keys of a ConfigMap whose [`SETTINGS`] stay: the configuration files of the
+/// components and of CoreDNS.
 pub(super) const CONFIGURATION_FILES: &str = ".override .server .toml Corefile";
 
 /// The first words of the lines of these files whose values stay.

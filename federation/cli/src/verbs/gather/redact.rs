@@ -1,4 +1,5 @@
-//! Removes all texts from a JSON document, except those that [`kept`] lists. Pure. Names of fields, numbers and booleans stay.
+//! Removes all texts from a JSON document, except those that [`kept`] lists. Pure. Names of fields,
+//! numbers and booleans stay.
 
 use serde_json::Value;
 
@@ -43,6 +44,7 @@ pub(super) fn objects(mut objects: Vec<Value>) -> String {
             group.contains('.') && (!group.contains(".k8s.io") || group.starts_with("gateway."));
         redact(object, Keep::Resource { is_custom });
     }
+
     format!("{:#}\n", Value::from(objects))
 }
 
@@ -67,6 +69,7 @@ fn redact(value: &mut Value, keep: Keep) {
             let is_entry = ["value", "values", "notValues"]
                 .iter()
                 .any(|key| fields.contains_key(*key));
+
             for (key, field) in fields {
                 let keep = match (keep, key.as_str()) {
                     (Keep::EntryNames, "name" | "key") if is_entry => Keep::All,
@@ -78,6 +81,7 @@ fn redact(value: &mut Value, keep: Keep) {
                     }
                     _ => keep.field(key),
                 };
+
                 redact(field, keep);
             }
         }

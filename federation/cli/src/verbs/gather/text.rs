@@ -1,4 +1,5 @@
-//! Removes secrets from text. Pure. Logs and messages have no fixed fields, so patterns decide there. In doubt, it removes too much.
+//! Removes secrets from text. Pure. Logs and messages have no fixed fields, so patterns decide
+//! there. In doubt, it removes too much.
 
 use std::sync::LazyLock;
 
@@ -23,13 +24,15 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r#"(https?://[^\s"?]+\?)[^\s"]+"#,
         r#"(?i)((?:password|passwd|secret|token|api[_-]?key|credentials?)\\?"?(?:=|\s*=\s*|:)\\?"?)[^\s"\\,&]+"#,
     ];
+
     patterns
         .iter()
         .filter_map(|pattern| Regex::new(pattern).ok())
         .collect()
 });
 
-/// Text in quotes, and all text from a brace or a line break on, where Envoy prints the configuration that it rejects.
+/// Text in quotes, and all text from a brace or a line break on, where Envoy prints the
+/// configuration that it rejects.
 static QUOTED: LazyLock<Option<Regex>> =
     LazyLock::new(|| Regex::new(r#"(?s)"(?:[^"\\]|\\.)*"?|`[^`]*`?|\B'[^']*'?|[{\n].*"#).ok());
 
@@ -64,6 +67,7 @@ pub(super) fn log(text: &str) -> String {
             _ => {}
         }
     }
+
     let line = |line: &str| match serde_json::from_str(line) {
         Ok(mut record @ Value::Object(_)) => {
             redact(&mut record);
@@ -71,6 +75,7 @@ pub(super) fn log(text: &str) -> String {
         }
         _ => line.to_owned(),
     };
+
     // A private key has several lines.
     without_credentials(&text.split('\n').map(line).collect::<Vec<_>>().join("\n"))
 }
@@ -91,16 +96,19 @@ pub(super) fn configuration(text: &str) -> String {
         let Some(first) = words.next() else {
             return "\n".to_owned();
         };
+
         let is_plain =
             |word: &str| matches!(word, "{" | "true" | "false") || word.parse::<u32>().is_ok();
         if kept::has(kept::SETTINGS, first) || words.all(is_plain) {
             return format!("{line}\n");
         }
+
         format!(
             "{}{first} {REDACTED}\n",
             line.strip_suffix(line.trim_start()).unwrap_or_default()
         )
     };
+
     let is_comment = |line: &&str| line.trim_start().starts_with('#');
     without_credentials(text)
         .lines()
@@ -131,6 +139,7 @@ mod tests {
         ] {
             assert!(!log(line).contains("PLANTED"), "{}", log(line));
         }
+
         let harmless =
             "cannot read the token: spiffe://east.lab/ns/a/sa/b, token_file = \"/etc/token\"";
         assert_eq!(log(harmless), harmless);

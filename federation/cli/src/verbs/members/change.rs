@@ -40,6 +40,7 @@ pub async fn change(client: &Client, command: MembersCommand) -> Result<Change, 
         changed: answer.changed,
         leader: answer.leader_id,
     };
+
     match command {
         MembersCommand::List => Err(Failure::new(
             Kind::Usage,
@@ -58,19 +59,23 @@ pub async fn change(client: &Client, command: MembersCommand) -> Result<Change, 
                 api_address: api,
                 raft_address: raft,
             };
+
             let added = client.call(client.admin.add_member(&request)).await?;
             if !wait && !promote {
                 return Ok(done("added", id, added));
             }
+
             note(format_args!(
                 "server {id} added as a learner; waiting for it to catch up"
             ));
+
             let deadline = Instant::now() + Duration::from_secs(timeout);
             let request = PromoteMemberRequest {
                 id,
                 only_check: !promote,
             };
             let answer = promote_with_retry(client, request, deadline).await?;
+
             Ok(if promote {
                 done("promoted", id, answer)
             } else {
@@ -82,6 +87,7 @@ pub async fn change(client: &Client, command: MembersCommand) -> Result<Change, 
                 id,
                 only_check: false,
             };
+
             Ok(done(
                 "promoted",
                 id,
@@ -117,16 +123,19 @@ async fn promote_with_retry(
             Ok(answer) => return Ok(answer),
             Err(failure) => failure,
         };
+
         let retryable = failure
             .reason()
             .is_some_and(|reason| RETRYABLE.contains(&reason));
         if !retryable || Instant::now() >= deadline {
             return Err(failure);
         }
+
         if printed != failure.cause() {
             failure.cause().clone_into(&mut printed);
             note(&printed);
         }
+
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
@@ -147,6 +156,7 @@ impl Report for Change {
             (_, true) => format!("server {server} is now the leader"),
             (_, false) => format!("server {leader} is already the leader"),
         };
+
         text + "\n"
     }
 }

@@ -1,4 +1,5 @@
-//! The NetworkPolicies for the connections that Isthmus adds. Connections between local workloads need the policies of their owners.
+//! The NetworkPolicies for the connections that Isthmus adds. Connections between local workloads
+//! need the policies of their owners.
 
 use agent_inject::SIDECAR_LABEL;
 use agent_inject::ambient::{CONDITION, MODE_LABEL};
@@ -13,7 +14,8 @@ use crate::json::{Fields, of_kind};
 pub(super) const PREFIX: &str = "isthmus-";
 /// Where the agent serves xDS.
 const CONTROL_PORT: u16 = 15_012;
-/// Where the local east-west gateways forward the connections of proxies: to reverse sessions, and through an HTTP proxy.
+/// Where the local east-west gateways forward the connections of proxies: to reverse sessions, and
+/// through an HTTP proxy.
 const INTERNAL_PORT: u16 = 15_444;
 /// The labels of a namespace that put its pods into the mesh.
 const MESH_LABELS: [&str; 5] = [
@@ -34,7 +36,8 @@ pub(super) struct Needs<'a> {
     pub(super) objects: &'a [Value],
     /// Ports of the local east-west gateways, as in a NetworkPolicy.
     pub(super) import_ports: Vec<Value>,
-    /// The clusters, if the namespace has proxies. These connect to other clusters and their relays themselves.
+    /// The clusters, if the namespace has proxies. These connect to other clusters and their relays
+    /// themselves.
     pub(super) remote_gateways: Option<Vec<Cluster>>,
     /// Whether the agents use the network of their nodes, where no selector matches them.
     pub(super) has_host_agents: bool,
@@ -49,6 +52,7 @@ pub(super) fn has_proxies(namespace: &Value, objects: &[Value]) -> bool {
             || has_label(pod, GATEWAY_LABEL)
             || pod.condition(CONDITION, "True").is_some()
     };
+
     MESH_LABELS.iter().any(|label| has_label(namespace, label))
         || of_kind(objects, "Pod").any(is_proxied)
 }
@@ -60,6 +64,7 @@ impl Needs<'_> {
         let ports = [53, 5353].into_iter().flat_map(|port| {
             ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port}))
         });
+
         let dns = json!({"to": [{"namespaceSelector": {"matchExpressions": [namespaces]}}], "ports": Vec::from_iter(ports)});
         let imports =
             json!({"to": [self.component("isthmus-gateway")], "ports": self.import_ports});
@@ -67,12 +72,14 @@ impl Needs<'_> {
             self.egress("dns", vec![dns]),
             self.egress("imports", vec![imports]),
         ];
+
         if let Some(clusters) = &self.remote_gateways {
             let agent = if self.has_host_agents {
                 json!({"ports": [tcp(CONTROL_PORT)]})
             } else {
                 json!({"to": [self.component("isthmus-agent")], "ports": [tcp(CONTROL_PORT)]})
             };
+
             let local =
                 json!({"to": [self.component("isthmus-gateway")], "ports": [tcp(INTERNAL_PORT)]});
             let remote = clusters
@@ -83,9 +90,11 @@ impl Needs<'_> {
                 [agent, local].into_iter().chain(remote).collect(),
             ));
         }
+
         let is_exported = |service: &&Value| {
             of_kind(self.objects, "ServiceExport").any(|export| export.name() == service.name())
         };
+
         policies.extend(
             of_kind(self.objects, "Service")
                 .filter(is_exported)
@@ -94,7 +103,8 @@ impl Needs<'_> {
         policies
     }
 
-    /// `None` for a Service without a selector or ports. A rule without them would apply to all pods or ports.
+    /// `None` for a Service without a selector or ports. A rule without them would apply to all
+    /// pods or ports.
     fn export(&self, service: &Value) -> Option<Value> {
         let selector = service
             .at("/spec/selector")
@@ -105,6 +115,7 @@ impl Needs<'_> {
         if ports.is_empty() {
             return None;
         }
+
         let rule = json!({"from": [self.component("isthmus-gateway")], "ports": ports});
         let spec = json!({"podSelector": {"matchLabels": selector}, "policyTypes": ["Ingress"], "ingress": [rule]});
         Some(self.policy(&format!("export-{}", service.name()), spec))
@@ -130,22 +141,26 @@ impl Needs<'_> {
     }
 }
 
-/// The addresses behind a host name change, so its rule has only the port. Private addresses mean other hosts in another `network`.
+/// The addresses behind a host name change, so its rule has only the port. Private addresses mean
+/// other hosts in another `network`.
 fn to_gateways(cluster: &Cluster, network: &str) -> Vec<Value> {
     let named = cluster
         .named_gateways
         .iter()
         .map(|gateway| json!({"ports": [tcp(gateway.port.into())]}));
+
     let private = if cluster.network.as_str() == network {
         cluster.private_gateways()
     } else {
         &[]
     };
+
     let addresses = cluster
         .gateways
         .iter()
         .chain(private)
         .map(|gateway| gateway.address);
+
     let by_address = addresses.map(|address| json!({"to": [{"ipBlock": {"cidr": IpNet::from(address.ip()).to_string()}}], "ports": [tcp(address.port())]}));
     named.chain(by_address).collect()
 }
@@ -163,6 +178,7 @@ mod tests {
     #[test]
     fn only_exports_with_a_selector_and_ports_admit_the_gateways() {
         let ports = json!([{"protocol": "TCP", "port": 80, "targetPort": "http"}]);
+
         let object = |kind: &str, name: &str, spec: Value| json!({"kind": kind, "metadata": {"name": name}, "spec": spec});
         let mut objects = vec![
             object(
@@ -178,9 +194,11 @@ mod tests {
             object("Service", "manual", json!({"ports": ports})),
             object("Service", "portless", json!({"selector": {"app": "web"}})),
         ];
+
         objects.extend(
             ["web", "manual", "portless"].map(|name| object("ServiceExport", name, json!({}))),
         );
+
         let needs = Needs {
             namespace: "shop",
             system: "mesh",
@@ -190,6 +208,7 @@ mod tests {
             remote_gateways: None,
             has_host_agents: false,
         };
+
         let policies = needs.policies();
         assert_eq!(
             Vec::from_iter(policies.iter().map(Fields::name)),
@@ -214,15 +233,18 @@ mod tests {
                 .private_gateways = vec![testing::gateway(address)];
             cluster
         };
+
         let relay = Cluster {
             gateways: vec![testing::gateway("192.0.2.3:443")],
             ..testing::relay("south")
         };
+
         let clusters = vec![
             relay,
             behind_nat("east", "10.0.0.5:15443"),
             behind_nat("west", "10.0.0.6:15443"),
         ];
+
         let needs = Needs {
             namespace: "shop",
             system: "mesh",
@@ -232,6 +254,7 @@ mod tests {
             remote_gateways: Some(clusters),
             has_host_agents: false,
         };
+
         let describe = |rule: &Value| {
             let pods = rule.text("/to/0/podSelector/matchLabels/app.kubernetes.io~1name");
             format!(
@@ -240,6 +263,7 @@ mod tests {
                 rule.number("/ports/0/port")
             )
         };
+
         assert_eq!(
             Vec::from_iter(
                 needs.policies()[2]
@@ -268,6 +292,7 @@ mod tests {
                 remote_gateways: Some(Vec::new()),
                 has_host_agents,
             };
+
             let policies = needs.policies();
             let rule = policies[2].at("/spec/egress/0");
             assert_eq!(

@@ -1,7 +1,8 @@
 //! The address to which the kernel has connected a socket.
 //!
-//! A socket load balancer replaces the address in `connect`, and Cilium hides that from `getpeername`. The socket table of the kernel has
-//! the address in the packets, which a proxy sees as the original destination. The DNAT of kube-proxy does not change it.
+//! A socket load balancer replaces the address in `connect`, and Cilium hides that from
+//! `getpeername`. The socket table of the kernel has the address in the packets, which a proxy sees
+//! as the original destination. The DNAT of kube-proxy does not change it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd;
@@ -15,11 +16,13 @@ pub(super) fn read(stream: &TcpStream) -> Option<SocketAddr> {
         .ok()?
         .ino()
         .to_string();
+
     let table = if stream.local_addr().ok()?.is_ipv4() {
         "/proc/net/tcp"
     } else {
         "/proc/net/tcp6"
     };
+
     let table = std::fs::read_to_string(table).ok()?;
     let row = table
         .lines()
@@ -38,10 +41,12 @@ fn parse(text: &str) -> Option<SocketAddr> {
                 .to_ne_bytes(),
         );
     }
+
     let address = match <[u8; 4]>::try_from(bytes) {
         Ok(v4) => IpAddr::from(v4),
         Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
     };
+
     Some(SocketAddr::new(
         address,
         u16::from_str_radix(port, 16).ok()?,
@@ -60,6 +65,7 @@ mod tests {
             read(&TcpStream::connect(address).await.unwrap()),
             Some(address)
         );
+
         assert_eq!(
             parse("000000FD000000000000000007000000:3AA4"),
             "[fd00::7]:15012".parse().ok()

@@ -72,11 +72,13 @@ impl CheckLog {
             .iter()
             .filter(|(_, success, _)| !success)
             .count();
+
         let failed = u32::try_from(failed).unwrap_or(u32::MAX);
         let durations = self.sorted_durations(phase);
         let too_slow = |limit: &Duration| {
             durations.len() >= MIN_SAMPLES && percentile(&durations, 95) > *limit
         };
+
         let reason = if failed > self.limits.failures {
             Some(AbortReason::Failed(failed))
         } else {
@@ -99,6 +101,7 @@ impl CheckLog {
     pub fn phases(&self) -> Vec<PhaseSummary> {
         let mut names: Vec<&'static str> = self.checks.iter().map(|(phase, ..)| *phase).collect();
         names.dedup();
+
         let summarize = |name| {
             let durations = self.sorted_durations(name);
             let failed = self
@@ -106,9 +109,11 @@ impl CheckLog {
                 .iter()
                 .filter(|(phase, success, _)| *phase == name && !success)
                 .count();
+
             let millis = |percent| {
                 u64::try_from(percentile(&durations, percent).as_millis()).unwrap_or(u64::MAX)
             };
+
             PhaseSummary {
                 name,
                 checks: durations.len(),
@@ -117,6 +122,7 @@ impl CheckLog {
                 p95_millis: millis(95),
             }
         };
+
         names.into_iter().map(summarize).collect()
     }
 
@@ -147,16 +153,19 @@ mod tests {
             failures: 1,
             slowest: None,
         });
+
         let checks = [
             (true, None),
             (false, None),
             (true, None),
             (false, Some(AbortReason::Failed(2))),
         ];
+
         for (success, expected) in checks {
             log.record("without", success, ms(5));
             assert_eq!(log.abort_reason(), expected);
         }
+
         log.abort(AbortReason::Interrupted);
         assert_eq!(
             log.abort_reason(),
@@ -176,8 +185,10 @@ mod tests {
         log.record("without", true, ms(900));
         log.record("without", true, ms(5));
         assert_eq!(log.abort_reason(), None);
+
         log.record("without", true, ms(900));
         assert_eq!(log.abort_reason(), Some(AbortReason::Slow(ms(100))));
+
         let phases = log.phases();
         assert_eq!(
             phases

@@ -12,14 +12,16 @@ use super::routes::Route;
 use crate::catalog::declares_capacity;
 use crate::output::{PerSecond, Table, format_share};
 
-/// Load that a cluster can take, in percent of its current load. A cluster keeps its full share with only 70 % of its
-/// endpoints ready, so all of its endpoints together are expected to handle 1 / 0.7 of that load.
+/// Load that a cluster can take, in percent of its current load. A cluster keeps its full share
+/// with only 70 % of its endpoints ready, so all of its endpoints together are expected to handle 1
+/// / 0.7 of that load.
 const MAX_LOAD_PERCENT: u32 = 100 * 100 / 70;
 
 /// The load now and in the scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Load {
-    /// Whether it follows from measured calls. Otherwise, every cluster sends the same number of requests to every reachable service.
+    /// Whether it follows from measured calls. Otherwise, every cluster sends the same number of
+    /// requests to every reachable service.
     pub is_measured: bool,
     /// Load of each cluster.
     #[serde(rename = "load")]
@@ -49,7 +51,6 @@ pub struct LoadChange {
 /// Load of one export that declares a capacity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CapacityChange {
-    /// The service.
     pub service: String,
     /// The exporting cluster.
     pub cluster: String,
@@ -77,6 +78,7 @@ impl Load {
         let measured = |route: &Route<'_>| before.demand_of(route.service, &route.from);
         let served = || routes.iter().filter(|route| !route.before.is_empty());
         let is_measured = served().any(|route| measured(route) > Rate::ZERO);
+
         let demand = |route: &Route<'_>| {
             if is_measured {
                 measured(route)
@@ -84,8 +86,10 @@ impl Load {
                 Rate::per_second(1)
             }
         };
+
         let total: Rate = served().map(demand).sum();
         let mut calls = BTreeMap::<&ClusterId, [Rate; 2]>::new();
+
         for route in routes {
             for (index, exporters) in [&route.before, &route.after].into_iter().enumerate() {
                 for exporter in exporters {
@@ -97,10 +101,12 @@ impl Load {
                 }
             }
         }
+
         let share = |calls: Rate| {
             u32::try_from(calls.millis() * u64::from(TOTAL_SHARE) / total.millis().max(1))
                 .unwrap_or(u32::MAX)
         };
+
         let change = |(cluster, calls): (&ClusterId, [Rate; 2])| {
             let [before, after] = calls.map(share);
             let [calls_per_second_before, calls_per_second_after] =
@@ -115,11 +121,13 @@ impl Load {
                 calls_per_second_after,
             }
         };
+
         let services = if is_measured { services } else { &[] };
         let capacity = services
             .iter()
             .flat_map(|service| CapacityChange::all(before, after, service))
             .collect();
+
         Self {
             is_measured,
             clusters: calls.into_iter().map(change).collect(),
@@ -132,6 +140,7 @@ impl Load {
             Some(calls) if share > 0 => format!("{} ({})", format_share(share), calls.0),
             _ => format_share(share),
         };
+
         let mut table = Table::new(&["CLUSTER", "CURRENT LOAD", "SIMULATED LOAD"]);
         for load in &self.clusters {
             let before = cell(load.before, load.calls_per_second_before);
@@ -141,11 +150,13 @@ impl Load {
                 cell(load.after, load.calls_per_second_after),
             ]);
         }
+
         let basis = if self.is_measured {
             "from the measured traffic"
         } else {
             "assuming equal traffic between all clusters and services"
         };
+
         let mut text = format!("\nLoad, {basis}:\n{}", table.to_text());
         for load in self.clusters.iter().filter(|load| load.overloaded) {
             text.push_str(&format!(
@@ -158,6 +169,7 @@ impl Load {
                 }
             ));
         }
+
         text + &self.capacity_text()
     }
 
@@ -165,28 +177,34 @@ impl Load {
         if self.capacity.is_empty() {
             return String::new();
         }
+
         let cell = |percent: Option<u32>, calls: PerSecond, capacity: PerSecond| {
             percent
                 .map(|percent| format!("{percent} % ({} of {})", calls.0, capacity.0))
                 .unwrap_or_default()
         };
+
         let mut table = Table::new(&["SERVICE", "CLUSTER", "CURRENT USE", "SIMULATED USE"]);
         let mut warnings = String::new();
+
         for it in &self.capacity {
             let CapacityChange {
                 service, cluster, ..
             } = it;
+
             let before = cell(
                 it.percent_before,
                 it.calls_per_second_before,
                 it.capacity_per_second_before,
             );
+
             let after = cell(
                 it.percent_after,
                 it.calls_per_second_after,
                 it.capacity_per_second_after,
             );
             table.row([service.clone(), cluster.clone(), before, after]);
+
             if let Some(percent) = it
                 .percent_after
                 .filter(|percent| *percent > Utilization::FULL.percent())
@@ -196,6 +214,7 @@ impl Load {
                 ));
             }
         }
+
         format!("\nDeclared capacity:\n{}{warnings}", table.to_text())
     }
 }
@@ -206,6 +225,7 @@ impl CapacityChange {
         if !declares_capacity(&before.view, service) {
             return Vec::new();
         }
+
         let after = after.load(service).exporters;
         let change = |(cluster, before): (ClusterId, ExporterLoad)| {
             let after = after.get(&cluster)?;
@@ -220,6 +240,7 @@ impl CapacityChange {
                 percent_after: after.utilization().map(Utilization::percent),
             })
         };
+
         before
             .load(service)
             .exporters

@@ -12,11 +12,11 @@ use crate::output::{Table, format_bytes, format_share};
 /// A changed route from a client cluster to a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RouteChange {
-    /// The service.
     pub service: String,
     /// The client cluster.
     pub from: String,
-    /// Current share of the requests by exporting cluster, in thousandths; empty without healthy endpoints.
+    /// Current share of the requests by exporting cluster, in thousandths; empty without healthy
+    /// endpoints.
     pub before: Shares,
     /// Share in the scenario.
     pub after: Shares,
@@ -33,7 +33,8 @@ pub struct ActivePath {
     pub path: String,
     /// Median round trip in microseconds, if known.
     pub round_trip_micros: Option<u32>,
-    /// Current bytes per second between the two clusters, in both directions and of all services, if measured.
+    /// Current bytes per second between the two clusters, in both directions and of all services,
+    /// if measured.
     pub bytes_per_second: Option<u64>,
 }
 
@@ -42,7 +43,8 @@ type Shares = BTreeMap<String, u32>;
 /// Paths by exporting cluster.
 type Paths = BTreeMap<String, ActivePath>;
 
-/// The exporters that answer the calls of one client cluster to one service, now and in the scenario.
+/// The exporters that answer the calls of one client cluster to one service, now and in the
+/// scenario.
 #[derive(Debug)]
 pub(super) struct Route<'a> {
     pub(super) service: &'a ServiceId,
@@ -68,11 +70,13 @@ impl<'a> Route<'a> {
     pub(super) fn change(&self, catalog: &CatalogView) -> Option<RouteChange> {
         let exporters = [&self.before, &self.after];
         let [paths_before, paths_after] = exporters.map(|all| paths(catalog, &self.from, all));
+
         let [before, after]: [Shares; 2] = exporters.map(|all| {
             all.iter()
                 .map(|it| (it.cluster.to_string(), it.share))
                 .collect()
         });
+
         let same_paths = paths_before
             .values()
             .map(|it| &it.path)
@@ -80,7 +84,9 @@ impl<'a> Route<'a> {
         if before == after && same_paths {
             return None;
         }
-        let (service, from) = (self.service.to_string(), self.from.to_string());
+
+        let service = self.service.to_string();
+        let from = self.from.to_string();
         Some(RouteChange {
             service,
             from,
@@ -99,6 +105,7 @@ fn paths(catalog: &CatalogView, from: &ClusterId, exporters: &[RankedExporter]) 
             catalog.bytes_per_second(from, to),
             catalog.bytes_per_second(to, from),
         ];
+
         let path = ActivePath {
             path: exporter.paths.first()?.to_string(),
             round_trip_micros: exporter.round_trip.map(RoundTrip::micros),
@@ -106,6 +113,7 @@ fn paths(catalog: &CatalogView, from: &ClusterId, exporters: &[RankedExporter]) 
         };
         Some((to.to_string(), path))
     };
+
     exporters.iter().filter_map(path).collect()
 }
 
@@ -113,6 +121,7 @@ fn format_shares(shares: &Shares, paths: &Paths) -> String {
     if shares.is_empty() {
         return "no healthy endpoints".to_owned();
     }
+
     let part = |(cluster, share): (&String, &u32)| {
         let path = paths
             .get(cluster)
@@ -120,12 +129,14 @@ fn format_shares(shares: &Shares, paths: &Paths) -> String {
                 None => format!(" ({})", active.path),
                 Some(micros) => format!(" ({}, {})", active.path, RoundTrip::from(micros)),
             });
+
         format!(
             "{cluster} {}{}",
             format_share(*share),
             path.unwrap_or_default()
         )
     };
+
     shares.iter().map(part).collect::<Vec<_>>().join(", ")
 }
 
@@ -137,7 +148,9 @@ impl RouteChange {
                 .paths_before
                 .get(to)
                 .filter(|before| before.path != after.path)?;
-            let (from, bytes) = (&self.from, format_bytes(before.bytes_per_second?));
+            let from = &self.from;
+
+            let bytes = format_bytes(before.bytes_per_second?);
             Some(format!(
                 "Path from {from} to {to}: {} instead of {}; both exchange {bytes}/s now\n",
                 after.path, before.path
@@ -150,12 +163,14 @@ pub(super) fn to_text(moves: &[RouteChange]) -> String {
     if moves.is_empty() {
         return "No routes change.\n".to_owned();
     }
+
     let mut table = Table::new(&["SERVICE", "FROM", "CURRENT ROUTING", "SIMULATED ROUTING"]);
     for route in moves {
         let before = format_shares(&route.before, &route.paths_before);
         let after = format_shares(&route.after, &route.paths_after);
         table.row([route.service.clone(), route.from.clone(), before, after]);
     }
+
     let mut text = table.to_text();
     text.extend(
         moves

@@ -11,9 +11,7 @@ use crate::output::Report;
 /// A trust domain that a cluster may register with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Assigned {
-    /// The cluster.
     pub cluster: String,
-    /// The trust domain.
     pub trust_domain: String,
 }
 
@@ -30,6 +28,7 @@ pub async fn assign(
     client
         .call(client.admin.assign_trust_domain(&request))
         .await?;
+
     Ok(Assigned {
         cluster: request.cluster,
         trust_domain: request.trust_domain,

@@ -1,4 +1,5 @@
-//! `trust federate` and `trust unfederate`: SPIFFE federation with trust domains outside the clusterset.
+//! `trust federate` and `trust unfederate`: SPIFFE federation with trust domains outside the
+//! clusterset.
 
 use std::path::Path;
 use std::time::Duration;
@@ -54,6 +55,7 @@ impl FederatedDomain {
             endpoint,
             ..
         } = self;
+
         let authentication = self.endpoint_id.as_deref().unwrap_or("Web PKI");
         let fetched = match self.fetched_seconds_ago {
             Some(seconds) => format!(
@@ -62,11 +64,13 @@ impl FederatedDomain {
             ),
             None => "bundle not fetched since the server started".to_owned(),
         };
+
         let problem = self
             .problem
             .as_ref()
             .map(|problem| format!("; last error: {problem}"))
             .unwrap_or_default();
+
         format!(
             "{trust_domain} from {endpoint} (authenticated by {authentication}): {fetched}{problem}"
         )
@@ -95,6 +99,7 @@ pub async fn federate(client: &Client, options: &Options<'_>) -> Result<Federate
         .bundle
         .map(|path| bundle::read_bundle(options.trust_domain, path))
         .transpose()?;
+
     let request = FederateRequest {
         trust_domain: options.trust_domain.to_string(),
         endpoint_url: options.endpoint.to_string(),
@@ -104,13 +109,16 @@ pub async fn federate(client: &Client, options: &Options<'_>) -> Result<Federate
             .unwrap_or_default(),
         bundle: bundle.as_ref().map(Into::into),
     };
+
     client.call(client.admin.federate(&request)).await?;
     let deadline = Instant::now() + FIRST_FETCH_TIMEOUT;
+
     loop {
         let domain = list(client)
             .await?
             .into_iter()
             .find(|d| d.trust_domain == options.trust_domain.as_str());
+
         match domain {
             Some(FederatedDomain {
                 problem: Some(problem),
@@ -159,6 +167,7 @@ pub async fn unfederate(
         .call(client.admin.end_relationship(&request))
         .await?
         .revision;
+
     Ok(Unfederated {
         trust_domain: request.trust_domain,
         revision,

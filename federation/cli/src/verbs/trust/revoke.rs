@@ -19,7 +19,8 @@ pub struct Revocation {
     pub revision: u64,
 }
 
-/// Revokes a SPIFFE ID, or a certificate issued by the CA of `trust_domain`. `lift` undoes a revocation.
+/// Revokes a SPIFFE ID, or a certificate issued by the CA of `trust_domain`. `lift` undoes a
+/// revocation.
 pub async fn revoke(
     client: &Client,
     what: &Revoked,
@@ -30,6 +31,7 @@ pub async fn revoke(
         lift,
         ..RevokeRequest::default()
     };
+
     match what {
         Revoked::Identity(id) => request.identity = id.to_string(),
         Revoked::Certificate(serial) => {
@@ -42,11 +44,14 @@ pub async fn revoke(
                     "add it: isthmus trust revoke {serial} --trust-domain CLUSTER.CLUSTERSET"
                 ))
             })?;
+
             request.serial = serial.to_string();
             request.trust_domain = domain.to_string();
         }
     }
+
     let revision = client.call(client.admin.revoke(&request)).await?.revision;
+
     if !lift && let Revoked::Identity(id) = what {
         let view = client.catalog(None).await?.view;
         if !id.path().starts_with("/isthmus/") && !is_used(&view, id) {
@@ -57,6 +62,7 @@ pub async fn revoke(
             ));
         }
     }
+
     Ok(Revocation {
         what: what.to_string(),
         lifted: lift,
@@ -71,6 +77,7 @@ fn is_used(view: &FederationView, id: &SpiffeId) -> bool {
             .get(&export.cluster)
             .map(|cluster| &cluster.trust_domain)
     };
+
     view.exports.iter().any(|(service, exports)| {
         exports.values().any(|export| match &export.mtls {
             MtlsMode::Gateway => false,

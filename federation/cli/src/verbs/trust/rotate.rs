@@ -42,14 +42,17 @@ pub async fn rotate(
         without,
     };
     let revision = client.call(client.admin.rotate(&request)).await?.revision;
+
     let outcome = |done| Outcome {
         cluster: cluster.to_string(),
         done,
         revision,
     };
+
     if detach {
         return Ok(outcome("begun"));
     }
+
     wait_for_end(client, cluster).await?;
     if signing_ca(client, cluster).await? == before {
         let cause = format!("the CA rotation of cluster {cluster} was aborted");
@@ -57,6 +60,7 @@ pub async fn rotate(
             Failure::new(Kind::Refused, cause).hint("find out who aborted it: isthmus audit")
         );
     }
+
     Ok(outcome("over"))
 }
 
@@ -84,6 +88,7 @@ pub async fn abort(client: &Client, cluster: &ClusterId) -> Result<Outcome, Fail
         .await?
         .revision;
     wait_for_end(client, cluster).await?;
+
     Ok(Outcome {
         cluster: cluster.to_string(),
         done: "aborted",
@@ -102,11 +107,13 @@ async fn wait_for_end(client: &Client, cluster: &ClusterId) -> Result<(), Failur
         else {
             return Ok(());
         };
+
         let line = describe(&rotation, response.leader_unix_millis);
         if printed != line {
             note(&line);
             printed = line;
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -125,23 +132,27 @@ pub(super) fn describe(rotation: &Rotation, now: u64) -> String {
         RotationStep::Retiring => "removing the other CA",
         RotationStep::Removed => "other CA removed",
     };
+
     let direction = if progress.back {
         "aborting, old CA: "
     } else {
         ""
     };
+
     let mut line = format!("{}: {direction}{step}", rotation.cluster);
     let step_millis = now.saturating_sub(rotation.since_unix_millis);
     if step_millis > SLOW_STEP_MILLIS {
         line.push_str(&format!(" (for {})", format_age(round(step_millis))));
     }
+
     let pending =
         rotation
             .waits_for
             .iter()
             .filter_map(|pending| match pending.expired_unix_millis {
                 Some(since) => {
-                    // The lease outlasts the last heartbeat. Rounded, so that the line does not change every second.
+                    // The lease outlasts the last heartbeat. Rounded, so that the line does not
+                    // change every second.
                     let heartbeat = format_age(round(now.saturating_sub(since) + LEASE_MILLIS));
                     Some(format!(
                         "{} (disconnected, last heartbeat {heartbeat} ago)",
@@ -155,10 +166,12 @@ pub(super) fn describe(rotation: &Rotation, now: u64) -> String {
                 )),
                 None => None,
             });
+
     let pending: Vec<String> = pending.collect();
     if !pending.is_empty() {
         line.push_str(&format!("; waiting for {}", pending.join(", ")));
     }
+
     // The cluster whose CA is rotated cannot be skipped.
     let skippable = rotation
         .waits_for
@@ -168,6 +181,7 @@ pub(super) fn describe(rotation: &Rotation, now: u64) -> String {
         .map(|pending| pending.cluster.as_str())
         .filter(|name| *name != rotation.cluster)
         .collect();
+
     if !skippable.is_empty() {
         let without = skippable.join(",");
         line.push_str(&format!(
@@ -175,6 +189,7 @@ pub(super) fn describe(rotation: &Rotation, now: u64) -> String {
             rotation.cluster
         ));
     }
+
     line
 }
 
@@ -187,6 +202,7 @@ fn round(millis: u64) -> u64 {
 impl Report for Outcome {
     fn to_text(&self) -> String {
         let Self { cluster, .. } = self;
+
         match self.done {
             "begun" => {
                 format!(
@@ -211,6 +227,7 @@ mod tests {
             cluster: cluster.to_owned(),
             expired_unix_millis,
         };
+
         let rotation = Rotation {
             trust_domain: "east.lab".to_owned(),
             cluster: "east".to_owned(),
@@ -221,26 +238,31 @@ mod tests {
             since_unix_millis: 0,
             waits_for: vec![pending("west", None), pending("south", Some(60_000))],
         };
+
         let announced = "east: distributing the CA certificate to all clusters";
         let slow = format!(
             "{announced} (for 4 min); waiting for west (connected; check its agent's /status)"
         );
+
         let line = describe(&rotation, 240_000);
         assert!(line.starts_with(&slow), "{line}");
         assert!(
             line.contains("south (disconnected, last heartbeat 3 min ago)"),
             "{line}"
         );
+
         assert!(
             line.ends_with("isthmus trust rotate east --without south"),
             "{line}"
         );
+
         let connected = Rotation {
             waits_for: vec![pending("west", None)],
             ..rotation.clone()
         };
         assert_eq!(describe(&connected, 20_000), announced);
         assert_eq!(describe(&connected, 240_000), slow);
+
         let owner = Rotation {
             waits_for: vec![pending("east", Some(60_000))],
             ..rotation

@@ -40,7 +40,8 @@ pub struct Domain {
     pub sequence: u64,
     /// `spiffe_refresh_hint` of the bundle, in seconds.
     pub refresh_hint: u32,
-    /// CA certificates that may sign for the trust domain. If there are none, no certificate is trusted.
+    /// CA certificates that may sign for the trust domain. If there are none, no certificate is
+    /// trusted.
     pub authorities: Vec<Ca>,
     /// Progress of the CA rotation, if one is in progress.
     pub rotation: Option<String>,
@@ -68,6 +69,7 @@ pub struct Ca {
 /// Reads the trust domains with their rotations and federation state.
 pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
     let mut status = report(&client.catalog(None).await?);
+
     let rotations = client.call(client.admin.rotations()).await?;
     for rotation in &rotations.rotations {
         let domain = status
@@ -78,6 +80,7 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
             domain.rotation = Some(describe(rotation, rotations.leader_unix_millis));
         }
     }
+
     status.federated = federate::list(client).await?;
     Ok(status)
 }
@@ -93,6 +96,7 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
             .filter(|cluster| cluster.trust_domain == *domain);
         members.map(|cluster| cluster.id.to_string()).collect()
     };
+
     let bundles = catalog.view.bundles.values();
     let mut domains: Vec<Domain> = bundles
         .map(|bundle| Domain::new(bundle, clusters(&bundle.trust_domain), now))
@@ -102,6 +106,7 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
         .clusters
         .values()
         .filter_map(|cluster| Some((&cluster.id, view.bundles.get(&cluster.trust_domain)?)));
+
     for group in clusters_with_same_ca_key(cluster_bundles) {
         let group: Vec<String> = group.iter().map(ToString::to_string).collect();
         for domain in domains
@@ -114,6 +119,7 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
             ));
         }
     }
+
     TrustStatus {
         revision: view.revision.0,
         domains,
@@ -128,23 +134,28 @@ impl Domain {
             .into_iter()
             .map(|(_, problem)| problem.to_string())
             .collect();
+
         if bundle.authorities.is_empty() {
             warnings.push(
                 "no CA certificate; certificates of this trust domain are not trusted".to_owned(),
             );
         }
+
         let now_seconds = now
             .duration_since(SystemTime::UNIX_EPOCH)
             .map_or(0, |since| since.as_secs());
+
         let mut authorities = Vec::new();
         for ca in &bundle.authorities {
             let Ok(info) = inspect(&CertificateDer::from(ca.0.as_slice()), now) else {
                 continue;
             };
+
             // `BundleSet` has reported all other problems.
             let id = info.ca_id.map(|id| id.to_string()).unwrap_or_default();
             let expiry = info.warnings.iter().filter(|warning| is_expiry(warning));
             warnings.extend(expiry.map(|warning| format!("CA {id}: {warning}")));
+
             authorities.push(Ca {
                 not_after: format_unix_seconds(info.lifetime.not_after),
                 days_left: info
@@ -157,6 +168,7 @@ impl Domain {
                 key: info.key,
             });
         }
+
         Self {
             trust_domain: bundle.trust_domain.to_string(),
             clusters,
@@ -184,6 +196,7 @@ impl Report for TrustStatus {
             return "No trust domains found. A cluster's trust domain appears when its agent publishes its CA.\n"
                 .to_owned();
         }
+
         let mut table = Table::new(&[
             "TRUST DOMAIN",
             "CLUSTERS",
@@ -193,6 +206,7 @@ impl Report for TrustStatus {
             "EXPIRES",
             "DAYS LEFT",
         ]);
+
         let mut warnings = String::new();
         for domain in &self.domains {
             let first_cells = || {
@@ -202,6 +216,7 @@ impl Report for TrustStatus {
                     domain.sequence.to_string(),
                 ]
             };
+
             if domain.authorities.is_empty() {
                 table.row(
                     first_cells()
@@ -209,6 +224,7 @@ impl Report for TrustStatus {
                         .chain([const { String::new() }; 4]),
                 );
             }
+
             for ca in &domain.authorities {
                 table.row(first_cells().into_iter().chain([
                     ca.id.clone(),
@@ -217,30 +233,36 @@ impl Report for TrustStatus {
                     ca.days_left.to_string(),
                 ]));
             }
+
             for warning in &domain.warnings {
                 warnings.push_str(&format!("  {}: {warning}\n", domain.trust_domain));
             }
         }
+
         let mut text = if warnings.is_empty() {
             table.to_text()
         } else {
             format!("Needs attention:\n{warnings}\n{}", table.to_text())
         };
+
         let rotations: Vec<String> = self
             .domains
             .iter()
             .filter_map(|d| d.rotation.clone())
             .collect();
+
         let revoked: Vec<String> = self
             .domains
             .iter()
             .flat_map(|d| d.revoked.clone())
             .collect();
+
         let federated: Vec<String> = self
             .federated
             .iter()
             .map(FederatedDomain::describe)
             .collect();
+
         for (title, lines) in [
             ("CA rotations", rotations),
             ("Revoked", revoked),
@@ -250,6 +272,7 @@ impl Report for TrustStatus {
                 text.push_str(&format!("\n{title}:\n  {}\n", lines.join("\n  ")));
             }
         }
+
         text
     }
 }
@@ -269,6 +292,7 @@ mod tests {
             now: UnixMillis(NOW.unsigned_abs() * 1_000),
             ..CatalogView::default()
         };
+
         catalog.view.upsert(Item::Bundle(Bundle::new(
             domain.parse().unwrap(),
             authorities,
@@ -300,6 +324,7 @@ mod tests {
                 text.contains("has expired"),
             )
         };
+
         assert_eq!(status(49 * 3600), (2, false, false));
         assert_eq!(status(47 * 3600), (1, true, false));
         assert_eq!(status(-1), (-1, false, true));
@@ -312,6 +337,7 @@ mod tests {
                 .warnings
                 .clone()
         };
+
         assert_eq!(
             warnings(vec![]),
             ["no CA certificate; certificates of this trust domain are not trusted"]
@@ -321,6 +347,7 @@ mod tests {
             ["CA certificate is malformed"]
         );
         assert_eq!(warnings(vec![expires_in(99 * DAY_SECONDS)]), [""; 0]);
+
         let misplaced = report(&catalog("west.lab", vec![expires_in(99 * DAY_SECONDS)])).to_text();
         assert!(
             misplaced

@@ -18,6 +18,7 @@ pub(super) fn check_quorum(
         .iter()
         .filter(|server| matches!(server.state, ServerState::Up(_)))
         .count();
+
     match (voters.len(), other_clusters) {
         (0, []) => Ok(()),
         (0, _) => Err(problem(
@@ -56,6 +57,7 @@ mod tests {
                     ServerState::Up(StatusResponse::default().into())
                 },
             };
+
             check_quorum(
                 1,
                 &(1..).zip(states.chars()).map(row).collect::<Vec<_>>(),
@@ -63,7 +65,9 @@ mod tests {
             )
             .is_ok()
         };
+
         assert!(is_allowed("+", &[]));
+
         let found = ["+", "+l", "+-", "++-", "++", "+++", "-++", "++++-"]
             .map(|states| is_allowed(states, &["west".to_owned()]));
         assert_eq!(found, [false, false, false, false, true, true, true, true]);

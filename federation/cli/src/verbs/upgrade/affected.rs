@@ -1,7 +1,8 @@
-//! Finds the resources that this release rejects or applies only in part. The running agent has the rules of its own release, so the
-//! CLI translates the resources itself.
+//! Finds the resources that this release rejects or applies only in part. The running agent has the
+//! rules of its own release, so the CLI translates the resources itself.
 //!
-//! Reading order: this file (what is read) → [`settings`] → [`cluster_state`] (decoding and translation) → [`rules`] (what is listed).
+//! Reading order: this file (what is read) → [`settings`] → [`cluster_state`] (decoding and
+//! translation) → [`rules`] (what is listed).
 
 mod cluster_state;
 mod rules;
@@ -49,10 +50,12 @@ pub(super) async fn find(
     let Some(settings) = settings::from_values(values, &cluster.namespace).map_err(invalid)? else {
         return Ok(Vec::new());
     };
+
     let id = values
         .text("/cluster")
         .parse::<ClusterId>()
         .map_err(|error| invalid(error.to_string()))?;
+
     if let Ok(domain) = values.text("/clusterDomain").to_owned().try_into() {
         agent_policy::set_cluster_domain(domain);
         // A process has only one domain.
@@ -63,12 +66,14 @@ pub(super) async fn find(
             ));
         }
     }
+
     let (objects, secrets, view, status) = tokio::join!(
         objects(cluster),
         secret_names(cluster),
         view(connection, &id),
         agent_status(cluster)
     );
+
     let view = view.unwrap_or_else(|failure| {
         note(format_args!(
             "imports and shared policies are not checked: {}",
@@ -76,8 +81,10 @@ pub(super) async fn find(
         ));
         FederationView::default()
     });
+
     let state = ClusterState::new(id, settings, &objects?, secrets?, view);
     let status = status.unwrap_or_default();
+
     let affected = rules::problems(&state, &status)
         .into_iter()
         .map(|problem| AffectedResource {
@@ -88,7 +95,8 @@ pub(super) async fn find(
     Ok(affected.collect())
 }
 
-/// The pods, and the objects of all kinds that an agent reads. `kubectl get` fails if the CRD of one kind is missing.
+/// The pods, and the objects of all kinds that an agent reads. `kubectl get` fails if the CRD of
+/// one kind is missing.
 async fn objects(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
     let crds = cluster
         .run(&["get", "customresourcedefinitions", "--no-headers"])
@@ -97,6 +105,7 @@ async fn objects(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
         .lines()
         .filter_map(|line| line.split_whitespace().next())
         .collect();
+
     let custom = KINDS
         .iter()
         .map(|kind| format!("{}.{}", kind.resource.name(), kind.resource.group));
@@ -110,6 +119,7 @@ async fn secret_names(cluster: &Cluster) -> Result<BTreeSet<ObjectKey>, Failure>
     let table = cluster
         .run(&["get", "secrets", "--all-namespaces", "--no-headers"])
         .await?;
+
     let key = |line: &str| {
         let mut columns = line.split_whitespace();
         Some(ObjectKey {
@@ -137,6 +147,7 @@ async fn agent_status(cluster: &Cluster) -> Option<Value> {
         ])
         .await
         .ok()?;
+
     for pod in pods
         .iter()
         .filter(|pod| pod.condition("Ready", "True").is_some())
@@ -151,6 +162,7 @@ async fn agent_status(cluster: &Cluster) -> Option<Value> {
             return serde_json::from_str(&page).ok();
         }
     }
+
     None
 }
 
@@ -167,6 +179,7 @@ pub(super) fn to_text(resources: &[AffectedResource]) -> String {
             .as_ref()
             .map(|field| format!("{field}: "))
             .unwrap_or_default();
+
         table.row([
             context.clone(),
             problem
@@ -179,6 +192,7 @@ pub(super) fn to_text(resources: &[AffectedResource]) -> String {
             format!("{field}{}", problem.message),
         ]);
     }
+
     format!(
         "This release rejects these resources, or applies only a part of them:\n{}",
         table.to_text()

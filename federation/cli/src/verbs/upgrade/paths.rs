@@ -20,6 +20,7 @@ pub(super) async fn check(
     if given.at("/connectivity").is_null() {
         return Ok(());
     }
+
     let view = Client::connect(connection).await?.catalog(None).await?.view;
     let mut problems = Vec::new();
     for name in agents
@@ -29,5 +30,6 @@ pub(super) async fn check(
         unusable_relays(&name, given, &view).iter().for_each(warn);
         problems.extend(needs_inbound(&name, given, &view));
     }
+
     report_all(problems)
 }

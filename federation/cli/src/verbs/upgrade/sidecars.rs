@@ -18,10 +18,13 @@ pub(super) async fn outdated(cluster: &Cluster) -> Result<Vec<String>, Failure> 
         SIDECAR_LABEL,
         "--field-selector=status.phase=Running",
     ];
-    // Helm has written this ConfigMap. The settings that the agent publishes change only when a new replica leads.
+
+    // Helm has written this ConfigMap. The settings that the agent publishes change only when a new
+    // replica leads.
     let (pods, mut config) =
         tokio::try_join!(cluster.get(&selection), cluster.get(&["configmap", AGENT]))?;
     let images = images(config.pop().unwrap_or_default().text("/data/agent.toml"));
+
     Ok(pods
         .iter()
         .filter(|pod| is_outdated(pod, &images))
@@ -62,6 +65,7 @@ mod tests {
                 &images("[sidecars]\nproxy_image = \"envoy:2\"\nipv6 = false\n"),
             )
         };
+
         assert_eq!(
             [
                 is_old(Some(VERSION), "envoy:2"),

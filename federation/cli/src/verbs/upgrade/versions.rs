@@ -20,6 +20,7 @@ pub(super) fn obstacle(context: &str, release: &Release, given: &Value) -> Optio
             "use the CLI of that release or a later one",
         ));
     }
+
     let is_pinned = |key: &&str| {
         !release.values.text(&format!("/image/{key}")).is_empty()
             && given.at(&format!("/image/{key}")).is_null()
@@ -41,18 +42,20 @@ mod tests {
     fn upgrade_neither_downgrades_nor_keeps_an_old_image() {
         let cause = |version: &str, stored: Value, given: Value| {
             let mut release = Release::default();
-            (release.version, release.values) =
-                (Some(version.to_owned()), json!({"image": stored}));
+            release.version = Some(version.to_owned());
+            release.values = json!({"image": stored});
             obstacle("east", &release, &json!({"image": given}))
                 .map(|failure| failure.cause().to_owned())
                 .unwrap_or_default()
         };
+
         assert!(cause("99.0.0", json!({}), json!({})).contains("runs release 99.0.0"));
         assert!(cause("0.1.0", json!({"tag": "old"}), json!({})).contains("image.tag"));
         assert!(
             cause("0.1.0", json!({"digest": "old"}), json!({"tag": "new"}))
                 .contains("image.digest")
         );
+
         assert_eq!(
             cause("0.1.0", json!({"tag": "old"}), json!({"tag": ""})),
             ""

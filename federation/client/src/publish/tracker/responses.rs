@@ -13,12 +13,14 @@ use crate::publish::queue::QueuedItem;
 use crate::publish::status::ItemState;
 
 impl Tracker {
-    /// Updates the status with a response. Ignores responses about items that have changed since they were sent.
+    /// Updates the status with a response. Ignores responses about items that have changed since
+    /// they were sent.
     pub(in crate::publish) fn handle_response(
         &mut self,
         response: wire::PublishResponse,
     ) -> Result<(), RegistrationRefused> {
         self.unanswered = self.unanswered.saturating_sub(1);
+
         let (subject, state) = match response.message {
             Some(Response::Compared(compared)) => {
                 self.offer_answered(compared);
@@ -28,6 +30,7 @@ impl Tracker {
                 if self.offers.is_none() && is_hello(committed.subject.as_ref()) {
                     self.hello_accepted(&committed.features);
                 }
+
                 let generation = Generation(committed.generation);
                 let revision = Revision(committed.revision);
                 (
@@ -40,7 +43,9 @@ impl Tracker {
             }
             Some(Response::Refused(refused)) => {
                 let generation = Generation(refused.generation);
-                let (reason, message) = (refused.reason, refused.message);
+                let reason = refused.reason;
+                let message = refused.message;
+
                 (
                     refused.subject,
                     ItemState::Refused {
@@ -53,6 +58,7 @@ impl Tracker {
             // A response type of a later version.
             None => return Ok(()),
         };
+
         match subject.and_then(|s| s.subject) {
             Some(Subject::Hello(_)) => return self.hello_answered(state),
             Some(Subject::Bundle(_)) => self.bundle_answered(state),
@@ -64,15 +70,19 @@ impl Tracker {
             }
             None => {}
         }
+
         Ok(())
     }
 
-    /// Queues the offered items that the servers do not have. Items that changed after the offer are queued already.
+    /// Queues the offered items that the servers do not have. Items that changed after the offer
+    /// are queued already.
     fn offer_answered(&mut self, compared: wire::Compared) {
         let Some(offer) = self.offers.as_mut().and_then(Offers::take_answered) else {
             return;
         };
+
         let revision = Revision(compared.revision);
+
         if offer.bundle.is_some() && offer.bundle == self.publication.bundle {
             if compared.bundle_same {
                 let state = ItemState::Committed {
@@ -85,21 +95,25 @@ impl Tracker {
                 self.queue.push(QueuedItem::Bundle);
             }
         }
+
         // Exports without a result are sent; surplus results are ignored.
         let results = compared
             .exports
             .into_iter()
             .map(Some)
             .chain(std::iter::repeat(None));
+
         let mut committed = Vec::new();
         for ((id, export), result) in offer.exports.into_iter().zip(results) {
             let on_servers = result.and_then(|known| known.generation).map(Generation);
             if let Some(generation) = on_servers {
                 self.generations.observe(generation);
             }
+
             let Some(entry) = self.entries.get_mut(&id) else {
                 continue;
             };
+
             if !entry
                 .export
                 .as_ref()
@@ -107,11 +121,13 @@ impl Tracker {
             {
                 continue;
             }
+
             match on_servers {
                 Some(generation) if result.is_some_and(|known| known.same) => {
                     entry.generation = Some(generation);
                     self.replace_base(&id, Some((generation, export)));
                     self.rejected.remove(&QueuedItem::Export(id.clone()));
+
                     committed.push((
                         id,
                         ItemState::Committed {
@@ -129,6 +145,7 @@ impl Tracker {
                 }
             }
         }
+
         self.status
             .send_modify(|status| status.exports.extend(committed));
         if self.offers.as_ref().is_some_and(Offers::is_done) {
@@ -138,6 +155,7 @@ impl Tracker {
 
     fn hello_answered(&mut self, state: ItemState) -> Result<(), RegistrationRefused> {
         self.unanswered_hellos = self.unanswered_hellos.saturating_sub(1);
+
         let result = match &state {
             ItemState::Refused {
                 reason, message, ..
@@ -147,10 +165,12 @@ impl Tracker {
             }),
             _ => Ok(()),
         };
+
         if self.unanswered_hellos == 0 {
             self.status
                 .send_modify(|status| status.registration = state);
         }
+
         result
     }
 
@@ -159,9 +179,11 @@ impl Tracker {
         if self.unanswered_bundles > 0 || self.publication.bundle.is_none() {
             return;
         }
+
         if matches!(state, ItemState::Refused { .. }) {
             self.rejected.insert(QueuedItem::Bundle);
         }
+
         self.status
             .send_modify(|status| status.bundle = Some(state));
     }
@@ -185,12 +207,14 @@ impl Tracker {
         else {
             return;
         };
+
         let Some(entry) = self.entries.get_mut(&id) else {
             return;
         };
         if entry.generation != Some(*generation) {
             return;
         }
+
         match &state {
             ItemState::Committed { .. } if entry.export.is_none() => {
                 self.entries.remove(&id);
@@ -213,6 +237,7 @@ impl Tracker {
             }
             _ => {}
         }
+
         self.status.send_modify(|status| {
             status.exports.insert(id, state);
         });

@@ -1,3 +1,6 @@
+mod fake_servers;
+mod properties;
+
 use std::collections::BTreeMap;
 
 use federation_api::content_hash::ContentHash;
@@ -6,6 +9,7 @@ use proptest::prelude::*;
 use wire::publish_response::Message as Response;
 use wire::subject::Subject;
 
+use self::fake_servers::FakeServers;
 use super::*;
 
 fn service(name: &str) -> ServiceId {
@@ -70,6 +74,7 @@ impl Fixture {
             }
             sent.push(request);
         }
+
         sent
     }
 
@@ -101,6 +106,7 @@ fn committed(request: &Request, revision: u64) -> wire::PublishResponse {
     let subject = Some(wire::Subject {
         subject: Some(subject),
     });
+
     wire::PublishResponse {
         message: Some(Response::Committed(wire::Committed {
             subject,
@@ -116,7 +122,9 @@ fn refused(request: &Request, reason: &str) -> wire::PublishResponse {
     let subject = Some(wire::Subject {
         subject: Some(subject),
     });
-    let (reason, message) = (reason.to_owned(), "message".to_owned());
+    let reason = reason.to_owned();
+    let message = "message".to_owned();
+
     wire::PublishResponse {
         message: Some(Response::Refused(wire::Refused {
             subject,
@@ -145,6 +153,7 @@ fn summary(requests: &[Request]) -> Vec<String> {
         Request::Offer(offer) => format!("offer {}", offer.exports.len()),
         Request::SyncPoint(_) => "sync".to_owned(),
     };
+
     requests.iter().map(summarize).collect()
 }
 
@@ -155,14 +164,17 @@ fn stream_starts_with_all_items_and_continues_with_changes() {
         summary(&fixture.send_all()),
         ["hello", "bundle", "put a 1", "put b 1", "sync"]
     );
+
     fixture
         .tracker
         .update(publication(&[("a", "1"), ("b", "2"), ("c", "1")]));
     assert_eq!(summary(&fixture.send_all()), ["put b 2", "put c 1"]);
+
     fixture
         .tracker
         .update(publication(&[("a", "1"), ("c", "1")]));
     assert_eq!(summary(&fixture.send_all()), ["remove b"]);
+
     fixture
         .tracker
         .update(publication(&[("a", "1"), ("c", "1")]));
@@ -176,17 +188,56 @@ fn changes_are_patches_unless_the_server_lacks_their_base() {
     if let Some(Response::Committed(committed)) = &mut accepted.message {
         committed.features = vec![wire::Feature::Patch.into()];
     }
+
     fixture.tracker.handle_response(accepted).unwrap();
     assert_eq!(summary(&fixture.send_all()), ["bundle", "put a 1", "sync"]);
+
     fixture.tracker.update(publication(&[("a", "2")]));
     let sent = fixture.send_all();
     assert_eq!(summary(&sent), ["patch 2"]);
+
     fixture
         .tracker
         .handle_response(refused(&sent[0], federation_api::UNKNOWN_BASE))
         .unwrap();
     assert_eq!(summary(&fixture.send_all()), ["put a 2"]);
     assert_eq!(fixture.state("a"), Some(ItemState::Pending));
+}
+
+#[test]
+fn headless_change_names_one_address_if_the_server_supports_it() {
+    use wire::Feature::{AddressPatch, Patch};
+
+    let with_readiness = |ready| {
+        let mut export = export("a", "1");
+        export.endpoints = (1..=9)
+            .map(|host| testing::endpoint(&format!("10.0.0.{host}")))
+            .collect();
+        export.endpoints[4].ready = ready;
+
+        let mut publication = publication(&[]);
+        Arc::make_mut(&mut publication)
+            .exports
+            .insert(service("a"), Arc::new(export));
+        publication
+    };
+
+    for (features, sent_endpoints) in [(vec![Patch], 9), (vec![Patch, AddressPatch], 1)] {
+        let mut fixture = Fixture::new(&[]);
+        let mut accepted = committed(&fixture.next().unwrap(), 1);
+        if let Some(Response::Committed(committed)) = &mut accepted.message {
+            committed.features = features.into_iter().map(Into::into).collect();
+        }
+        fixture.tracker.handle_response(accepted).unwrap();
+        fixture.tracker.update(with_readiness(true));
+        fixture.send_all();
+
+        fixture.tracker.update(with_readiness(false));
+        let Some(Request::Patch(patch)) = fixture.next() else {
+            panic!("expected a patch")
+        };
+        assert_eq!(patch.export.unwrap().endpoints.len(), sent_endpoints);
+    }
 }
 
 #[test]
@@ -257,19 +308,23 @@ fn offers_contain_at_most_256_exports() {
         supports_offers: true,
         ..FakeServers::default()
     };
+
     let hello = fixture.next().unwrap();
     fixture
         .tracker
         .handle_response(servers.handle(&hello))
         .unwrap();
+
     let offers = fixture.send_all();
     assert_eq!(summary(&offers), ["offer 256", "offer 256", "offer 88"]);
+
     for offer in &offers {
         fixture
             .tracker
             .handle_response(servers.handle(offer))
             .unwrap();
     }
+
     let rest = summary(&fixture.send_all());
     assert_eq!(
         (rest.len(), rest[0].as_str(), rest[601].as_str()),
@@ -281,11 +336,13 @@ fn offers_contain_at_most_256_exports() {
 fn slow_server_receives_only_the_latest_state() {
     let mut fixture = Fixture::new(&[]);
     fixture.send_all();
+
     for label in ["1", "2", "3"] {
         fixture
             .tracker
             .update(publication(&[("a", label), ("b", label)]));
     }
+
     fixture.tracker.update(publication(&[("a", "3")]));
     assert_eq!(summary(&fixture.send_all()), ["put a 3", "remove b"]);
 }
@@ -295,28 +352,34 @@ fn responses_to_outdated_items_are_ignored() {
     let mut fixture = Fixture::new(&[("a", "1")]);
     let first = fixture.send_all();
     assert_eq!(fixture.tracker.unanswered(), 3);
+
     fixture.tracker.update(publication(&[("a", "2")]));
     let second = fixture.send_all();
+
     for request in &first {
         fixture
             .tracker
             .handle_response(committed(request, 7))
             .unwrap();
     }
+
     assert_eq!(
         fixture.state("a"),
         Some(ItemState::Pending),
         "the response belongs to the previous export"
     );
+
     assert_eq!(fixture.status.borrow().synced, Some(Revision(7)));
     assert!(matches!(
         fixture.status.borrow().bundle,
         Some(ItemState::Committed { .. })
     ));
+
     fixture
         .tracker
         .handle_response(committed(&second[0], 8))
         .unwrap();
+
     let generation = Generation(subject(&second[0]).1);
     assert_eq!(
         fixture.state("a"),
@@ -335,6 +398,7 @@ fn withdrawn_export_is_listed_until_committed() {
     fixture.send_all();
     fixture.tracker.update(publication(&[]));
     assert_eq!(fixture.state("a"), Some(ItemState::Pending));
+
     let sent = fixture.send_all();
     fixture
         .tracker
@@ -349,6 +413,7 @@ fn new_stream_keeps_generations_and_omits_withdrawn_exports() {
     let first = fixture.send_all();
     fixture.tracker.update(publication(&[("a", "1")]));
     fixture.tracker.start_stream();
+
     let again = fixture.send_all();
     assert_eq!(summary(&again), ["hello", "bundle", "put a 1", "sync"]);
     assert_eq!(subject(&again[2]), subject(&first[2]));
@@ -364,10 +429,12 @@ fn rejected_export_is_retried_with_the_same_generation() {
         .tracker
         .handle_response(refused(&sent[2], "too_many"))
         .unwrap();
+
     assert!(
         matches!(fixture.state("a"), Some(ItemState::Refused { reason, .. }) if reason == "too_many")
     );
     assert!(fixture.tracker.has_rejected() && !fixture.tracker.has_queued());
+
     fixture.tracker.retry_rejected();
     assert_eq!(
         subject(&fixture.next().unwrap()),
@@ -386,6 +453,7 @@ fn stale_generation_is_replaced_by_a_higher_one() {
         .handle_response(refused(&sent[2], "stale_generation"))
         .unwrap();
     fixture.tracker.retry_rejected();
+
     let again = fixture
         .tracker
         .next_request(UnixMillis(5), |_| Some(Generation(1_000_000)))
@@ -401,6 +469,7 @@ fn rejected_registration_ends_the_stream() {
         .tracker
         .handle_response(refused(&hello, "held_by_another"))
         .unwrap_err();
+
     assert_eq!(error.reason, "held_by_another");
     assert!(matches!(
         &fixture.status.borrow().registration,
@@ -416,11 +485,13 @@ fn invalid_responses_are_ignored() {
         namespace: "UPPER".to_owned(),
         name: String::new(),
     };
+
     let subjects = [
         None,
         Some(Subject::Export(unknown)),
         Some(Subject::Export((&service("z")).into())),
     ];
+
     for subject in subjects {
         let subject = Some(wire::Subject { subject });
         let committed = wire::Committed {
@@ -429,6 +500,7 @@ fn invalid_responses_are_ignored() {
             revision: 1,
             features: vec![7],
         };
+
         fixture
             .tracker
             .handle_response(wire::PublishResponse {
@@ -436,180 +508,10 @@ fn invalid_responses_are_ignored() {
             })
             .unwrap();
     }
+
     fixture
         .tracker
         .handle_response(wire::PublishResponse { message: None })
         .unwrap();
     assert_eq!(*fixture.status.borrow(), before);
-}
-
-/// Applies requests of one cluster like `State::apply`.
-#[derive(Default)]
-struct FakeServers {
-    exports: BTreeMap<String, (u64, String)>,
-    /// Exports that the current stream has offered or sent.
-    mentioned: Vec<String>,
-    /// Whether offers are supported; read at the start of each stream.
-    supports_offers: bool,
-    revision: u64,
-}
-
-impl FakeServers {
-    fn handle(&mut self, request: &Request) -> wire::PublishResponse {
-        self.revision += 1;
-        match request {
-            Request::Hello(_) => {
-                self.mentioned.clear();
-                let features = if self.supports_offers {
-                    vec![wire::Feature::Offer.into(), 99]
-                } else {
-                    vec![99]
-                };
-                let mut response = committed(request, self.revision);
-                if let Some(Response::Committed(committed)) = &mut response.message {
-                    committed.features = features;
-                }
-                return response;
-            }
-            Request::Offer(offer) => return self.compare(offer),
-            Request::Patch(_) => panic!("these servers do not accept patches"),
-            Request::Put(put) => {
-                let name = put.service.as_ref().unwrap().name.clone();
-                self.mentioned.push(name.clone());
-                if self
-                    .exports
-                    .get(&name)
-                    .is_some_and(|(generation, _)| *generation > put.generation)
-                {
-                    return refused(request, "stale_generation");
-                }
-                self.exports
-                    .insert(name, (put.generation, put.labels["label"].clone()));
-            }
-            Request::Remove(remove) => {
-                let name = &remove.service.as_ref().unwrap().name;
-                if self
-                    .exports
-                    .get(name)
-                    .is_some_and(|(generation, _)| *generation > remove.generation)
-                {
-                    return refused(request, "stale_generation");
-                }
-                self.exports.remove(name);
-            }
-            Request::SyncPoint(_) => self.exports.retain(|name, _| self.mentioned.contains(name)),
-            Request::Bundle(_) => {}
-        }
-        committed(request, self.revision)
-    }
-
-    fn compare(&mut self, offer: &wire::Offer) -> wire::PublishResponse {
-        let mut exports = Vec::new();
-        for offered in &offer.exports {
-            let name = offered.service.as_ref().unwrap().name.clone();
-            exports.push(match self.exports.get(&name) {
-                Some((generation, label)) => wire::Known {
-                    generation: Some(*generation),
-                    same: ContentHash::of_export(&export(&name, label)).is(&offered.content_hash),
-                },
-                None => wire::Known::default(),
-            });
-            self.mentioned.push(name);
-        }
-        let compared = wire::Compared {
-            exports,
-            bundle_same: false,
-            revision: self.revision,
-        };
-        wire::PublishResponse {
-            message: Some(Response::Compared(compared)),
-        }
-    }
-}
-
-#[derive(Debug, Clone)]
-enum Event {
-    /// The publication changes.
-    Update(BTreeMap<String, String>),
-    /// So many requests are sent and answered.
-    Exchange(usize),
-    /// So many requests are sent. The stream breaks before their responses arrive.
-    Disconnect(usize),
-    /// The next server does or does not support offers.
-    SwitchServer(bool),
-    /// The agent restarts with this clock.
-    Restart(u64),
-}
-
-fn events() -> impl Strategy<Value = Vec<Event>> {
-    let set = proptest::collection::btree_map("[a-d]", "[12]", 0..4);
-    let event = prop_oneof![
-        set.prop_map(Event::Update),
-        (0usize..6).prop_map(Event::Exchange),
-        (0usize..6).prop_map(Event::Disconnect),
-        any::<bool>().prop_map(Event::SwitchServer),
-        (0u64..5_000).prop_map(Event::Restart),
-    ];
-    proptest::collection::vec(event, 0..24)
-}
-
-proptest! {
-    /// After any sequence of failures, the servers have exactly the published exports.
-    #[test]
-    fn servers_converge_to_the_publication(events in events()) {
-        let mut servers = FakeServers::default();
-        let mut exports: BTreeMap<String, String> = BTreeMap::new();
-        let to_publication = |exports: &BTreeMap<String, String>| {
-            let pairs: Vec<_> = exports.iter().map(|(n, l)| (n.as_str(), l.as_str())).collect();
-            publication(&pairs)
-        };
-        let mut fixture = Fixture::new(&[]);
-        for event in events {
-            match event {
-                Event::Update(set) => {
-                    exports = set;
-                    fixture.tracker.update(to_publication(&exports));
-                }
-                Event::Exchange(messages) => {
-                    for _ in 0..messages {
-                        let Some(request) = fixture.next() else { break };
-                        fixture.tracker.handle_response(servers.handle(&request)).unwrap();
-                    }
-                }
-                Event::Disconnect(messages) => {
-                    for _ in 0..messages {
-                        let Some(request) = fixture.next() else { break };
-                        servers.handle(&request);
-                    }
-                    fixture.tracker.start_stream();
-                }
-                Event::SwitchServer(supports_offers) => {
-                    servers.supports_offers = supports_offers;
-                    fixture.tracker.start_stream();
-                }
-                Event::Restart(clock) => {
-                    let (sender, status) = watch::channel(PublishStatus::default());
-                    let mut tracker = Tracker::new(to_publication(&exports), "test".to_owned(), sender);
-                    tracker.start_stream();
-                    fixture = Fixture { tracker, status, now: clock };
-                }
-            }
-        }
-        for _ in 0..4 {
-            loop {
-                let generations: BTreeMap<_, _> =
-                    servers.exports.iter().map(|(n, (g, _))| (service(n), Generation(*g))).collect();
-                fixture.now += 1;
-                let now = UnixMillis(fixture.now);
-                let Some(request) = fixture.tracker.next_request(now, |id| generations.get(id).copied()) else { break };
-                fixture.tracker.handle_response(servers.handle(&request.message.unwrap())).unwrap();
-            }
-            fixture.tracker.retry_rejected();
-        }
-        let on_servers: BTreeMap<_, _> = servers.exports.into_iter().map(|(n, (_, label))| (n, label)).collect();
-        prop_assert_eq!(on_servers, exports);
-        let committed = |state: &ItemState| matches!(state, ItemState::Committed { .. });
-        prop_assert!(fixture.status.borrow().exports.values().all(committed));
-        prop_assert_eq!(fixture.tracker.unanswered(), 0);
-    }
 }

@@ -59,6 +59,7 @@ fn apply_all(
             published.push((view.revision.0, names.join(",")));
         }
     }
+
     published
 }
 
@@ -73,6 +74,7 @@ fn snapshot_replaces_the_whole_view() {
         apply_all(&mut assembler, [begin(), upsert("a"), upsert("b"), end(7)]),
         [(7, "a,b".to_owned())]
     );
+
     assert_eq!(
         apply_all(&mut assembler, [begin(), upsert("c"), end(9)]),
         [(9, "c".to_owned())]
@@ -88,6 +90,7 @@ fn changes_are_published_at_progress() {
         apply_all(&mut assembler, [upsert("b"), remove("a"), upsert("c")]),
         []
     );
+
     assert_eq!(
         apply_all(&mut assembler, [progress(9)]),
         [(9, "b,c".to_owned())]
@@ -98,14 +101,17 @@ fn changes_are_published_at_progress() {
 fn progress_without_changes_publishes_no_view() {
     let mut assembler = empty();
     apply_all(&mut assembler, [begin(), upsert("a"), end(7)]);
+
     let step = assembler.apply(progress(12)).unwrap();
     let expected = Step::Complete {
         revision: Revision(12),
         leader_time: Some(UnixMillis(5)),
         view: None,
     };
+
     assert_eq!(step, expected);
     assert_eq!(assembler.start_stream().1, Revision(12));
+
     // A server that lags behind the previous one does not lower the revision.
     assembler.apply(progress(3)).unwrap();
     assert_eq!(assembler.start_stream().1, Revision(12));
@@ -117,6 +123,7 @@ fn interrupted_stream_leaves_no_partial_changes() {
     apply_all(&mut assembler, [begin(), upsert("a"), end(7)]);
     apply_all(&mut assembler, [begin(), upsert("x")]);
     assert_eq!(assembler.start_stream().1, Revision(7));
+
     apply_all(&mut assembler, [upsert("y"), remove("a")]);
     assert_eq!(assembler.start_stream().1, Revision(7));
     assert_eq!(
@@ -132,6 +139,7 @@ fn watch_resumes_from_the_last_known_good_view() {
         ..FederationView::default()
     };
     view.upsert(bundle("a"));
+
     let mut assembler = Assembler::new(Arc::new(view));
     assert_eq!(assembler.start_stream().1, Revision(40));
     assert_eq!(
@@ -142,7 +150,8 @@ fn watch_resumes_from_the_last_known_good_view() {
 
 #[test]
 fn snapshot_reverts_only_after_the_federation_was_recreated() {
-    // Incarnation and revision of the current view and of the next snapshot, and whether that is accepted.
+    // Incarnation and revision of the current view and of the next snapshot, and whether that is
+    // accepted.
     let cases = [
         ((1, 70), (1, 70), true),
         ((1, 70), (1, 71), true),
@@ -154,6 +163,7 @@ fn snapshot_reverts_only_after_the_federation_was_recreated() {
         ((0, 70), (0, 3), false),
         ((1, 70), (0, 3), true),
     ];
+
     for (current, next, accepted) in cases {
         let mut assembler = empty();
         apply_all(
@@ -161,8 +171,10 @@ fn snapshot_reverts_only_after_the_federation_was_recreated() {
             [begin(), upsert("a"), end_of(current.0, current.1)],
         );
         apply_all(&mut assembler, [begin(), upsert("b")]);
+
         let step = assembler.apply(end_of(next.0, next.1));
         assert_eq!(step.is_ok(), accepted, "{current:?}, then {next:?}");
+
         let expected = if accepted { next } else { current };
         assert_eq!(
             assembler.start_stream(),
@@ -179,10 +191,12 @@ fn invalid_messages_end_the_stream() {
         let mut steps = messages.into_iter().map(|m| assembler.apply(m));
         steps.find_map(Result::err)
     };
+
     assert!(matches!(
         error_of(vec![end(1)]),
         Some(AssemblerError::Protocol(_))
     ));
+
     assert!(matches!(
         error_of(vec![begin(), progress(1)]),
         Some(AssemblerError::Protocol(_))
@@ -191,11 +205,14 @@ fn invalid_messages_end_the_stream() {
         error_of(vec![begin(), remove("a")]),
         Some(AssemblerError::Protocol(_))
     ));
+
     let mut invalid = wire::Bundle::from(&Bundle::new("a".parse().unwrap(), vec![], 1, 1));
     invalid.trust_domain = "NOT A DOMAIN".to_owned();
+
     let invalid = wire::Item {
         item: Some(wire::item::Item::Bundle(invalid)),
     };
+
     let invalid = message(Message::Upsert(invalid.encode_to_vec().into()));
     assert!(matches!(
         error_of(vec![invalid.clone()]),
@@ -205,6 +222,7 @@ fn invalid_messages_end_the_stream() {
         error_of(vec![begin(), invalid]),
         Some(AssemblerError::InvalidItem(_))
     ));
+
     let truncated = message(Message::Upsert(encoded(&bundle("a")).slice(1..)));
     assert!(matches!(
         error_of(vec![begin(), truncated]),
@@ -220,6 +238,7 @@ fn message_types_of_later_versions_are_ignored() {
         message(Message::Upsert(Default::default())),
         message(Message::Remove(wire::ItemKey { key: None })),
     ];
+
     apply_all(&mut assembler, [begin(), upsert("a"), end(7)]);
     assert_eq!(apply_all(&mut assembler, later), []);
     assert_eq!(apply_all(&mut assembler, [progress(8)]), []);

@@ -7,18 +7,18 @@ use crate::traffic::TrafficStats;
 
 const START: UnixMillis = UnixMillis(100_000);
 
-/// A drain of west with a limit of 1 %. West exports `demo/a` in zone a, and `demo/b`, both only to east.
+/// A drain of west with a limit of 1 %. West exports `demo/a` in zone a, and `demo/b`, both only to
+/// east.
 fn watch(scope: &str) -> ErrorWatch {
     let mut view = FederationView::default();
     for (service, zone) in [("demo/a", Some(parse("a"))), ("demo/b", None)] {
-        let (scope, localities) = (
-            ExportScope::Clusters([parse("east")].into()),
-            vec![Locality {
-                zone,
-                ready: 1,
-                total: 1,
-            }],
-        );
+        let scope = ExportScope::Clusters([parse("east")].into());
+        let localities = vec![Locality {
+            zone,
+            ready: 1,
+            total: 1,
+        }];
+
         view.upsert(Item::Export(
             Export {
                 scope,
@@ -28,6 +28,7 @@ fn watch(scope: &str) -> ErrorWatch {
             .into(),
         ));
     }
+
     let options = DrainOptions {
         max_error_increase: Some(10),
         ..DrainOptions::default()
@@ -91,6 +92,7 @@ fn errors_from_before_the_drain_do_not_abort() {
         None,
         "the report began before the drain"
     );
+
     assert_eq!(after(&mut watch, 10_000, &report("south", 100, 21)), None);
     assert_eq!(
         after(&mut watch, 15_000, &report("south", 100, 23)),
@@ -106,6 +108,7 @@ fn steady_errors_outside_of_the_drained_cluster_do_not_abort() {
         both.interval_ms = 5_000;
         both
     };
+
     let mut watch = watch("*");
     watch.add_baseline(&parse("east"), &split(900, 100));
     assert_eq!(
@@ -125,12 +128,14 @@ fn earlier_successes_do_not_hide_new_errors() {
             None
         );
     }
+
     assert!(
         watch
             .services
             .values()
             .all(|service| service.recent.len() <= 10)
     );
+
     assert_eq!(
         after(&mut watch, 605_000, &report("south", 100, 10)),
         Some(20)
@@ -140,7 +145,8 @@ fn earlier_successes_do_not_hide_new_errors() {
 
 #[test]
 fn cluster_that_may_not_import_the_service_cannot_abort() {
-    let (mut watch, now) = (watch("*"), START.plus(5_000));
+    let mut watch = watch("*");
+    let now = START.plus(5_000);
     watch.record(&parse("south"), &report("", 100, 100), now);
     assert_eq!(watch.failing_service(now), None);
 }

@@ -26,6 +26,7 @@ impl<'a> Cuts<'a> {
     /// Changes each link whose path uses a cut one, also as a leg to or from its relay.
     pub(super) fn apply(&self, clusters: &Clusters, inputs: &mut FailoverInputsByCluster) {
         let before = inputs.clone();
+
         for caller in clusters.values() {
             for exporter in clusters
                 .values()
@@ -47,12 +48,14 @@ impl<'a> Cuts<'a> {
         clusters: &Clusters,
         inputs: &FailoverInputsByCluster,
     ) -> Option<Link> {
-        let (from, to) = (&caller.id, &exporter.id);
+        let from = &caller.id;
+        let to = &exporter.id;
         let measured = |from: &ClusterId, to: &ClusterId| inputs.get(from)?.links.get(to);
         let is_cut = |from: &ClusterId, to: &ClusterId| self.0.contains(&(from, to));
         let mut link = measured(from, to).cloned().unwrap_or_default();
         let mut paths = exporter.paths_from(caller, clusters);
         paths.retain(|path| link.may_use(path));
+
         let relays = || paths.iter().filter_map(Path::relay);
         let is_affected = match paths.first()? {
             Path::Direct | Path::Reverse => is_cut(from, to),
@@ -61,6 +64,7 @@ impl<'a> Cuts<'a> {
         if !is_affected || !link.is_reachable() {
             return None;
         }
+
         // Both ends dial the relay, and a connection never passes two relays.
         let is_direct = |leg: &Link| leg.is_reachable() && leg.relays.is_empty();
         let works = |relay: &&ClusterId| {
@@ -68,17 +72,20 @@ impl<'a> Cuts<'a> {
                 .into_iter()
                 .all(|end| !is_cut(end, relay) && measured(end, relay).is_none_or(is_direct))
         };
+
         let micros = |relay: &ClusterId| {
             let leg = |end: &ClusterId| Some(measured(end, relay)?.round_trip?.p50.micros());
             Some(leg(from)?.saturating_add(leg(to)?))
         };
         let mut working: Vec<ClusterId> = relays().filter(works).cloned().collect();
+
         working.sort_by_key(|relay| {
             (
                 link.relays.first() != Some(relay),
                 micros(relay).unwrap_or(u32::MAX),
             )
         });
+
         match working.first() {
             None => {
                 link.recovery = Recovery::Down {
@@ -95,6 +102,7 @@ impl<'a> Cuts<'a> {
                 });
             }
         }
+
         Some(Link {
             relays: working,
             ..link
@@ -122,11 +130,13 @@ mod tests {
         ] {
             view.upsert(Item::Cluster(cluster));
         }
+
         let legs = "rtt(east,south)=12ms, rtt(west,south)=27ms, rtt(east,north)=100ms, rtt(west,north)=120ms";
         let scenario: Scenario = parse(&format!("{events}, {legs}"));
         let (_, inputs) = scenario
             .apply(&view, &FailoverInputsByCluster::new())
             .unwrap();
+
         match inputs
             .get(&parse(from))
             .and_then(|inputs| inputs.links.get(&parse("west")))

@@ -35,6 +35,7 @@ impl FromStr for Scenario {
             inside = c == '(' || (inside && c != ')');
             c == ',' && !inside
         };
+
         text.split(separator)
             .map(|event| event.trim().parse())
             .collect::<Result<_, _>>()
@@ -48,6 +49,7 @@ impl FromStr for Event {
         let unknown = || InvalidScenario::Event(text.to_owned());
         let (what, rest) = text.split_once('(').ok_or_else(unknown)?;
         let (target, rest) = rest.split_once(')').ok_or_else(unknown)?;
+
         match (what, rest) {
             ("down", "") => Ok(Self::Down(target.parse()?)),
             ("drained", "") => {
@@ -62,6 +64,7 @@ impl FromStr for Event {
                     .and_then(|text| text.parse().ok())
                     .ok_or_else(unknown)?;
                 let (from, to) = target.split_once(',').ok_or_else(unknown)?;
+
                 Ok(Self::RoundTrip(
                     from.trim().parse()?,
                     to.trim().parse()?,
@@ -82,10 +85,12 @@ impl FromStr for Event {
                 let percent = percent
                     .and_then(|text| text.parse().ok())
                     .filter(|percent| *percent <= 100);
+
                 let (cluster, service) = match target.split_once('/') {
                     Some((cluster, service)) => (cluster, Some(service.parse()?)),
                     None => (target, None),
                 };
+
                 Ok(Self::Ready(
                     cluster.parse()?,
                     service,
@@ -101,6 +106,7 @@ impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, event) in self.0.iter().enumerate() {
             let separator = if at == 0 { "" } else { ", " };
+
             match event {
                 Event::Down(cluster) => write!(f, "{separator}down({cluster})")?,
                 Event::Drained(cluster, DrainScope::Cluster) => {
@@ -121,6 +127,7 @@ impl fmt::Display for Scenario {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -133,6 +140,7 @@ mod tests {
     fn scenario_survives_formatting_and_parsing() {
         let text = "down(west), drained(south), drained(east/demo/echo), drained(east/zone=a), ready(east)=0%, ready(east/demo/echo)=40%, rtt(east,south)=180ms, cut(east,west)";
         assert_eq!(text.parse::<Scenario>().unwrap().to_string(), text);
+
         for wrong in [
             "",
             "down",

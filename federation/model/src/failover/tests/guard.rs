@@ -1,4 +1,5 @@
-//! The check of a drain. A property test in `agent-imports` compares it with the plans of the agents.
+//! The check of a drain. A property test in `agent-imports` compares it with the plans of the
+//! agents.
 
 use super::*;
 use crate::drain::{Drain, DrainScope};
@@ -12,17 +13,21 @@ fn routing(edit_west: impl FnOnce(&mut Cluster, &mut Export)) -> Routing {
         gateways: vec![testing::gateway("192.0.2.1:15443")],
         ..testing::cluster(id)
     };
+
     let in_zone = |zone: &str| Locality {
         zone: Some(parse(zone)),
         ready: 1,
         total: 1,
     };
+
     let east = Export {
         localities: vec![in_zone("a"), in_zone("b")],
         ..testing::export("east", "demo/echo")
     };
-    let (mut west, mut export) = (cluster("west"), testing::export("west", "demo/echo"));
+    let mut export = testing::export("west", "demo/echo");
+    let mut west = cluster("west");
     edit_west(&mut west, &mut export);
+
     let mut routing = Routing::default();
     [cluster("east"), cluster("south"), west]
         .into_iter()
@@ -45,11 +50,13 @@ fn drain_strands_the_clients_that_cannot_use_the_other_exporter() {
         allowed_regions: Some([].into()),
         ..FailoverPolicy::default()
     };
+
     let inputs = FailoverInputs {
         policies: [(Scope::All, policy)].into(),
         ..FailoverInputs::default()
     };
     restricted.inputs.insert(parse("east"), inputs.into());
+
     for (case, routing, expected) in [
         ("healthy", routing(|_, _| {}), ""),
         ("policy", restricted, "east"),
@@ -102,15 +109,14 @@ fn drain_strands_the_clients_that_cannot_use_the_other_exporter() {
 
 #[test]
 fn drains_that_have_just_started_count_as_complete() {
-    let (mut routing, drain) = (
-        routing(|_, _| {}),
-        Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE),
-    );
+    let mut routing = routing(|_, _| {});
+    let drain = Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE);
     routing.complete_drains([(&parse("west"), &DrainScope::Cluster, &drain)]);
     assert_eq!(
         [stranded(&routing, "*"), stranded(&routing, "zone=b")],
         ["east south west", ""]
     );
+
     routing.complete_drains([(&parse("east"), &parse("zone=a"), &drain)]);
     assert_eq!(stranded(&routing, "zone=b"), "east south west");
 }

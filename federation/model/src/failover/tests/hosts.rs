@@ -19,16 +19,17 @@ fn routing(grants: [HostGrant; 3]) -> Routing {
             alias: None,
             is_ready: true,
         };
-        let (ingress_hosts, host_grants) = (
-            [(parse("*.example.com"), ingress)].into(),
-            [(parse("*.example.com"), grant)].into(),
-        );
+
+        let ingress_hosts = [(parse("*.example.com"), ingress)].into();
+        let host_grants = [(parse("*.example.com"), grant)].into();
+
         routing.view.upsert(Item::Cluster(Cluster {
             ingress_hosts,
             host_grants,
             ..testing::cluster(id)
         }));
     }
+
     routing
         .after(&parse("rtt(east,west)=80ms, rtt(east,south)=200ms"))
         .unwrap()
@@ -68,6 +69,7 @@ fn answers_follow_distance_order_and_weights() {
         priority: 0,
         weight: Some(weight),
     });
+
     for (grants, expected) in [
         (NEAREST, "east 1000"),
         (ordered, "south 1000"),
@@ -82,6 +84,7 @@ fn answers_follow_drains_and_health_and_are_never_empty() {
     let mut routing = routing(NEAREST);
     cluster(&mut routing, "east").traffic = Traffic::percent(40);
     assert_eq!(answers(&routing, true), "east 400, west 600");
+
     cluster(&mut routing, "east").traffic = Traffic::NONE;
     for (stopped, expected) in [
         ("west", "south 1000"),
@@ -97,14 +100,17 @@ fn answers_follow_drains_and_health_and_are_never_empty() {
 fn cluster_is_removed_only_if_probes_fail_and_no_lease_contradicts_them() {
     let mut healthy = routing(NEAREST);
     stop_ingress(&mut healthy, "east");
+
     let mut cut = healthy.after(&parse("cut(east,west)")).unwrap();
     assert_eq!(
         [answers(&cut, true), answers(&cut, false)],
         ["west 1000", "south 1000"]
     );
+
     for routing in [&mut healthy, &mut cut] {
         cluster(routing, "west").lease = Lease::Expired { at: UnixMillis(1) };
     }
+
     assert_eq!(
         [answers(&healthy, true), answers(&cut, true)],
         ["west 1000", "south 1000"]

@@ -20,6 +20,7 @@ fn relayed_view(west: Cluster) -> FederationView {
             },
         );
     }
+
     view
 }
 
@@ -49,6 +50,7 @@ fn direct_path_comes_first_unless_only_relays_work() {
         paths(&view, &through(&[])),
         ("direct, relay north, relay south".into(), false)
     );
+
     assert_eq!(
         paths(&view, &through(&["south"])),
         ("relay south, direct, relay north".into(), false)
@@ -57,6 +59,7 @@ fn direct_path_comes_first_unless_only_relays_work() {
         paths(&view, &through(&["south", "north"])).0,
         "relay south, relay north, direct"
     );
+
     view.clusters.get_mut(&parse("south")).unwrap().traffic = Traffic::NONE;
     assert_eq!(
         paths(&view, &through(&["south", "north"])).0,
@@ -70,16 +73,19 @@ fn allowed_regions_also_restrict_relays() {
         allowed_regions: Some([parse("eu")].into()),
         ..FailoverPolicy::default()
     };
+
     let in_eu = |relays: &[&str]| with(through(relays), "*", policy.clone());
     let view = relayed_view(testing::with_relays("west", &["north", "south"]));
     assert_eq!(
         paths(&view, &in_eu(&["north", "south"])),
         ("relay south, direct".into(), false)
     );
+
     assert_eq!(
         paths(&view, &in_eu(&["north"])),
         ("direct, relay south".into(), true)
     );
+
     let view = relayed_view(testing::behind_nat("west", &["north"]));
     assert_eq!(paths(&view, &in_eu(&[])), (String::new(), true));
 }

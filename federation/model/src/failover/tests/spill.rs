@@ -1,4 +1,5 @@
-//! Spill-over, as each client cluster computes it from its own demand and the rooms that the servers send.
+//! Spill-over, as each client cluster computes it from its own demand and the rooms that the
+//! servers send.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +11,14 @@ use crate::export::{ExportScope, SessionAffinity};
 use crate::item::Item;
 use crate::testing::parse;
 
-/// One cluster for each pair of capacity and demand, in calls per second. An endpoint takes 10 of them. `c0`, `c1` and so on lie on a
-/// line, 40 ms apart.
+/// One cluster for each pair of capacity and demand, in calls per second. An endpoint takes 10 of
+/// them. `c0`, `c1` and so on lie on a line, 40 ms apart.
 fn routing(clusters: &[(u32, u32)]) -> Routing {
     let mut routing = Routing::default();
     for (index, (capacity, demand)) in clusters.iter().enumerate() {
         let id = format!("c{index}");
         routing.view.upsert(Item::Cluster(testing::cluster(&id)));
+
         if *capacity > 0 {
             let localities = vec![testing::locality(capacity / 10, capacity / 10)];
             let export = Export {
@@ -26,12 +28,14 @@ fn routing(clusters: &[(u32, u32)]) -> Routing {
             };
             routing.view.upsert(Item::Export(export.into()));
         }
+
         routing
             .demand
             .entry(service())
             .or_default()
             .insert(parse(&id), Rate::per_second(*demand));
     }
+
     let pairs = (0..clusters.len())
         .flat_map(|a| (0..a).map(move |b| format!("rtt(c{a},c{b})={}ms", (a - b) * 40)));
     routing
@@ -83,16 +87,20 @@ fn exporter_without_a_capacity_takes_all_excess() {
 #[test]
 fn excess_stays_where_it_must_not_or_cannot_go() {
     let overloaded = routing(&[(100, 150), (100, 0)]);
-    let (mut sticky, mut private, mut restricted) =
-        (overloaded.clone(), overloaded.clone(), overloaded.clone());
+    let mut sticky = overloaded.clone();
+    let mut private = overloaded.clone();
+    let mut restricted = overloaded.clone();
+
     change(&mut sticky, "c0", |it| {
         it.session_affinity = SessionAffinity::ClientIp {
             timeout_seconds: 60,
         }
     });
+
     change(&mut private, "c1", |it| {
         it.scope = ExportScope::Clusters([].into())
     });
+
     let policy = FailoverPolicy {
         allowed_regions: Some([].into()),
         ..FailoverPolicy::default()
@@ -100,6 +108,7 @@ fn excess_stays_where_it_must_not_or_cannot_go() {
     Arc::make_mut(restricted.inputs.get_mut(&parse("c0")).unwrap())
         .policies
         .insert(Scope::All, policy);
+
     let [cut, drained] =
         ["cut(c0,c1)", "drained(c1/demo/echo)"].map(|it| overloaded.after(&parse(it)).unwrap());
     for (case, routing) in [sticky, private, restricted, cut, drained]
@@ -112,7 +121,9 @@ fn excess_stays_where_it_must_not_or_cannot_go() {
 
 #[test]
 fn cluster_spills_over_without_servers_and_never_leaves_its_own_room_to_others() {
-    let (routing, id) = (routing(&[(100, 0), (100, 0)]), parse::<ClusterId>("c0"));
+    let routing = routing(&[(100, 0), (100, 0)]);
+
+    let id = parse::<ClusterId>("c0");
     for (demand, room, expected) in [
         (170, BTreeMap::new(), vec![("c0", 500), ("c1", 500)]),
         (
@@ -129,6 +140,7 @@ fn cluster_spills_over_without_servers_and_never_leaves_its_own_room_to_others()
             },
         )]
         .into();
+
         let ranking = routing
             .caller(&id, &loads)
             .rank(&routing.view, &service(), PORT);
@@ -145,6 +157,7 @@ fn loss_of_an_exporter_fits_only_if_the_others_can_take_its_load() {
     let without = |id: &str| routing.load_without(&service(), &parse(id));
     assert!(without("c1").fits());
     assert!(!without("c0").fits());
+
     assert_eq!(
         without("c0").exporters[&parse("c1")]
             .utilization()
@@ -163,12 +176,14 @@ fn absurd_demand_and_capacity_give_valid_shares() {
         .unwrap()
         .values_mut()
         .for_each(|rate| *rate = Rate::MAX);
+
     change(&mut routing, "c0", |it| {
         it.capacity = Some(Rate::from_millis(1))
     });
     change(&mut routing, "c1", |it| {
         (it.capacity, it.localities) = (Some(Rate::MAX), vec![testing::locality(u32::MAX, 0)])
     });
+
     for route in routing.routes(&service()).values() {
         assert_eq!(
             route.iter().map(|exporter| exporter.share).sum::<u32>(),
@@ -190,7 +205,8 @@ proptest! {
     fn no_exporter_exceeds_its_capacity_while_another_has_room(clusters in clusters()) {
         let load = routing(&clusters).load(&service());
         let percent = Vec::from_iter(load.exporters.values().map(|it| it.utilization().unwrap().percent()));
-        let (least, most) = (*percent.iter().min().unwrap(), *percent.iter().max().unwrap());
+        let least = *percent.iter().min().unwrap();
+        let most = *percent.iter().max().unwrap();
         prop_assert!(most <= 100 || (least >= 99 && least * 100 >= most * 93), "{:?}", percent);
     }
 

@@ -11,6 +11,7 @@ fn down(cause: Cause, clusters: &[&str]) -> CallHealth {
         .iter()
         .map(|cluster| testing::parse(cluster))
         .collect();
+
     CallHealth {
         state: HealthState::Down,
         cause: Some(cause),
@@ -57,6 +58,7 @@ fn calls_with_the_same_cause_are_one_problem() {
             down(Cause::ExporterDisconnected, &["west"]),
         ),
     ]);
+
     assert_eq!(
         texts(&calls),
         [
@@ -79,6 +81,7 @@ fn measured_failures_are_one_problem_per_service() {
             },
         ),
     ]);
+
     let expected = [
         "connections from east to demo/a fail",
         "some requests from east to demo/b fail",
@@ -114,16 +117,19 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
     let names = ["east", "south", "west"];
     let exports = ["south", "west"].map(|name| testing::export(name, "demo/echo"));
     let now = UnixMillis(100);
+
     let down = Link {
         round_trip: None,
         loss_percent: 100,
         recovery: Recovery::Down { since: now },
         relays: Vec::new(),
     };
+
     let restricted = FailoverPolicy {
         allowed_regions: Some([].into()),
         ..FailoverPolicy::default()
     };
+
     let faults: [fn(&mut ClusterSignals, &Link, &FailoverPolicy); 6] = [
         |_, _, _| {},
         |signals, _, _| signals.disconnected_since = Some(UnixMillis(1)),
@@ -145,22 +151,27 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
                 .insert(Scope::All, policy.clone());
         },
     ];
+
     let clusters: SharedMap<ClusterId, Cluster> = names
         .map(|name| (testing::parse(name), testing::cluster(name)))
         .into_iter()
         .collect();
+
     for (number, fault) in faults.into_iter().enumerate() {
         for faulty in names {
             let mut signals = names
                 .map(|name| (testing::parse(name), ClusterSignals::default()))
                 .into();
+
             fault(
                 BTreeMap::get_mut(&mut signals, &testing::parse(faulty)).unwrap(),
                 &down,
                 &restricted,
             );
+
             let calls = ClustersetCalls::evaluate(&exports, &clusters, &signals, now);
             assert_eq!(calls.total, 3);
+
             for (cluster, own) in &signals {
                 let caller = CallerView {
                     cluster,
@@ -169,6 +180,7 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
                     own,
                     now,
                 };
+
                 let health = caller.health(&exports[0].service, &exports).unwrap();
                 let unhealthy = Some(&health).filter(|health| health.state != HealthState::Healthy);
                 assert_eq!(

@@ -37,12 +37,14 @@ impl Setup {
         let recovery = Recovery::Down {
             since: UnixMillis(since),
         };
+
         let link = Link {
             round_trip: None,
             loss_percent: 100,
             recovery,
             relays: Vec::new(),
         };
+
         let inputs = Arc::make_mut(&mut self.signals(from).inputs);
         inputs.links.insert(testing::parse(to), link);
     }
@@ -50,8 +52,11 @@ impl Setup {
     /// State, cause, responsible clusters and time, for calls from `east`.
     fn health(&self) -> (HealthState, Option<Cause>, String, Option<u64>) {
         let cluster = &testing::parse("east");
-        let (clusters, signals, now) = (&self.clusters, &self.signals, UnixMillis(100));
+        let clusters = &self.clusters;
+        let signals = &self.signals;
+        let now = UnixMillis(100);
         let own = signals.get(cluster).unwrap();
+
         let caller = CallerView {
             cluster,
             clusters,
@@ -59,10 +64,12 @@ impl Setup {
             own,
             now,
         };
+
         let health = caller
             .health(&testing::parse("demo/echo"), &self.exports)
             .unwrap();
         let clusters: Vec<String> = health.clusters.iter().map(ToString::to_string).collect();
+
         (
             health.state,
             health.cause,
@@ -79,6 +86,7 @@ fn calls_are_down_when_no_exporter_can_be_reached() {
         setup.health(),
         (HealthState::Healthy, None, String::new(), None)
     );
+
     setup.unreachable("east", "west", 7);
     let degraded = |cause, clusters: &str, since| {
         (
@@ -88,10 +96,12 @@ fn calls_are_down_when_no_exporter_can_be_reached() {
             since,
         )
     };
+
     assert_eq!(
         setup.health(),
         degraded(Cause::GatewaysUnreachable, "west", Some(7))
     );
+
     setup.unreachable("east", "south", 9);
     let down =
         |cause, clusters: &str, since| (HealthState::Down, Some(cause), clusters.to_owned(), since);
@@ -99,16 +109,19 @@ fn calls_are_down_when_no_exporter_can_be_reached() {
         setup.health(),
         down(Cause::GatewaysUnreachable, "south west", Some(9))
     );
+
     let refused = [(testing::parse("south"), UnixMillis(3))].into();
     setup
         .signals("west")
         .failing_targets
         .insert(testing::parse("demo/echo"), refused);
+
     assert_eq!(
         setup.health(),
         down(Cause::GatewaysUnreachable, "south west", Some(9)),
         "seen by west only"
     );
+
     // The first cause in the list is reported.
     setup.signals("west").gateways_stopped = true;
     assert_eq!(setup.health(), down(Cause::NoGateway, "west", None));
@@ -124,8 +137,10 @@ fn drained_exporter_is_a_problem_only_if_no_other_remains() {
         };
         setup.clusters.insert(testing::parse(name), drained);
     };
+
     drain(&mut setup, "west");
     assert_eq!(setup.health().0, HealthState::Healthy);
+
     drain(&mut setup, "south");
     assert_eq!(
         setup.health(),
@@ -146,10 +161,12 @@ fn measured_failures_count_even_if_all_exporters_look_healthy() {
         failed_connections: 4,
         ..TrafficStats::default()
     };
+
     setup
         .signals("east")
         .failing_calls
         .insert(testing::parse("demo/echo"), calls);
+
     assert_eq!(
         setup.health(),
         (
@@ -165,6 +182,7 @@ fn measured_failures_count_even_if_all_exporters_look_healthy() {
 fn disconnected_agents_make_the_health_unknown_or_degraded() {
     let mut setup = Setup::new();
     setup.signals("west").disconnected_since = Some(UnixMillis(5));
+
     let expected = (
         HealthState::Degraded,
         Some(Cause::ExporterDisconnected),
@@ -172,6 +190,7 @@ fn disconnected_agents_make_the_health_unknown_or_degraded() {
         Some(5),
     );
     assert_eq!(setup.health(), expected);
+
     setup.signals("east").disconnected_since = Some(UnixMillis(6));
     let expected = (
         HealthState::Unknown,

@@ -16,7 +16,8 @@ fn by_id(clusters: impl IntoIterator<Item = Cluster>) -> SharedMap<ClusterId, Cl
         .collect()
 }
 
-/// The problems of the calls from `east` to a service of `west`. Both are in the region `eu`, and the relay `south` is not.
+/// The problems of the calls from `east` to a service of `west`. Both are in the region `eu`, and
+/// the relay `south` is not.
 fn problems(
     east: Cluster,
     west: Cluster,
@@ -27,11 +28,9 @@ fn problems(
         ..cluster
     });
     let clusters = by_id([east, west, testing::relay("south")]);
-    let (cluster, export, now) = (
-        &parse("east"),
-        testing::export("west", "demo/echo"),
-        UnixMillis(1),
-    );
+    let cluster = &parse("east");
+    let export = testing::export("west", "demo/echo");
+    let now = UnixMillis(1);
     let port = Import::merge([&export]).unwrap().ports.remove(0);
     let caller = Caller {
         cluster,
@@ -93,12 +92,14 @@ fn cluster_without_inbound_address_is_healthy_on_its_normal_path() {
             []
         );
     }
+
     for inputs in [FailoverInputs::default(), through(&["south"])] {
         assert_eq!(
             problems(testing::behind_nat("east", &[]), west(), inputs),
             []
         );
     }
+
     let calls_out = problems(
         testing::behind_nat("east", &[]),
         testing::cluster("west"),
@@ -113,6 +114,7 @@ fn missing_path_is_reported_with_its_cause_and_remedy() {
         connectivity: Some(Connectivity::default()),
         ..testing::cluster("east")
     };
+
     for (east, relays, code, text) in [
         (
             testing::cluster("east"),
@@ -148,6 +150,7 @@ fn missing_path_is_reported_with_its_cause_and_remedy() {
 fn relay_instead_of_the_direct_link_is_a_warning() {
     let text =
         "the direct link from east to west is cut: a relay carries the traffic for demo/echo";
+
     for west in [
         testing::with_relays("west", &["south"]),
         testing::behind_nat("west", &["south"]),
@@ -158,11 +161,13 @@ fn relay_instead_of_the_direct_link_is_a_warning() {
             [(Severity::Warning, "direct_link_cut", text.to_owned())]
         );
     }
+
     let found = problems(
         testing::with_relays("east", &[]),
         testing::cluster("west"),
         through(&["south"]),
     );
+
     assert_eq!(
         found[0].1, "gateways_unreachable",
         "west no longer names the relay"
@@ -180,16 +185,19 @@ fn relay_outside_the_allowed_regions_is_no_path() {
             policies: [(Scope::All, policy)].into(),
             ..through(relays)
         };
+
         problems(east, west, inputs)
             .into_iter()
             .map(|(_, code, _)| code)
             .collect()
     };
+
     let [public, private] = [testing::with_relays, testing::behind_nat];
     assert_eq!(
         codes(public("east", &[]), private("west", &["south"]), &[]),
         [""; 0]
     );
+
     assert_eq!(
         codes(private("east", &[]), private("west", &["south"]), &[]),
         ["relay_not_allowed"]
@@ -204,6 +212,7 @@ fn relay_outside_the_allowed_regions_is_no_path() {
 fn named_relay_must_exist_and_opt_in() {
     let mut hidden = testing::relay("hidden");
     hidden.connectivity.get_or_insert_default().no_inbound = true;
+
     let shop = testing::behind_nat("shop", &["east", "gone", "hidden", "old", "shop", "south"]);
     let others = [
         testing::with_relays("east", &[]),
@@ -211,6 +220,7 @@ fn named_relay_must_exist_and_opt_in() {
         testing::cluster("old"),
         testing::relay("south"),
     ];
+
     let expected = [
         "east has not opted in; set connectivity.relay there",
         "no cluster named gone has joined; correct connectivity.relays",

@@ -33,9 +33,12 @@ impl Problem {
             }) => "isthmus clusters".to_owned(),
             Self::ConflictingExports { .. } => "isthmus services".to_owned(),
             Self::PolicyNotEnforced { .. } => "kubectl events -A --types=Warning".to_owned(),
-            Self::PodsWithoutSidecar { .. } | Self::ConfigurationRejected { .. } => {
-                "isthmus proxy status".to_owned()
-            }
+            Self::PodsWithoutSidecar { .. }
+            | Self::ConfigurationRejected { .. }
+            | Self::Local(LocalFailure {
+                kind: FailureKind::EnvoyUntested,
+                ..
+            }) => "isthmus proxy status".to_owned(),
             Self::SharedCa { .. } | Self::CertificateExpiring { .. } => {
                 "isthmus trust status".to_owned()
             }
@@ -110,7 +113,7 @@ impl fmt::Display for Problem {
             }) => write!(
                 f,
                 "agent {instance} was rejected: cluster {cluster} belongs to another agent; to replace that agent: isthmus \
-                 clusters remove {cluster}"
+                 token create --cluster {cluster} --replace"
             ),
             Self::ClusterExpired {
                 cluster,
@@ -123,6 +126,7 @@ impl fmt::Display for Problem {
                 } else {
                     format!("{exports} exports are")
                 };
+
                 write!(
                     f,
                     "cluster {cluster} is disconnected: last heartbeat {age} ago; its {exports} used as last resort"
@@ -143,6 +147,7 @@ impl fmt::Display for Problem {
                 } else {
                     format!("{services} services have")
                 };
+
                 write!(
                     f,
                     "{services} conflicting exports; the oldest takes precedence"
@@ -193,6 +198,7 @@ impl fmt::Display for Problem {
                     kind.describe(cluster),
                     causes.first().map_or("", String::as_str)
                 )?;
+
                 if causes.len() > 1 {
                     write!(f, " (and {} more)", causes.len() - 1)
                 } else {

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use crate::endpoint_list::EndpointId;
+use crate::endpoint_list::EndpointKey;
 use crate::ids::Revision;
 
-/// Maximum number of remembered changes of an export. A watcher that has missed more gets the whole export.
+/// Maximum number of remembered changes of an export. A watcher that has missed more gets the whole
+/// export.
 const MAX_CHANGES: usize = 128;
 
 /// The last changes of an export's endpoints.
@@ -13,7 +14,7 @@ const MAX_CHANGES: usize = 128;
 pub(super) struct EndpointHistory {
     /// It contains all changes after this revision.
     complete_after: Revision,
-    changes: VecDeque<(Revision, EndpointId)>,
+    changes: VecDeque<(Revision, EndpointKey)>,
 }
 
 impl EndpointHistory {
@@ -24,7 +25,7 @@ impl EndpointHistory {
         }
     }
 
-    pub(super) fn record(&mut self, revision: Revision, endpoints: &[EndpointId]) {
+    pub(super) fn record(&mut self, revision: Revision, endpoints: &[EndpointKey]) {
         for id in endpoints {
             if self.changes.len() == MAX_CHANGES
                 && let Some((dropped, _)) = self.changes.pop_front()
@@ -36,8 +37,12 @@ impl EndpointHistory {
     }
 
     /// `None` if the history starts later.
-    pub(super) fn after(&self, revision: Revision) -> Option<impl Iterator<Item = EndpointId>> {
+    pub(super) fn after(&self, revision: Revision) -> Option<impl Iterator<Item = EndpointKey>> {
         let changes = self.changes.iter().filter(move |(at, _)| *at > revision);
-        (revision >= self.complete_after).then(|| changes.map(|(_, id)| *id))
+        if revision >= self.complete_after {
+            Some(changes.map(|(_, id)| *id))
+        } else {
+            None
+        }
     }
 }

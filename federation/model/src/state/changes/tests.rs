@@ -28,6 +28,7 @@ fn reader_gets_each_changed_key_once() {
     record(&mut changes, 1, &["a"]);
     record(&mut changes, 2, &["b", "c"]);
     record(&mut changes, 3, &["b"]);
+
     assert_eq!(
         changes.since(Revision(1)),
         Some(BTreeSet::from([&key("b"), &key("c")]))
@@ -40,16 +41,19 @@ fn reader_gets_each_changed_key_once() {
 fn reader_resumes_within_a_revision() {
     let mut changes = ChangeLog::new(10, Revision(0));
     record(&mut changes, 1, &["a", "b", "c"]);
+
     let first = changes
         .after(Position::end_of(Revision(0)))
         .unwrap()
         .next()
         .unwrap()
         .0;
+
     assert_eq!(
         after(&changes, first),
         Some(vec![(1, key("b")), (1, key("c"))])
     );
+
     record(&mut changes, 2, &["b", "a"]);
     assert_eq!(
         after(&changes, first),
@@ -63,6 +67,7 @@ fn cursor_before_the_log_needs_a_snapshot() {
     for (revision, name) in [(1, "a"), (2, "b"), (3, "c"), (4, "d")] {
         record(&mut changes, revision, &[name]);
     }
+
     assert_eq!(changes.since(Revision(1)), None);
     assert_eq!(
         changes.since(Revision(2)),
@@ -77,6 +82,7 @@ fn frequent_changes_of_a_key_displace_no_others() {
     for revision in 2..100 {
         record(&mut changes, revision, &["b"]);
     }
+
     assert_eq!(
         after(&changes, Position::end_of(Revision(0))),
         Some(vec![(1, key("a")), (99, key("b"))])
@@ -97,6 +103,7 @@ fn resumed_log_equals_the_original_from_its_start() {
     for (revision, names) in [(1, ["a", "b"]), (2, ["c", "d"]), (4, ["b", "e"])] {
         record(&mut whole, revision, &names);
     }
+
     for most in 0..8 {
         let written = serde_json::to_string(&whole.tail(most)).unwrap();
         let mut resumed = ChangeLog::resume(
@@ -104,10 +111,12 @@ fn resumed_log_equals_the_original_from_its_start() {
             Revision(4),
             Some(serde_json::from_str(&written).unwrap()),
         );
+
         let mut whole = whole.clone();
         for changes in [&mut whole, &mut resumed] {
             record(changes, 5, &["a"]);
         }
+
         // The log contains a, c, d, b, e. The last three start within revision 2.
         let reaches = match most {
             0 => 4,
@@ -116,8 +125,14 @@ fn resumed_log_equals_the_original_from_its_start() {
             4 => 1,
             _ => 0,
         };
+
         for cursor in 0..6 {
-            let expected = (cursor >= reaches).then(|| whole.since(Revision(cursor)).unwrap());
+            let expected = if cursor >= reaches {
+                Some(whole.since(Revision(cursor)).unwrap())
+            } else {
+                None
+            };
+
             assert_eq!(
                 resumed.since(Revision(cursor)),
                 expected,
@@ -125,6 +140,7 @@ fn resumed_log_equals_the_original_from_its_start() {
             );
         }
     }
+
     let nothing = ChangeLog::resume(10, Revision(4), None);
     assert_eq!(
         (nothing.since(Revision(3)), nothing.since(Revision(4))),
@@ -140,38 +156,45 @@ fn only_past_viewers_get_a_removal() {
             .map(|name| name.parse().unwrap())
             .collect::<BTreeSet<ClusterId>>()
     };
+
     let past_viewers = |changes: &ChangeLog| -> Vec<&str> {
         let (_, change) = changes
             .after(Position::end_of(Revision(0)))
             .unwrap()
             .next()
             .unwrap();
+
         ["east", "north", "south", "west"]
             .into_iter()
             .filter(|c| change.may_have_been_visible_to(&c.parse().unwrap()))
             .collect()
     };
+
     let scoped = |scope| {
         Arc::new(Export {
             scope,
             ..testing::export("east", "demo/echo")
         })
     };
+
     let key = || ItemKey::Export("demo/echo".parse().unwrap(), "east".parse().unwrap());
     let replacing = |previous_exports| Applied {
         changed: vec![key()],
         previous_exports,
         ..Applied::default()
     };
+
     let mut changes = ChangeLog::new(10, Revision(0));
     changes.record(Revision(1), UnixMillis(0), replacing(vec![]));
     assert!(past_viewers(&changes).is_empty());
+
     changes.record(
         Revision(2),
         UnixMillis(0),
         replacing(vec![scoped(ExportScope::Clusters(names(&["west"])))]),
     );
     assert_eq!(past_viewers(&changes), ["east", "west"]);
+
     // Earlier viewers may not have the removal yet.
     changes.record(
         Revision(3),
@@ -179,15 +202,18 @@ fn only_past_viewers_get_a_removal() {
         replacing(vec![scoped(ExportScope::Clusters(names(&["south"])))]),
     );
     assert_eq!(past_viewers(&changes), ["east", "south", "west"]);
+
     changes.record(
         Revision(4),
         UnixMillis(0),
         replacing(vec![scoped(ExportScope::All)]),
     );
     assert_eq!(past_viewers(&changes), ["east", "north", "south", "west"]);
+
     let many = (0..=MAX_NAMES)
         .map(|n| format!("c{n}").parse().unwrap())
         .collect();
+
     let mut changes = ChangeLog::new(10, Revision(0));
     changes.record(
         Revision(1),

@@ -28,6 +28,7 @@ fn allowed(machine: &Machine, name: &str) -> Vec<&'static str> {
             .state
             .allows_trust_domain(&cluster(name), &domain("lab"), &domain(text))
     };
+
     ["west.lab", "x.west.lab", "corp.example", "new.example"]
         .into_iter()
         .filter(is_allowed)
@@ -42,6 +43,7 @@ fn token_assigns_its_trust_domain_once() {
         cluster: cluster("west"),
         key: KeyHash([1; 32]),
     };
+
     let expires = UnixMillis(1_000);
     machine.accept(Command::CreateToken {
         hash: HASH,
@@ -49,13 +51,17 @@ fn token_assigns_its_trust_domain_once() {
         expires,
         by: None,
     });
+
     machine.accept(assign("west", "corp.example", Some(HASH)));
     assert_eq!(allowed(&machine, "west"), ["west.lab"]);
+
     machine.accept(redeem());
     assert_eq!(allowed(&machine, "west"), ["corp.example"]);
+
     machine.accept(assign("west", "new.example", None));
     machine.accept(redeem());
     assert_eq!(allowed(&machine, "west"), ["new.example"]);
+
     machine.accept(assign("east", "new.example", None));
     assert_eq!(
         allowed(&machine, "west"),

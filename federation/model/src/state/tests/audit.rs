@@ -20,7 +20,8 @@ fn each_change_is_recorded_once_with_its_actor() {
     let mut machine = Machine::default();
     let east = || agent("east");
     let operator = || Operator::from_certificate("ann");
-    let (hash, expires) = (TokenHash([1; 32]), UnixMillis(1_000));
+    let hash = TokenHash([1; 32]);
+    let expires = UnixMillis(1_000);
     let create = || Command::CreateToken {
         hash,
         cluster: cluster("east"),
@@ -92,7 +93,8 @@ fn each_change_is_recorded_once_with_its_actor() {
     assert_eq!(records(&machine), expected);
     let last = machine.state.audit().after(9).next().cloned();
     let at = UnixMillis(LEASE_MILLIS);
-    let (actor, change) = (east(), Change::ClusterRegistered);
+    let actor = east();
+    let change = Change::ClusterRegistered;
     assert_eq!(
         last,
         Some(Record {
@@ -119,6 +121,7 @@ fn state_without_audit_log_can_be_read() {
     let machine = Machine::with_clusters(&["east"]);
     let mut written = serde_json::to_value(&machine.state).unwrap();
     written.as_object_mut().unwrap().remove("audit").unwrap();
+
     let read: State = serde_json::from_value(written).unwrap();
     assert_eq!(
         State {

@@ -31,7 +31,9 @@ fn traffic_changes_with_the_time_of_any_log_entry() {
         [],
         "no change at the start"
     );
+
     let west = ItemKey::Cluster(cluster("west"));
+
     // Time, remaining traffic, whether the cluster is reported as changed.
     for (now, remaining, is_change) in [
         (1_400, 100, false),
@@ -48,9 +50,11 @@ fn traffic_changes_with_the_time_of_any_log_entry() {
             "{now}"
         );
     }
+
     // A registration does not end the drain.
     machine.accept(register("west", 1));
     assert_eq!(traffic(&machine, "west"), 0);
+
     machine.accept(drain("west", 100, 0, false));
     assert_eq!(
         (traffic(&machine, "west"), machine.state.drains().len()),
@@ -64,12 +68,14 @@ fn undrain_starts_from_the_present_traffic() {
     machine.accept(drain("west", 0, 10_000, false));
     machine.now += 6_000;
     machine.accept(drain("west", 100, 10_000, false));
+
     let undrain = Drain::new(
         machine.state.now(),
         10_000,
         Traffic::percent(40),
         Traffic::ALL,
     );
+
     assert_eq!(machine.state.drains()[&cluster("west")], undrain);
     assert_eq!(traffic(&machine, "west"), 40);
 }
@@ -80,13 +86,16 @@ fn last_exporter_is_drained_only_with_force() {
     for (exporter, name) in [("west", "echo"), ("west", "shop"), ("east", "shop")] {
         machine.put(export(exporter, name, 1));
     }
+
     let last_exporter = Rejection::LastExporter {
         cluster: cluster("west"),
         services: 1,
         first: service("echo"),
     };
     assert_eq!(machine.reject(drain("west", 0, 0, false)), last_exporter);
+
     machine.accept(drain("west", 0, 0, true));
+
     // Now east is the last exporter of shop, because west is drained.
     let last_exporter = Rejection::LastExporter {
         cluster: cluster("east"),
@@ -94,6 +103,7 @@ fn last_exporter_is_drained_only_with_force() {
         first: service("shop"),
     };
     assert_eq!(machine.reject(drain("east", 0, 0, false)), last_exporter);
+
     let unknown = Rejection::UnknownCluster {
         cluster: cluster("south"),
     };
@@ -105,10 +115,8 @@ fn at(last: u8) -> SocketAddr {
 }
 
 fn drain_gateway(name: &str, last: u8, percent: u8, duration_ms: u64) -> Command {
-    let (to, by) = (
-        Traffic::percent(percent),
-        crate::Operator::from_certificate("ann"),
-    );
+    let to = Traffic::percent(percent);
+    let by = crate::Operator::from_certificate("ann");
     Command::DrainGateway {
         cluster: cluster(name),
         gateway: at(last),
@@ -176,22 +184,26 @@ fn drain_needs_force_if_a_caller_has_no_path_to_the_other_exporters() {
         registration.connectivity = upgraded.connectivity;
         machine.accept(Command::RegisterCluster(registration));
     };
+
     upgrade(&mut machine, testing::behind_nat("shop", &[]));
     upgrade(&mut machine, testing::with_relays("west", &[]));
     for exporter in ["shop", "west"] {
         machine.put(export(exporter, "echo", 1));
     }
+
     assert!(matches!(
         machine.reject(drain("west", 0, 0, false)),
         Rejection::LastExporter { .. }
     ));
+
     upgrade(&mut machine, testing::with_relays("east", &[]));
     machine.accept(drain("west", 0, 0, false));
 }
 
 /// A full drain of a part of `west` within a second.
 fn start_drain(scope: &str, options: DrainOptions, checked_at: Option<u64>) -> Command {
-    let (scope, by) = (parse(scope), crate::Operator::from_certificate("ann"));
+    let scope = parse(scope);
+    let by = crate::Operator::from_certificate("ann");
     Command::StartDrain {
         cluster: cluster("west"),
         scope,
@@ -210,10 +222,12 @@ fn drain_closes_connections_and_expires_in_each_scope() {
         close_after_ms: Some(2_000),
         ..DrainOptions::default()
     };
+
     for scope in ["*", "demo/echo", "zone=a"] {
         let mut machine = Machine::with_clusters(&["east", "west"]);
         machine.now = 1_000;
         machine.accept(start_drain(scope, options, None));
+
         for (now, expected) in [
             (1_500, (50, 0)),
             (3_999, (0, 0)),
@@ -230,6 +244,7 @@ fn drain_closes_connections_and_expires_in_each_scope() {
                 "{scope} at {now}"
             );
         }
+
         assert_eq!(machine.state.all_drains().count(), 0);
         assert!(
             machine
@@ -257,6 +272,7 @@ fn drain_is_rejected_if_another_has_started_since_its_check() {
 fn abort_returns_the_traffic_of_only_the_drain_that_it_names() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     machine.accept(start_drain("*", DrainOptions::default(), None));
+
     let started_at = machine.state.now();
     let abort = |started_at| Command::AbortDrain {
         cluster: cluster("west"),
@@ -265,6 +281,7 @@ fn abort_returns_the_traffic_of_only_the_drain_that_it_names() {
         service: service("echo"),
         failed_share: 125,
     };
+
     machine.now += 2_000;
     machine.accept(renew("east", 1));
     assert_eq!(
@@ -274,6 +291,7 @@ fn abort_returns_the_traffic_of_only_the_drain_that_it_names() {
         }
     );
     assert_eq!(traffic(&machine, "west"), 0);
+
     machine.accept(abort(started_at));
     assert_eq!(
         (
@@ -282,6 +300,7 @@ fn abort_returns_the_traffic_of_only_the_drain_that_it_names() {
         ),
         (100, 0)
     );
+
     assert_eq!(
         machine
             .state
@@ -303,6 +322,7 @@ fn grant_replaces_the_earlier_ones_and_survives_a_registration() {
         grants: [(cluster(name), HostGrant::default())].into(),
         by: crate::Operator::from_certificate("ann"),
     };
+
     machine.accept(grant("east"));
     assert_eq!(machine.accept(grant("west")).len(), 2);
     assert_eq!(
@@ -311,6 +331,7 @@ fn grant_replaces_the_earlier_ones_and_survives_a_registration() {
             cluster: cluster("south")
         }
     );
+
     machine.accept(register("west", 1));
     assert_eq!(
         Vec::from_iter(machine.state.clusters().map(|it| it.host_grants.len())),

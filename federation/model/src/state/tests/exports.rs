@@ -25,20 +25,24 @@ fn first_seen_is_set_once_by_the_servers() {
         now: 40,
         ..Machine::with_clusters(&["east"])
     };
+
     let wrong_date = Export {
         first_seen: UnixMillis(1),
         ..export("east", "echo", 1)
     };
     machine.put(wrong_date.clone());
     assert_eq!(stored(&machine, "east").first_seen, UnixMillis(40));
+
     machine.now = 50;
     machine.put(Export {
         generation: Generation(2),
         kind: ExportKind::Headless,
         ..wrong_date
     });
+
     assert_eq!(stored(&machine, "east").first_seen, UnixMillis(40));
     assert_eq!(stored(&machine, "east").kind, ExportKind::Headless);
+
     // An export that was withdrawn starts again.
     machine.accept(remove("east", "echo", 2));
     machine.put(export("east", "echo", 3));
@@ -53,10 +57,12 @@ fn changed_export_reports_vip_before_export() {
         ItemKey::Export(service("echo"), cluster("east")),
     ];
     assert_eq!(machine.put(export("east", "echo", 1)), both);
+
     // The same content is no change, but its generation is stored.
     assert_eq!(machine.put(export("east", "echo", 1)), []);
     assert_eq!(machine.put(export("east", "echo", 5)), []);
     assert_eq!(stored(&machine, "east").generation, Generation(5));
+
     let scoped = Export {
         scope: only(&["west"]),
         ..export("east", "echo", 5)
@@ -68,11 +74,13 @@ fn changed_export_reports_vip_before_export() {
 fn older_generation_is_rejected() {
     let mut machine = Machine::with_clusters(&["east"]);
     machine.put(export("east", "echo", 5));
+
     let stale = |given| Rejection::StaleGeneration {
         service: service("echo"),
         given: Generation(given),
         present: Generation(5),
     };
+
     assert_eq!(machine.reject(put(1, export("east", "echo", 4))), stale(4));
     assert_eq!(machine.reject(remove("east", "echo", 4)), stale(4));
     assert_eq!(
@@ -82,6 +90,7 @@ fn older_generation_is_rejected() {
             ItemKey::Vip(service("echo"))
         ]
     );
+
     // Removing a missing export is allowed.
     assert_eq!(machine.accept(remove("east", "echo", 5)), []);
 }
@@ -92,6 +101,7 @@ fn removal_keeps_other_exporters() {
     machine.put(export("east", "echo", 1));
     machine.put(export("west", "echo", 1));
     machine.accept(remove("east", "echo", 1));
+
     let left: Vec<_> = machine
         .state
         .exports_of(&service("echo"))
@@ -106,6 +116,7 @@ fn vip_is_shared_by_exporters_and_never_changes() {
     machine.put(export("east", "echo", 1));
     let vip = *machine.state.vip(&service("echo")).unwrap();
     assert_eq!(Some(vip), VipRanges::DEFAULT.nth(0));
+
     machine.put(export("west", "echo", 1));
     machine.accept(remove("east", "echo", 1));
     machine.accept(remove("west", "echo", 1));
@@ -114,6 +125,7 @@ fn vip_is_shared_by_exporters_and_never_changes() {
         machine.state.vip(&service("other")).copied(),
         VipRanges::DEFAULT.nth(1)
     );
+
     machine.put(export("east", "echo", 2));
     assert_eq!(machine.state.vip(&service("echo")), Some(&vip));
 }
@@ -138,6 +150,7 @@ fn exhausted_vip_range_rejects_new_services() {
         machine.reject(put(1, export("east", "c", 1))),
         Rejection::VipsExhausted
     );
+
     // Services with a VIP and headless services are still accepted.
     machine.put(export("east", "a", 2));
     machine.put(Export {
@@ -154,6 +167,7 @@ fn vip_ranges_are_fixed_after_the_first_vip() {
     machine.put(export("east", "a", 1));
     machine.accept(small_ranges("10.2.0.0/16"));
     machine.put(export("east", "b", 1));
+
     assert_eq!(
         machine.state.vip_ranges().v4,
         "10.1.0.0/16".parse().unwrap()
@@ -170,6 +184,7 @@ fn oversized_export_is_rejected() {
     fn metadata(count: usize) -> BTreeMap<String, String> {
         (0..count).map(|n| (n.to_string(), String::new())).collect()
     }
+
     let cases: [(&str, usize, Grow); 7] = [
         ("ports", MAX_PORTS, |e, n| {
             e.ports = vec![e.ports[0].clone(); n]
@@ -197,17 +212,21 @@ fn oversized_export_is_rejected() {
             e.annotations = metadata(n)
         }),
     ];
+
     for (what, max, grow) in cases {
         let mut machine = Machine::with_clusters(&["east"]);
         let mut export = export("east", "echo", 1);
         grow(&mut export, max + 1);
-        let (given, bound) = (max as u64 + 1, max as u64);
+
+        let given = max as u64 + 1;
+        let bound = max as u64;
         let want = Rejection::TooMany {
             what: what.to_owned(),
             given,
             max: bound,
         };
         assert_eq!(machine.reject(put(1, export.clone())), want);
+
         grow(&mut export, max);
         machine.put(export);
     }

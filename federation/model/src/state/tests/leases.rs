@@ -22,6 +22,7 @@ fn registration_takes_the_lease() {
         machine.accept(register("east", 1)),
         [ItemKey::Cluster(cluster("east"))]
     );
+
     assert_eq!(lease(&machine, "east"), held(1, 100 + LEASE_MILLIS));
     assert_eq!(
         machine.state.next_lease_due(),
@@ -36,6 +37,7 @@ fn second_registration_replaces_the_first() {
         region: Some("eu".parse().unwrap()),
         ..registration("east", 1)
     };
+
     assert_eq!(
         machine.accept(Command::RegisterCluster(moved.clone())),
         [ItemKey::Cluster(cluster("east"))]
@@ -51,6 +53,7 @@ fn second_agent_is_rejected_until_the_lease_expires() {
     let mut machine = Machine::with_clusters(&["east"]);
     let bundle = Bundle::new(domain("east.lab"), Vec::new(), 1, 60);
     let session = SessionNumber(0);
+
     let commands = [
         register("east", 2),
         renew("east", 2),
@@ -69,16 +72,20 @@ fn second_agent_is_rejected_until_the_lease_expires() {
             bundle,
         },
     ];
+
     let rejection = Rejection::LeaseHeld {
         cluster: cluster("east"),
         until: UnixMillis(LEASE_MILLIS),
     };
+
     for command in commands {
         assert_eq!(machine.reject(command), rejection);
     }
+
     // Only a log entry expires a lease, so that all servers agree.
     machine.now = LEASE_MILLIS;
     assert_eq!(machine.reject(register("east", 2)), rejection);
+
     machine.accept(Command::ExpireLeases);
     machine.accept(register("east", 2));
     assert_eq!(lease(&machine, "east"), held(2, 2 * LEASE_MILLIS));
@@ -96,11 +103,13 @@ fn only_due_leases_expire_and_exports_remain() {
     machine.accept(register("west", 1));
     machine.now = LEASE_MILLIS - 1;
     assert_eq!(machine.accept(Command::ExpireLeases), []);
+
     machine.now = LEASE_MILLIS;
     assert_eq!(
         machine.accept(Command::ExpireLeases),
         [ItemKey::Cluster(cluster("east"))]
     );
+
     assert_eq!(
         lease(&machine, "east"),
         Lease::Expired {
@@ -109,6 +118,7 @@ fn only_due_leases_expire_and_exports_remain() {
     );
     assert_eq!(lease(&machine, "west"), held(1, LEASE_MILLIS + 1));
     assert_eq!(machine.state.exports().count(), 1);
+
     // An expired lease does not change again.
     assert_eq!(machine.accept(Command::ExpireLeases), []);
 }
@@ -119,6 +129,7 @@ fn renewal_is_reported_only_after_an_expiry() {
     machine.now = 3_000;
     assert_eq!(machine.accept(renew("east", 1)), []);
     assert_eq!(lease(&machine, "east"), held(1, 3_000 + LEASE_MILLIS));
+
     machine.now = 60_000;
     machine.accept(Command::ExpireLeases);
     assert_eq!(machine.state.next_lease_due(), None);
@@ -152,6 +163,7 @@ fn time_never_goes_back() {
     machine.accept(Command::ExpireLeases);
     machine.now = 2_000;
     machine.put(export("east", "echo", 1));
+
     let export = machine
         .state
         .export(&service("echo"), &cluster("east"))
@@ -160,6 +172,7 @@ fn time_never_goes_back() {
         (export.first_seen, machine.state.now()),
         (UnixMillis(5_000), UnixMillis(5_000))
     );
+
     // An old state without a time starts at zero.
     let mut old = serde_json::to_value(&machine.state).unwrap();
     old.as_object_mut().unwrap().remove("now");
@@ -173,6 +186,7 @@ fn unregistered_cluster_is_rejected() {
     let unknown = Rejection::UnknownCluster {
         cluster: cluster("east"),
     };
+
     for command in [
         renew("east", 1),
         put(1, export("east", "echo", 1)),
@@ -192,8 +206,10 @@ fn number_of_gateways_is_limited() {
             ..registration("east", 1)
         })
     };
+
     let mut machine = Machine::default();
     machine.accept(with(MAX_GATEWAYS));
+
     let rejection = machine.reject(with(MAX_GATEWAYS + 1));
     assert_eq!(
         rejection,
@@ -213,6 +229,7 @@ fn rejected_command_does_not_affect_the_batch() {
         renew("west", 1),
         put(1, export("east", "echo", 1)),
     ];
+
     let applied = state.apply(
         Revision(7),
         &Batch {
@@ -220,11 +237,13 @@ fn rejected_command_does_not_affect_the_batch() {
             commands,
         },
     );
+
     let rejection = Err(Rejection::UnknownCluster {
         cluster: cluster("west"),
     });
     assert_eq!(applied.outcomes, [Ok(()), rejection, Ok(())]);
     assert_eq!(state.revision(), Revision(7));
+
     assert_eq!(
         applied.changed,
         [

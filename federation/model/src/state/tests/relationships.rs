@@ -20,6 +20,7 @@ fn federate(with: &str, bootstrap: Option<Bundle>) -> Command {
         profile: EndpointProfile::HttpsWeb,
     };
     let by = crate::Operator::from_certificate("ann");
+
     Command::Federate {
         trust_domain: domain(with),
         relationship,
@@ -54,16 +55,19 @@ fn federated_bundle_is_visible_until_the_federation_ends() {
         trust_domain: domain("partner.example"),
     };
     assert_eq!(machine.reject(put(bundle(1, 1))), not_federated);
+
     let key = ItemKey::Bundle(domain("partner.example"));
     assert_eq!(
         machine.accept(federate("partner.example", None)),
         std::slice::from_ref(&key)
     );
     assert_eq!(visible_bundle(&machine), None);
+
     assert_eq!(
         machine.accept(put(bundle(1, 1))),
         std::slice::from_ref(&key)
     );
+
     assert_eq!(
         visible_bundle(&machine),
         Some(Bundle {
@@ -71,6 +75,7 @@ fn federated_bundle_is_visible_until_the_federation_ends() {
             ..bundle(1, 1)
         })
     );
+
     assert_eq!(machine.accept(end("partner.example")), [key]);
     assert_eq!(visible_bundle(&machine), None);
     assert_eq!(machine.reject(end("partner.example")), not_federated);
@@ -80,12 +85,14 @@ fn federated_bundle_is_visible_until_the_federation_ends() {
 #[test]
 fn newer_sequence_or_none_replaces_a_federated_bundle() {
     let mut machine = Machine::with_clusters(&["east"]);
+
     // Any bundle from the endpoint replaces the first one, whatever its sequence.
     machine.accept(federate("partner.example", Some(bundle(9, 1))));
     assert_eq!(
         visible_bundle(&machine).map(|bundle| (bundle.sequence, bundle.authorities)),
         Some((0, bundle(9, 1).authorities))
     );
+
     // Fetched bundle, whether it is stored.
     for (new, stored) in [
         (bundle(5, 2), true),
@@ -101,6 +108,7 @@ fn newer_sequence_or_none_replaces_a_federated_bundle() {
             bundle: new.clone(),
         });
         assert_eq!(applied.outcomes[0].is_ok(), stored, "{new:?}");
+
         let now = visible_bundle(&machine).unwrap();
         assert_eq!(
             now.authorities == new.authorities && now.sequence == new.sequence,
@@ -118,6 +126,7 @@ fn trust_domain_of_a_cluster_cannot_be_federated() {
         owner: cluster("east"),
     };
     assert_eq!(machine.reject(federate("east.lab", None)), expected);
+
     machine.accept(federate("west.lab", None));
     let rejection = machine.reject(register("west", 1));
     assert_eq!(
@@ -126,6 +135,7 @@ fn trust_domain_of_a_cluster_cannot_be_federated() {
             trust_domain: domain("west.lab")
         }
     );
+
     machine.accept(end("west.lab"));
     machine.accept(register("west", 1));
 }
@@ -136,10 +146,12 @@ fn number_of_federated_trust_domains_is_limited() {
     for number in 0..MAX_RELATIONSHIPS {
         machine.accept(federate(&format!("p{number}.example"), None));
     }
+
     assert!(matches!(
         machine.reject(federate("more.example", None)),
         Rejection::TooMany { .. }
     ));
+
     // Changing an existing one is allowed.
     machine.accept(federate("p0.example", None));
 }

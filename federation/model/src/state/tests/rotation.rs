@@ -59,6 +59,7 @@ fn progress(machine: &Machine) -> Option<(Step, RotationTarget)> {
     let Some(Item::Bundle(bundle)) = seen else {
         panic!("there is no bundle")
     };
+
     bundle
         .rotation
         .map(|Progress { step, target }| (step, target))
@@ -149,10 +150,12 @@ fn repeated_request_starts_one_rotation() {
         machine.reject(rotate(1, &[])),
         Rejection::RotationUnderWay { .. }
     ));
+
     publish(&mut machine, 2, &[1, 2]);
     for _ in 0..3 {
         confirm_all(&mut machine, &["east"]);
     }
+
     publish(&mut machine, 3, &[2]);
     confirm_all(&mut machine, &["east"]);
     assert_eq!(progress(&machine), None);
@@ -175,24 +178,29 @@ fn aborted_rotation_returns_to_the_old_ca() {
         for _ in 0..steps {
             confirm_all(&mut machine, &BOTH);
         }
+
         machine.accept(abort());
         assert_eq!(
             progress(&machine),
             Some((Step::Distributed, RotationTarget::Old)),
             "after {steps}"
         );
+
         // A retry is accepted.
         assert_eq!(machine.accept(abort()), []);
+
         confirm_all(&mut machine, &BOTH);
         confirm_all(&mut machine, &BOTH);
         assert_eq!(
             progress(&machine),
             Some((Step::Retiring, RotationTarget::Old))
         );
+
         assert!(matches!(
             machine.reject(abort()),
             Rejection::RotationTooFar { .. }
         ));
+
         publish(&mut machine, 3, &[1]);
         confirm_all(&mut machine, &BOTH);
         assert!(matches!(
@@ -213,22 +221,26 @@ fn rotation_skips_only_disconnected_clusters_on_request() {
             cluster: cluster("south")
         }
     );
+
     machine.now = LEASE_MILLIS - 1;
     machine.accept(renew("east", 1));
     machine.accept(renew("west", 1));
     machine.now = LEASE_MILLIS;
     machine.accept(Command::ExpireLeases);
     confirm_all(&mut machine, &BOTH);
+
     assert_eq!(
         progress(&machine),
         Some((Step::Announced, RotationTarget::New)),
         "south may still serve traffic"
     );
+
     machine.accept(rotate(2, &["south"]));
     assert_eq!(
         progress(&machine),
         Some((Step::Distributed, RotationTarget::New))
     );
+
     // It reconnects and must confirm again.
     machine.accept(renew("south", 1));
     confirm_all(&mut machine, &BOTH);
@@ -236,6 +248,7 @@ fn rotation_skips_only_disconnected_clusters_on_request() {
         progress(&machine),
         Some((Step::Distributed, RotationTarget::New))
     );
+
     confirm_all(&mut machine, &["south"]);
     assert_eq!(
         progress(&machine),
@@ -256,6 +269,7 @@ fn rotation_ends_if_the_owner_drops_a_ca_early() {
 fn bundle_lists_revocations_until_they_are_lifted() {
     let mut machine = Machine::with_clusters(&BOTH);
     publish(&mut machine, 1, &[1]);
+
     let what = Revoked::Identity("spiffe://east.lab/ns/demo/sa/echo".parse().unwrap());
     let revoke = |lifted| Command::Revoke {
         trust_domain: domain("east.lab"),
@@ -263,6 +277,7 @@ fn bundle_lists_revocations_until_they_are_lifted() {
         lifted,
         by: ann(),
     };
+
     let revoked = |machine: &Machine| machine.state.bundles().next().unwrap().revoked;
     assert_eq!(
         machine.accept(revoke(false)),
@@ -270,6 +285,7 @@ fn bundle_lists_revocations_until_they_are_lifted() {
     );
     assert_eq!(machine.accept(revoke(false)), []);
     assert_eq!(revoked(&machine), BTreeSet::from([what.clone()]));
+
     // The owner cannot change revocations.
     publish(&mut machine, 2, &[1]);
     assert_eq!(revoked(&machine), BTreeSet::from([what.clone()]));
@@ -286,23 +302,27 @@ fn removed_cluster_needs_a_new_token_to_join_again() {
     machine.accept(open("east", 1, 1, 1));
     publish_in(&mut machine, 1);
     machine.accept(put_in(1, 1, export("east", "echo", 1)));
+
     let vip = machine.state.vip(&service("echo")).copied();
     let remove = || Command::RemoveCluster {
         cluster: cluster("east"),
         by: ann(),
     };
+
     let token = |hash: u8| Command::CreateToken {
         hash: TokenHash([hash; 32]),
         cluster: cluster("east"),
         expires: UnixMillis(9_999),
         by: None,
     };
+
     let redeem = |hash: u8| Command::RedeemToken {
         hash: TokenHash([hash; 32]),
         cluster: cluster("east"),
         key: KeyHash([1; 32]),
     };
     machine.accept(token(1));
+
     let changed = machine.accept(remove());
     for key in [
         ItemKey::Cluster(cluster("east")),
@@ -310,6 +330,7 @@ fn removed_cluster_needs_a_new_token_to_join_again() {
     ] {
         assert!(changed.contains(&key), "{key:?}");
     }
+
     assert_eq!(
         (
             machine.state.exports().count(),
@@ -317,29 +338,35 @@ fn removed_cluster_needs_a_new_token_to_join_again() {
         ),
         (0, 0)
     );
+
     assert_eq!(machine.state.vip(&service("echo")).copied(), vip);
     assert!(matches!(
         machine.reject(remove()),
         Rejection::UnknownCluster { .. }
     ));
+
     let removed = Rejection::ClusterRemoved {
         cluster: cluster("east"),
     };
     for command in [register("east", 1), open("east", 1, 2, 2), renew("east", 1)] {
         assert_eq!(machine.reject(command), removed);
     }
+
     assert_eq!(
         machine.reject(redeem(1)),
         Rejection::UnknownToken,
         "removed with the cluster"
     );
+
     machine.accept(token(2));
     machine.accept(redeem(2));
+
     // Session numbers continue, so that late commands are rejected.
     assert!(matches!(
         machine.reject(open("east", 1, 1, 3)),
         Rejection::Fenced { .. }
     ));
+
     machine.accept(open("east", 1, 2, 3));
     assert!(
         machine

@@ -27,6 +27,7 @@ fn token_can_be_redeemed_again_only_with_the_same_key() {
     let mut machine = Machine::default();
     assert_eq!(machine.accept(create(HASH, 1_000)), []);
     assert_eq!(machine.accept(redeem("east", KEY)), []);
+
     machine.accept(redeem("east", KEY));
     assert_eq!(
         machine.reject(redeem("east", OTHER_KEY)),
@@ -39,6 +40,7 @@ fn token_can_be_redeemed_again_only_with_the_same_key() {
 fn token_is_valid_only_for_its_cluster() {
     let mut machine = Machine::default();
     machine.accept(create(HASH, 1_000));
+
     let rejection = machine.reject(redeem("west", KEY));
     assert_eq!(
         rejection,
@@ -46,6 +48,7 @@ fn token_is_valid_only_for_its_cluster() {
             cluster: cluster("east")
         }
     );
+
     machine.accept(redeem("east", KEY));
 }
 
@@ -56,6 +59,7 @@ fn token_expires_for_the_key_that_redeemed_it() {
     machine.now = 999;
     machine.accept(redeem("east", KEY));
     machine.now = 1_000;
+
     assert_eq!(
         machine.reject(redeem("east", KEY)),
         Rejection::TokenExpired {

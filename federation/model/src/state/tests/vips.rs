@@ -49,10 +49,12 @@ fn released_vip_is_reused_only_when_the_range_is_exhausted() {
         machine.reject(put(1, export("east", "c", 1))),
         Rejection::VipsExhausted
     );
+
     machine.accept(KEEP);
     machine.now = 1_000;
     assert_eq!(machine.accept(KEEP), [ItemKey::Vip(service("a"))]);
     assert_eq!(vip(&machine, "a"), None);
+
     machine.put(export("east", "c", 1));
     assert_eq!((vip(&machine, "b"), vip(&machine, "c")), (Some(2), Some(1)));
     assert_eq!(
@@ -64,13 +66,16 @@ fn released_vip_is_reused_only_when_the_range_is_exhausted() {
 #[test]
 fn exhausted_range_releases_only_the_oldest_unused_vip() {
     const DAY_MS: u64 = 86_400_000;
+
     let due = |machine: &Machine| {
         machine
             .state
             .early_vip_release(UnixMillis(machine.now), DAY_MS)
     };
+
     let mut machine = machine();
     assert_eq!(due(&machine), None, "all VIPs are in use");
+
     for (name, now) in [("b", 1_000), ("a", 2_000)] {
         machine.now = now;
         machine.accept(remove("east", name, 1));
@@ -80,6 +85,7 @@ fn exhausted_range_releases_only_the_oldest_unused_vip() {
             []
         );
     }
+
     machine.now = 3_000;
     let keep_ms = due(&machine).unwrap();
     assert_eq!(
@@ -87,6 +93,7 @@ fn exhausted_range_releases_only_the_oldest_unused_vip() {
         [ItemKey::Vip(service("b"))]
     );
     assert_eq!(due(&machine), None, "the reserve is available");
+
     machine.put(export("west", "c", 1));
     assert_eq!((vip(&machine, "a"), vip(&machine, "c")), (Some(1), Some(2)));
 }

@@ -19,6 +19,7 @@ fn sees(machine: &Machine, viewer: &str, key: &ItemKey) -> bool {
 #[test]
 fn scope_controls_who_sees_export_and_vip() {
     let all = ExportScope::All;
+
     // Scope, and whether east (the exporter), south and west see the export.
     let cases = [
         (all, [true, true, true]),
@@ -27,12 +28,14 @@ fn scope_controls_who_sees_export_and_vip() {
         (only(&[]), [true, false, false]),
         (only(&["unknown"]), [true, false, false]),
     ];
+
     for (scope, want) in cases {
         let mut machine = Machine::with_clusters(&["east", "south", "west"]);
         machine.put(Export {
             scope: scope.clone(),
             ..export("east", "echo", 1)
         });
+
         for key in [export_key(), vip_key()] {
             let found = ["east", "south", "west"].map(|viewer| sees(&machine, viewer, &key));
             assert_eq!(found, want, "{key:?} with {scope:?}");
@@ -44,6 +47,7 @@ fn scope_controls_who_sees_export_and_vip() {
 fn smaller_scope_reports_items_to_remove() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     machine.put(export("east", "echo", 1));
+
     let changed = machine.put(Export {
         scope: only(&[]),
         ..export("east", "echo", 2)
@@ -60,14 +64,17 @@ fn vip_is_visible_with_any_export_of_the_service() {
         scope: only(&[]),
         ..export("east", "echo", 1)
     });
+
     machine.put(Export {
         scope: only(&["south"]),
         ..export("west", "echo", 1)
     });
     assert!(sees(&machine, "south", &vip_key()) && !sees(&machine, "south", &export_key()));
+
     machine.accept(remove("west", "echo", 1));
     assert!(!sees(&machine, "south", &vip_key()));
     assert!(sees(&machine, "east", &vip_key()));
+
     // The VIP stays assigned.
     machine.accept(remove("east", "echo", 1));
     assert!(!sees(&machine, "east", &vip_key()));
@@ -79,12 +86,14 @@ fn all_clusters_see_clusters_and_bundles() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     let bundle = Bundle::new(domain("east.lab"), Vec::new(), 1, 1);
     machine.accept(put_bundle_in(0, "east", bundle));
+
     for key in [
         ItemKey::Cluster(cluster("east")),
         ItemKey::Bundle(domain("east.lab")),
     ] {
         assert!(sees(&machine, "west", &key), "{key:?}");
     }
+
     assert!(!sees(
         &machine,
         "west",
@@ -100,9 +109,11 @@ fn keys_after_a_key_are_the_remaining_ones() {
         let bundle = Bundle::new(domain(&format!("{cluster}.lab")), Vec::new(), 1, 1);
         machine.accept(put_bundle_in(0, cluster, bundle));
     }
+
     let all: Vec<ItemKey> = machine.state.keys_after(None).collect();
     assert_eq!(all.len(), 2 + 2 + 3 + 4);
     assert!(all.is_sorted());
+
     for (at, key) in all.iter().enumerate() {
         assert!(
             machine
@@ -112,6 +123,7 @@ fn keys_after_a_key_are_the_remaining_ones() {
             "after {key:?}"
         );
     }
+
     // Keys that no longer exist.
     let gone = ItemKey::Export(service("b"), cluster("f"));
     assert_eq!(machine.state.keys_after(Some(&gone)).count(), 2);
@@ -132,6 +144,7 @@ fn snapshot_contains_exactly_the_visible_items() {
         scope: only(&[]),
         ..export("east", "secret", 1)
     });
+
     let keys = |viewer: &str| -> Vec<ItemKey> {
         machine
             .state
@@ -140,6 +153,7 @@ fn snapshot_contains_exactly_the_visible_items() {
             .map(Item::key)
             .collect()
     };
+
     let clusters = [
         ItemKey::Cluster(cluster("east")),
         ItemKey::Cluster(cluster("west")),
@@ -163,6 +177,7 @@ fn catch_up(view: &mut FederationView, machine: &Machine, changes: &ChangeLog, v
         view.revision = machine.state.revision();
         return;
     };
+
     for (_, change) in changed {
         match machine.state.visible(&cluster(viewer), change.key()) {
             Some(item) => view.upsert(item),
@@ -170,6 +185,7 @@ fn catch_up(view: &mut FederationView, machine: &Machine, changes: &ChangeLog, v
             None => {}
         }
     }
+
     view.revision = machine.state.revision();
 }
 
@@ -178,7 +194,9 @@ fn watcher_with_change_log_sees_the_same_as_a_snapshot() {
     for capacity in [1, 3, 100] {
         let mut machine = Machine::with_clusters(&["east", "west"]);
         let mut changes = ChangeLog::new(capacity, machine.state.revision());
-        let (mut eager, mut lazy) = (FederationView::default(), FederationView::default());
+        let mut eager = FederationView::default();
+        let mut lazy = FederationView::default();
+
         let steps = [
             put(1, export("east", "echo", 1)),
             put(1, export("west", "echo", 1)),
@@ -197,24 +215,29 @@ fn watcher_with_change_log_sees_the_same_as_a_snapshot() {
             put(1, export("west", "echo", 4)),
             Command::ExpireLeases,
         ];
+
         for (at, step) in steps.into_iter().enumerate() {
             machine.now += 2_000;
             let applied = machine.apply(step);
             changes.record(machine.state.revision(), UnixMillis(machine.now), applied);
             catch_up(&mut eager, &machine, &changes, "west");
+
             if at % 3 == 2 {
                 catch_up(&mut lazy, &machine, &changes, "west");
             }
+
             let mut fresh = FederationView {
                 revision: machine.state.revision(),
                 ..Default::default()
             };
+
             machine
                 .state
                 .snapshot_for(&cluster("west"))
                 .into_iter()
                 .for_each(|item| fresh.upsert(item));
             assert_eq!(eager, fresh, "capacity {capacity}, step {at}");
+
             if at % 3 == 2 {
                 assert_eq!(lazy, fresh, "capacity {capacity}, step {at}");
             }

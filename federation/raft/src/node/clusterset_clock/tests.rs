@@ -76,6 +76,7 @@ fn restart_of_all_servers_uses_the_wall_clock_but_not_before_the_log() {
         assert_eq!(clock.read(secs(1), wall), expected);
         assert_eq!(clock.next_batch_time(secs(1), wall), expected);
     }
+
     // A live batch from another server is more reliable than the wall clock.
     let mut clock = ClustersetClock::default();
     clock.observe(at(5_000), secs(0), BatchSource::Replayed);
@@ -87,6 +88,7 @@ fn restart_of_all_servers_uses_the_wall_clock_but_not_before_the_log() {
 fn own_batches_do_not_slow_the_leaders_clock() {
     let mut clock = ClustersetClock::default();
     let first = clock.next_batch_time(secs(0), at(0));
+
     for second in 1..=60 {
         // Each batch is applied half a second after its time was taken.
         clock.observe(
@@ -127,9 +129,9 @@ fn event() -> impl Strategy<Value = (u64, Event)> {
 }
 
 proptest! {
-    /// A cluster renews its lease with every batch, at most three seconds after the previous one. Leaders
-    /// change, and each expires leases once it has led for the length of a lease. Followers apply batches up
-    /// to a second late.
+    /// A cluster renews its lease with every batch, at most three seconds after the previous one.
+    /// Leaders change, and each expires leases once it has led for the length of a lease. Followers
+    /// apply batches up to a second late.
     #[test]
     fn leases_survive_clock_jumps_and_time_never_decreases(
         events in proptest::collection::vec((event(), 0..1_000_u64), 1..400),
@@ -140,8 +142,11 @@ proptest! {
         let register = Command::RegisterCluster(Registration { instance: instance.clone(), ..testing::registration(cluster.as_str(), 1) });
         let mut clocks: [ClustersetClock; 3] = Default::default();
         let mut walls = offsets;
-        let (mut state, mut revision) = (State::default(), 0);
-        let (mut now, mut leader, mut leads_since) = (0_u64, 0_usize, 0_u64);
+        let mut state = State::default();
+        let mut revision = 0;
+        let mut now = 0_u64;
+        let mut leader = 0_usize;
+        let mut leads_since = 0_u64;
         let mut last = None;
         for ((passed, event), late) in events {
             now += passed;

@@ -8,20 +8,21 @@ use super::{JoinState, WaitReason};
 use crate::peer::wire::ServerInfo;
 use crate::types::{StoreId, node_id};
 
-/// The decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum JoinDecision {
     /// Bootstrap the group with these data directories.
     Bootstrap(BTreeMap<ServerId, StoreId>),
-    /// Enter this state. [`JoinState::Member`] is final; other states last until the answers change.
+    /// Enter this state. [`JoinState::Member`] is final; other states last until the answers
+    /// change.
     Enter(JoinState),
 }
 
-/// Decides for server `me` with the data directory `own.store`. `answers` are those of the other servers.
+/// Decides for server `me` with the data directory `own.store`. `answers` are those of the other
+/// servers.
 ///
-/// The first of the initial members bootstraps the group, once all of them answer and are empty. If a group
-/// exists and knows this server with another data directory, the server has lost its data. It must not
-/// continue as that voter, because it does not know its votes and acknowledged entries.
+/// The first of the initial members bootstraps the group, once all of them answer and are empty. If
+/// a group exists and knows this server with another data directory, the server has lost its data.
+/// It must not continue as that voter, because it does not know its votes and acknowledged entries.
 pub(super) fn decide(
     me: ServerId,
     own: &ServerInfo,
@@ -35,19 +36,23 @@ pub(super) fn decide(
             None => JoinState::Waiting(WaitReason::ToBeAdded),
         });
     }
+
     let wait = |reason| JoinDecision::Enter(JoinState::Waiting(reason));
     let Some(first) = own.initial_members.first() else {
         return wait(WaitReason::ToBeAdded);
     };
+
     let differs = |(id, info): (&ServerId, &ServerInfo)| {
         (info.initial_members != own.initial_members).then_some(*id)
     };
     if let Some(other) = answers.iter().find_map(differs) {
         return wait(WaitReason::ConfigMismatch(other));
     }
+
     if *first != me {
         return wait(WaitReason::Bootstrap(*first));
     }
+
     let is_ready = |id: &ServerId| *id == me || answers.get(id).is_some_and(|info| info.pristine);
     let missing: BTreeSet<ServerId> = own
         .initial_members
@@ -58,10 +63,12 @@ pub(super) fn decide(
     if !missing.is_empty() {
         return wait(WaitReason::InitialMembers(missing));
     }
+
     let stores = answers
         .iter()
         .map(|(id, info)| (*id, info.store))
         .chain([(me, own.store)]);
+
     JoinDecision::Bootstrap(
         stores
             .filter(|(id, _)| own.initial_members.contains(id))
@@ -103,6 +110,7 @@ mod tests {
                 MemberRecord::added(Member::default(), store.map(StoreId)),
             )
         };
+
         ServerInfo {
             pristine: false,
             membership_at: Some(LogId::new(CommittedLeaderId::new(1, 1), at)),
@@ -134,20 +142,24 @@ mod tests {
                     .collect(),
             )
         };
+
         let both = [(2, empty(22, all)), (3, empty(33, all))];
         assert_eq!(
             decision(1, &empty(11, all), &both),
             bootstraps(&[(1, 11), (2, 22), (3, 33)])
         );
+
         assert_eq!(
             decision(1, &empty(11, &[1]), &[]),
             bootstraps(&[(1, 11)]),
             "a single server"
         );
+
         assert_eq!(
             decision(2, &empty(22, all), &both),
             waits(WaitReason::Bootstrap(ServerId(1)))
         );
+
         assert_eq!(
             decision(1, &empty(11, all), &both[..1]),
             waits(WaitReason::InitialMembers(ids(&[3])))
@@ -165,11 +177,13 @@ mod tests {
             pristine: false,
             ..empty(22, all)
         };
+
         let answers = [(2, voted), (3, empty(33, all))];
         assert_eq!(
             decision(1, &empty(11, all), &answers),
             waits(WaitReason::InitialMembers(ids(&[2])))
         );
+
         for other in [&[2, 3][..], &[]] {
             let answers = [(2, empty(22, all)), (3, empty(33, other))];
             assert_eq!(
@@ -192,6 +206,7 @@ mod tests {
     #[test]
     fn server_is_member_only_with_its_own_data_directory() {
         let own = empty(11, &[1, 2, 3]);
+
         let cases = [
             (
                 member_of(5, &[(1, Some(11)), (2, Some(22))]),
@@ -208,6 +223,7 @@ mod tests {
                 JoinState::Waiting(WaitReason::ToBeAdded),
             ),
         ];
+
         for (group, expected) in cases {
             // The answer of another empty server changes nothing.
             let answers = [(2, group.clone()), (3, empty(33, &[1, 2, 3]))];
@@ -221,10 +237,9 @@ mod tests {
 
     #[test]
     fn latest_membership_decides() {
-        let (before, after) = (
-            member_of(5, &[(1, Some(10))]),
-            member_of(9, &[(1, Some(11))]),
-        );
+        let before = member_of(5, &[(1, Some(10))]);
+
+        let after = member_of(9, &[(1, Some(11))]);
         for answers in [
             [(2, before.clone()), (3, after.clone())],
             [(2, after), (3, before)],

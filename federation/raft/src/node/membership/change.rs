@@ -24,10 +24,12 @@ impl MembershipManager {
     pub(super) async fn add(&self, id: ServerId, member: Member) -> MembershipResult {
         self.group()?;
         let info = self.server_info(id, &member).await?;
+
         // The group may have changed meanwhile.
         if !self.group()?.check_addition(id, &member, info.store)? {
             return self.result(false);
         }
+
         if !info.pristine {
             return Err(MembershipError::HasData {
                 server: id,
@@ -35,8 +37,10 @@ impl MembershipManager {
             }
             .into());
         }
+
         let record = MemberRecord::added(member, Some(info.store));
         tracing::info!(server = %id, "adding a learner");
+
         self.change(ChangeMembers::AddNodes(BTreeMap::from([(
             node_id(id),
             record,
@@ -55,6 +59,7 @@ impl MembershipManager {
             .network
             .server_info(id, Some(&record), ANSWER_TIMEOUT)
             .await;
+
         info.map_err(|error| MembershipError::Unreachable {
             server: id,
             address: member.raft.clone(),
@@ -81,6 +86,7 @@ impl MembershipManager {
         let ids = BTreeSet::from([node_id(id)]);
         let removal = self.group()?.check_removal(id, store)?;
         tracing::info!(server = %id, ?removal, "removing a member");
+
         let change = match removal {
             Removal::Learner => ChangeMembers::RemoveNodes(ids),
             Removal::Voter => ChangeMembers::RemoveVoters(ids),
@@ -90,6 +96,7 @@ impl MembershipManager {
                 return Err(MembershipRefusal::NotLeader);
             }
         };
+
         self.change(change).await?;
         self.result(true)
     }
@@ -103,17 +110,19 @@ impl MembershipManager {
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
-    /// Commits one change. A change of voters goes through a joint configuration. Removed members are
-    /// forgotten.
+    /// Commits one change. A change of voters goes through a joint configuration. Removed members
+    /// are forgotten.
     async fn change(
         &self,
         change: ChangeMembers<u64, MemberRecord>,
     ) -> Result<(), MembershipRefusal> {
         let changed =
             tokio::time::timeout(COMMIT_TIMEOUT, self.raft.change_membership(change, false)).await;
+
         let error = match changed {
             Ok(Ok(done)) => {
-                // Wait until the metrics show the change, because the next change is checked against them.
+                // Wait until the metrics show the change, because the next change is checked
+                // against them.
                 let mut metrics = self.raft.metrics();
                 let seen =
                     metrics.wait_for(|seen| *seen.membership_config.log_id() >= Some(done.log_id));
@@ -130,6 +139,7 @@ impl MembershipManager {
                 .into());
             }
         };
+
         Err(match error {
             RaftError::Fatal(_) => MembershipError::Stopped.into(),
             RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => {
@@ -151,7 +161,9 @@ impl MembershipManager {
 
     /// Completes changes that other leaders have left incomplete, whenever this server leads.
     pub(in crate::node) async fn complete_changes(self) {
-        let (mut metrics, mut leadership) = (self.raft.server_metrics(), self.leadership.clone());
+        let mut metrics = self.raft.server_metrics();
+
+        let mut leadership = self.leadership.clone();
         loop {
             let joint = |seen: &openraft::metrics::RaftServerMetrics<u64, MemberRecord>| {
                 seen.membership_config.membership().get_joint_config().len() > 1
@@ -161,8 +173,10 @@ impl MembershipManager {
             {
                 return;
             }
+
             // Wait for a change that is still running here.
             let _changing = self.changing.lock().await;
+
             match self.complete_change().await {
                 Ok(()) | Err(MembershipRefusal::NotLeader) => {}
                 Err(MembershipRefusal::Refused(error)) => {

@@ -31,7 +31,6 @@ pub enum MembershipError {
     /// Another member has the address.
     #[error("{address} is the address of server {by}; give each server its own address")]
     AddressInUse {
-        /// The address.
         address: String,
         /// The member with this address.
         by: ServerId,
@@ -50,7 +49,6 @@ pub enum MembershipError {
     Unreachable {
         /// The new server.
         server: ServerId,
-        /// Its address.
         address: String,
         /// The cause.
         problem: String,
@@ -63,7 +61,6 @@ pub enum MembershipError {
     HasData {
         /// The new server.
         server: ServerId,
-        /// Its address.
         address: String,
     },
     /// The learner lacks too many entries. As a voter, it would delay every write.

@@ -10,7 +10,8 @@ use crate::types::{Member, MemberRecord, StoreId};
 
 /// Maximum number of members of a group, including learners.
 const MAX_MEMBERS: usize = 9;
-/// Maximum number of entries that a learner may lack when it becomes a voter. Under load, that many are in flight.
+/// Maximum number of entries that a learner may lack when it becomes a voter. Under load, that many
+/// are in flight.
 const MAX_LAG: u64 = 100;
 
 /// The state of the group, as known to the leader.
@@ -49,6 +50,7 @@ impl Group {
         let membership = metrics.membership_config.membership();
         let replication = metrics.replication.iter().flatten();
         let configs = membership.get_joint_config();
+
         Self {
             leader,
             last: metrics.last_log_index.unwrap_or(0),
@@ -69,8 +71,8 @@ impl Group {
         }
     }
 
-    /// Checks that `id` can be added with the data directory `store`. Returns false if it is already a
-    /// member.
+    /// Checks that `id` can be added with the data directory `store`. Returns false if it is
+    /// already a member.
     pub(super) fn check_addition(
         &self,
         id: ServerId,
@@ -85,23 +87,27 @@ impl Group {
                 Err(MembershipError::IsMember(id))
             };
         }
+
         let taken = |address: &String| {
             let mut records = self.records.iter();
             let (by, _) = records.find(|(_, record)| {
                 let other = record.member(None);
                 other.raft == *address || other.api == *address
             })?;
+
             Some(MembershipError::AddressInUse {
                 address: address.clone(),
                 by: *by,
             })
         };
+
         if let Some(error) = taken(&member.raft).or_else(|| taken(&member.api)) {
             return Err(error);
         }
         if self.records.len() >= MAX_MEMBERS {
             return Err(MembershipError::TooMany { max: MAX_MEMBERS });
         }
+
         Ok(true)
     }
 
@@ -127,6 +133,7 @@ impl Group {
         if self.voters.contains(&id) {
             return Ok(false);
         }
+
         let entries = self.lag(id);
         if entries > MAX_LAG {
             return Err(MembershipError::Behind {
@@ -135,6 +142,7 @@ impl Group {
                 bound: MAX_LAG,
             });
         }
+
         let mut voters = self.voters.clone();
         voters.insert(id);
         self.check_quorum(&voters)?;
@@ -151,12 +159,15 @@ impl Group {
         if !self.voters.contains(&id) {
             return Ok(Removal::Learner);
         }
+
         if self.voters.len() == 1 {
             return Err(MembershipError::LastVoter(id));
         }
+
         let mut voters = self.voters.clone();
         voters.remove(&id);
         self.check_quorum(&voters)?;
+
         Ok(if id == self.leader {
             Removal::Leader
         } else {
@@ -199,7 +210,9 @@ impl Group {
             .filter(|id| **id != self.leader)
             .copied()
             .collect();
-        let (answering, needed) = (voters.len() - unreachable.len(), voters.len() / 2 + 1);
+
+        let answering = voters.len() - unreachable.len();
+        let needed = voters.len() / 2 + 1;
         if answering < needed {
             return Err(MembershipError::TooFew {
                 answering,
@@ -207,6 +220,7 @@ impl Group {
                 unreachable,
             });
         }
+
         Ok(())
     }
 }
@@ -226,7 +240,8 @@ mod tests {
         }
     }
 
-    /// Server 1 leads `voters`, and server 8 is a learner. All have the whole log, which ends at 1,000.
+    /// Server 1 leads `voters`, and server 8 is a learner. All have the whole log, which ends at
+    /// 1,000.
     fn group(voters: &[u64], unreachable: &[u64]) -> Group {
         let all = || voters.iter().copied().chain([8]);
         Group {
@@ -254,21 +269,25 @@ mod tests {
             |id, place, store| group.check_addition(ServerId(id), &member(place), StoreId(store));
         assert_eq!(add(4, 4, 4), Ok(true));
         assert_eq!(add(8, 8, 8), Ok(false), "already a member");
+
         assert_eq!(
             add(8, 8, 9),
             Err(MembershipError::IsMember(ServerId(8))),
             "another data directory"
         );
         assert_eq!(add(8, 7, 8), Err(MembershipError::IsMember(ServerId(8))));
+
         let taken = MembershipError::AddressInUse {
             address: "s2:2".to_owned(),
             by: ServerId(2),
         };
         assert_eq!(add(4, 2, 4), Err(taken));
+
         let api = Member {
             api: "s3:1".to_owned(),
             raft: "new:2".to_owned(),
         };
+
         let taken = MembershipError::AddressInUse {
             address: "s3:1".to_owned(),
             by: ServerId(3),
@@ -295,12 +314,15 @@ mod tests {
             Ok(false),
             "already a voter"
         );
+
         assert_eq!(
             group.check_promotion(ServerId(5), None),
             Err(MembershipError::NotAMember(ServerId(5)))
         );
+
         group.matched.insert(ServerId(8), 900);
         assert_eq!(group.check_promotion(ServerId(8), None), Ok(true));
+
         group.matched.insert(ServerId(8), 899);
         let behind = |entries| {
             Err(MembershipError::Behind {
@@ -310,6 +332,7 @@ mod tests {
             })
         };
         assert_eq!(group.check_promotion(ServerId(8), None), behind(101));
+
         group.matched.remove(&ServerId(8));
         assert_eq!(
             group.check_promotion(ServerId(8), None),
@@ -326,10 +349,12 @@ mod tests {
             group.check_removal(ServerId(2), Some(StoreId(2))),
             Ok(Removal::Voter)
         );
+
         assert_eq!(
             group.check_removal(ServerId(2), Some(StoreId(7))),
             Err(replaced(2))
         );
+
         assert_eq!(
             group.check_promotion(ServerId(8), Some(StoreId(8))),
             Ok(true)
@@ -349,12 +374,14 @@ mod tests {
                 unreachable: unreachable.iter().copied().map(ServerId).collect(),
             })
         };
+
         let three = group(&[1, 2, 3], &[3]);
         assert_eq!(
             three.check_removal(ServerId(3), None),
             Ok(Removal::Voter),
             "the unreachable server is removed"
         );
+
         assert_eq!(three.check_removal(ServerId(2), None), too_few(1, 2, &[3]));
         assert_eq!(three.check_removal(ServerId(1), None), too_few(1, 2, &[3]));
         assert_eq!(
@@ -362,17 +389,20 @@ mod tests {
             Ok(true),
             "three of four answer"
         );
+
         assert_eq!(
             group(&[1, 2], &[8]).check_promotion(ServerId(8), None),
             Ok(true),
             "two of three answer"
         );
+
         assert_eq!(
             group(&[1], &[8])
                 .check_promotion(ServerId(8), None)
                 .map_err(|_| ()),
             Err(())
         );
+
         assert_eq!(
             group(&[1, 2, 3, 4], &[3]).check_removal(ServerId(2), None),
             Ok(Removal::Voter)
@@ -381,10 +411,12 @@ mod tests {
             group(&[1, 2, 3], &[]).check_removal(ServerId(1), None),
             Ok(Removal::Leader)
         );
+
         assert_eq!(
             group(&[1, 2, 3], &[]).check_removal(ServerId(8), None),
             Ok(Removal::Learner)
         );
+
         assert_eq!(
             group(&[1], &[]).check_removal(ServerId(1), None),
             Err(MembershipError::LastVoter(ServerId(1)))
@@ -405,6 +437,7 @@ mod tests {
             Ok(ServerId(3)),
             "it can still catch up"
         );
+
         assert_eq!(
             group.successor(Some(ServerId(8))),
             Err(MembershipError::NotAVoter(ServerId(8)))
@@ -413,6 +446,7 @@ mod tests {
             group.successor(Some(ServerId(9))),
             Err(MembershipError::NotAMember(ServerId(9)))
         );
+
         group.unreachable = ids(&[2, 3, 4]);
         assert_eq!(group.successor(None), Err(MembershipError::NoSuccessor));
     }

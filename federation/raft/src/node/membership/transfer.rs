@@ -1,10 +1,10 @@
 //! Transfers leadership without waiting for an election timeout.
 //!
-//! openraft 0.9 has no such operation, and voters reject candidates while the leader's lease lasts. A vote of
-//! a later term that is not won yet ends the lease. So the leader waits until the successor has the whole
-//! log, adopts such a vote itself, sends it to the other voters, and asks the successor to start an election.
-//! Voters compare logs as in every election, so a failed transfer can only cost an election and never an
-//! entry.
+//! openraft 0.9 has no such operation, and voters reject candidates while the leader's lease lasts.
+//! A vote of a later term that is not won yet ends the lease. So the leader waits until the
+//! successor has the whole log, adopts such a vote itself, sends it to the other voters, and asks
+//! the successor to start an election. Voters compare logs as in every election, so a failed
+//! transfer can only cost an election and never an entry.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use futures::future::join_all;
 use tokio::sync::watch;
 
 use super::{MembershipError, MembershipManager};
+use crate::node::election::last_log_id;
 use crate::peer::wire::{MembershipRefusal, MembershipResult, TakeOverRequest, vote_only};
 use crate::types::{Vote, node_id};
 
@@ -24,7 +25,7 @@ const VOTE_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the successor may take to win the election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Pauses writes until it is dropped.
+/// Pauses the writes and the election timer of this server until it is dropped.
 struct PausedWrites<'a>(&'a watch::Sender<bool>);
 
 impl Drop for PausedWrites<'_> {
@@ -39,12 +40,16 @@ impl MembershipManager {
         if target == self.leadership.borrow().me {
             return self.result(false);
         }
+
         tracing::info!(successor = %target, "transferring leadership");
         let _paused = self.pause_writes();
         self.wait_for_log(target).await?;
         let vote = self.step_down(target).await?;
         self.send_vote(target, vote).await;
-        let (record, request) = (self.record(target), TakeOverRequest { vote });
+
+        let record = self.record(target);
+
+        let request = TakeOverRequest { vote };
         if let Err(error) = self
             .network
             .take_over(target, record.as_ref(), &request, VOTE_TIMEOUT)
@@ -53,15 +58,18 @@ impl MembershipManager {
             let error = federation_kit::exit::chain(&error);
             tracing::warn!(successor = %target, %error, "the new leader does not answer");
         }
+
         let mut leadership = self.leadership.clone();
         let term = vote.leader_id.term;
         let elected = leadership.wait_for(|seen| seen.term >= term && seen.leader.is_some());
+
         let leader =
             match tokio::time::timeout(ELECTION_TIMEOUT + self.stall_time(target), elected).await {
                 Ok(Ok(seen)) => seen.leader,
                 Ok(Err(_)) => return Err(MembershipError::Stopped.into()),
                 Err(_) => None,
             };
+
         match leader {
             Some(leader) if leader == target => self.result(true),
             // The caller accepts any other leader.
@@ -82,12 +90,15 @@ impl MembershipManager {
     }
 
     async fn wait_for_log(&self, target: ServerId) -> Result<(), MembershipRefusal> {
+        // The metrics lack the writes that began before the pause, and still wait for the disk.
+        let last_log_id = last_log_id(&self.raft)
+            .await
+            .ok_or(MembershipError::Stopped)?;
+
         let mut metrics = self.raft.metrics();
         let target_id = node_id(target);
         let has_all = metrics.wait_for(|seen| match &seen.replication {
-            Some(all) => all
-                .get(&target_id)
-                .is_some_and(|at| at.map(|at| at.index) >= seen.last_log_index),
+            Some(all) => all.get(&target_id).is_some_and(|at| *at >= last_log_id),
             // This server no longer leads.
             None => true,
         });
@@ -114,8 +125,8 @@ impl MembershipManager {
         }
     }
 
-    /// Sends the vote to the other voters. Those that do not receive it keep this leader's lease until it
-    /// expires.
+    /// Sends the vote to the other voters. Those that do not receive it keep this leader's lease
+    /// until it expires.
     async fn send_vote(&self, target: ServerId, vote: Vote) {
         let me = self.leadership.borrow().me;
         let membership = self
@@ -125,6 +136,7 @@ impl MembershipManager {
             .membership_config
             .membership()
             .clone();
+
         let others = membership
             .voter_ids()
             .map(ServerId)
@@ -133,6 +145,7 @@ impl MembershipManager {
             self.network
                 .heartbeat(id, membership.get_node(&node_id(id)), vote)
         });
+
         // A majority is enough, so this does not wait longer for voters that are down.
         let accepted = tokio::time::timeout(
             VOTE_TIMEOUT + self.network.round_trips.longest(),

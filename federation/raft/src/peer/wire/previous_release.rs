@@ -3,8 +3,8 @@
 mod values;
 mod variants;
 
-use federation_kit::testing::fixtures;
 use federation_model::{Batch, SessionNumber, UnixMillis, testing};
+use federation_testkit::fixtures;
 use openraft::EntryPayload;
 use serde::de::DeserializeOwned;
 
@@ -23,7 +23,9 @@ fn check<T: Serialize + DeserializeOwned>(name: &str, value: &T) {
 }
 
 fn commands() -> Vec<Command> {
-    let (instance, session) = (testing::instance(1), SessionNumber::default());
+    let instance = testing::instance(1);
+
+    let session = SessionNumber::default();
     vec![
         Command::RegisterCluster(testing::registration("east", 1)),
         Command::PutExport {
@@ -49,10 +51,8 @@ fn member() -> Member {
 #[test]
 fn replication_and_elections_keep_their_encoding() {
     let vote = Vote::new_committed(3, 1);
-    let (last, log_id) = (
-        Some(LogId::new(vote.leader_id, 7)),
-        LogId::new(vote.leader_id, 8),
-    );
+    let last = Some(LogId::new(vote.leader_id, 7));
+    let log_id = LogId::new(vote.leader_id, 8);
     let batch = Batch {
         at: UnixMillis(9),
         commands: commands(),
@@ -109,6 +109,7 @@ fn forwarded_requests_keep_their_encoding() {
         revision: Revision(8),
         outcomes: Vec::new(),
     };
+
     check(
         "raft-propose.bin",
         &(
@@ -119,6 +120,7 @@ fn forwarded_requests_keep_their_encoding() {
             ProposeResult::Ok(committed),
         ),
     );
+
     let request = MembershipRequest::Add {
         id: ServerId(2),
         member: member(),
@@ -142,6 +144,7 @@ fn server_info_has_defaults_for_new_fields() {
         command_set: 2,
         view: GroupView::default(),
     };
+
     let recorded = fixtures::load("raft-about.bin", || encode(&info).unwrap());
     assert_eq!(decode::<ServerInfo>(&recorded).unwrap(), info);
 }

@@ -5,13 +5,14 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use federation_kit::files::{create_dir_synced, sync_parent};
+
+use super::buffered::BufferedEngine;
 use super::sled::Sled;
 use super::{Disk, Engine, Executor, OpenError, RandomAccessFile};
 
 /// Text file that names the owner.
 const MARKER: &str = "isthmus-server";
-/// Directory of the storage engine.
-const ENGINE: &str = "raft.sled";
 /// File with the log's watermark.
 const WATERMARK: &str = "raft.mark";
 
@@ -22,7 +23,7 @@ pub(crate) struct Directory(PathBuf);
 impl Directory {
     /// Opens `path`, and creates the directory if it is missing.
     pub(crate) fn open(path: PathBuf) -> io::Result<Self> {
-        std::fs::create_dir_all(&path)?;
+        create_dir_synced(&path)?;
         Ok(Self(path))
     }
 }
@@ -46,11 +47,11 @@ impl Disk for Directory {
     }
 
     fn has_engine(&self) -> bool {
-        self.0.join(ENGINE).exists()
+        Sled::exists(&self.0)
     }
 
     fn engine(&self) -> Result<Box<dyn Engine>, OpenError> {
-        Ok(Box::new(Sled::open(&self.0.join(ENGINE))?))
+        Ok(Box::new(BufferedEngine::open(&self.0)?))
     }
 
     fn watermark_file(&self, create: bool) -> io::Result<Box<dyn RandomAccessFile>> {
@@ -60,6 +61,11 @@ impl Disk for Directory {
             .create(create)
             .truncate(false)
             .open(self.0.join(WATERMARK))?;
+
+        if create {
+            sync_parent(&self.0.join(WATERMARK))?;
+        }
+
         Ok(Box::new(file))
     }
 

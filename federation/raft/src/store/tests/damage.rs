@@ -15,12 +15,19 @@ struct Content {
     tokens: usize,
 }
 
-/// An entry of several kilobytes, so that the files are large.
+/// An entry of about a kilobyte. Each tenth entry is too large for sled.
 fn large_entry(index: u64) -> Entry {
     let Entry { log_id, payload } = entry(index);
     let payload = match payload {
         EntryPayload::Normal(batch) => {
-            let commands = batch.commands.iter().cycle().take(100).cloned().collect();
+            let commands = batch
+                .commands
+                .iter()
+                .cycle()
+                .take(if index.is_multiple_of(10) { 100 } else { 10 })
+                .cloned()
+                .collect();
+
             EntryPayload::Normal(Arc::new(Batch {
                 at: batch.at,
                 commands,
@@ -28,30 +35,36 @@ fn large_entry(index: u64) -> Entry {
         }
         other => other,
     };
+
     Entry { log_id, payload }
 }
 
-/// Copies the data directory of a running server, as a kill would leave it. Returns the copy, its engine's
-/// file and its content.
+/// Copies the data directory of a running server, as a kill would leave it. Returns the copy, its
+/// engine's file and its content.
 async fn killed_server() -> (TempDir, Vec<u8>, Content) {
-    let (running, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let running = tempfile::tempdir().unwrap();
+    let killed = tempfile::tempdir().unwrap();
     let (mut log, mut machine, _) = open(running.path()).unwrap();
     log.save_vote(&Vote::new(2, 2)).await.unwrap();
     log.blocking_append(std::iter::once(membership()).chain((1..=120).map(large_entry)))
         .await
         .unwrap();
     machine.apply((1..=60).map(entry)).await.unwrap();
+
     machine
         .get_snapshot_builder()
         .await
         .build_snapshot()
         .await
         .unwrap();
+
     log.purge(log_id(40)).await.unwrap();
     for index in 121..=200 {
         log.blocking_append([large_entry(index)]).await.unwrap();
     }
+
     copy(running.path(), killed.path());
+
     // Opening a store changes its file, so the content comes from another copy.
     let opened = tempfile::tempdir().unwrap();
     copy(killed.path(), opened.path());
@@ -70,11 +83,11 @@ async fn read_content(dir: &Path) -> Result<Content, StoreError> {
         &Metrics::default(),
     )
     .await?;
+
     let (revision, tokens) = catalog.read(|state, _| (state.revision(), state.tokens().count()));
-    let (vote, entries) = (
-        log.read_vote().await.unwrap(),
-        log.try_get_log_entries(..).await.unwrap(),
-    );
+    let vote = log.read_vote().await.unwrap();
+    let entries = log.try_get_log_entries(..).await.unwrap();
+
     Ok(Content {
         vote,
         entries,
@@ -90,7 +103,7 @@ fn copy(from: &Path, to: &Path) {
         if found.file_type().unwrap().is_dir() {
             std::fs::create_dir_all(&target).unwrap();
             copy(&found.path(), &target);
-        } else {
+        } else if found.file_name() != "raft.reserve" {
             std::fs::copy(found.path(), target).unwrap();
         }
     }
@@ -100,12 +113,13 @@ fn engine(dir: &Path) -> PathBuf {
     dir.join("raft.sled").join("db")
 }
 
-/// Opens a copy of `dir` whose engine file holds `bytes`. Returns whether the damage is reported; if not, the
-/// content must be complete.
+/// Opens a copy of `dir` whose engine file holds `bytes`. Returns whether the damage is reported;
+/// if not, the content must be complete.
 async fn reports_damage(dir: &Path, bytes: &[u8], expected: &Content, case: &str) -> bool {
     let copied = tempfile::tempdir().unwrap();
     copy(dir, copied.path());
     std::fs::write(engine(copied.path()), bytes).unwrap();
+
     match read_content(copied.path()).await {
         Ok(found) => {
             assert!(
@@ -139,6 +153,7 @@ async fn store_detects_flipped_bits() {
         let at = used[used.len() * flip / 60];
         let mut bad = good.clone();
         bad[at] ^= 1 << (flip % 8);
+
         detected += u32::from(
             reports_damage(
                 server.path(),
@@ -155,6 +170,7 @@ async fn store_detects_flipped_bits() {
 #[tokio::test]
 async fn store_detects_truncated_files() {
     let (server, good, expected) = killed_server().await;
+
     let mut detected = 0;
     for cut in 1..20 {
         let kept = &good[..good.len() * cut / 20];
@@ -168,6 +184,7 @@ async fn store_detects_truncated_files() {
             .await,
         );
     }
+
     // The engine may not use the end of its file.
     assert!(
         detected > 10,
@@ -185,6 +202,7 @@ async fn truncated_log_is_not_damage() {
             .unwrap();
         log.truncate(log_id(2)).await.unwrap();
     }
+
     assert_eq!(
         read_content(dir.path()).await.unwrap().entries,
         [membership(), entry(1)]
@@ -193,13 +211,16 @@ async fn truncated_log_is_not_damage() {
 
 #[tokio::test]
 async fn store_detects_a_lost_vote() {
-    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let old = tempfile::tempdir().unwrap();
+    let new = tempfile::tempdir().unwrap();
     let (mut log, ..) = open(old.path()).unwrap();
     log.save_vote(&Vote::new(1, 1)).await.unwrap();
     copy(old.path(), new.path());
     log.save_vote(&Vote::new(2, 1)).await.unwrap();
+
     // The earlier engine with the current watermark.
     std::fs::copy(old.path().join("raft.mark"), new.path().join("raft.mark")).unwrap();
+
     let error = read_content(new.path()).await.unwrap_err();
     assert!(
         matches!(&error, StoreError::Damaged { lost, .. } if lost.contains("its vote")),
@@ -217,9 +238,57 @@ async fn store_detects_a_gap_in_the_log() {
         db.append([(3, encode(&entry(3)).unwrap())]).unwrap();
         db.flush().await.unwrap();
     }
+
     let error = read_content(dir.path()).await.unwrap_err();
     assert!(
         matches!(&error, StoreError::Damaged { lost, .. } if lost == "entries 2 to 2 of its log"),
         "{error:?}"
     );
+}
+
+#[tokio::test]
+async fn store_detects_damaged_value_files() {
+    let (server, ..) = killed_server().await;
+    let path = server.path().join("raft.values/0");
+    let mut bytes = std::fs::read(&path).unwrap();
+    let is_damaged = async || {
+        matches!(
+            read_content(server.path()).await,
+            Err(StoreError::Damaged { .. })
+        )
+    };
+    assert!(!is_damaged().await);
+
+    *bytes.last_mut().unwrap() ^= 1;
+    for content in [&bytes[..], &bytes[..100]] {
+        std::fs::write(&path, content).unwrap();
+        assert!(is_damaged().await);
+    }
+    std::fs::remove_file(&path).unwrap();
+    assert!(is_damaged().await);
+}
+
+#[tokio::test]
+async fn store_detects_the_loss_of_an_installed_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, mut machine, _) = open(dir.path()).unwrap();
+    let earlier = std::fs::read(engine(dir.path())).unwrap();
+    machine.apply([membership(), entry(1)]).await.unwrap();
+    machine
+        .get_snapshot_builder()
+        .await
+        .build_snapshot()
+        .await
+        .unwrap();
+    log.purge(log_id(1)).await.unwrap();
+
+    let expected = Content {
+        vote: None,
+        entries: Vec::new(),
+        revision: Revision(1),
+        tokens: 1,
+    };
+    let current = std::fs::read(engine(dir.path())).unwrap();
+    assert!(!reports_damage(dir.path(), &current, &expected, "current file").await);
+    assert!(reports_damage(dir.path(), &earlier, &expected, "earlier file").await);
 }

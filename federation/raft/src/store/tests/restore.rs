@@ -15,6 +15,7 @@ fn backup_of(clusterset: &str) -> Vec<u8> {
     let EntryPayload::Normal(batch) = &entry.payload else {
         panic!("not a batch")
     };
+
     catalog.apply([(Revision(7), Some(&**batch))]);
     let (state, _, at) = catalog.copy();
     Backup::of(state, clusterset.parse().unwrap(), at, "0.1.0".to_owned())
@@ -32,6 +33,7 @@ async fn start(dir: &Path) -> Result<open::Store, StoreError> {
             },
         )
     });
+
     open::open(
         dir.to_owned(),
         identity(),
@@ -51,6 +53,7 @@ fn put(dir: &Path, bytes: &[u8]) {
 async fn empty_store_starts_from_a_backup_with_configured_members() {
     let dir = tempfile::tempdir().unwrap();
     put(dir.path(), &backup_of("lab"));
+
     let mut reached = Vec::new();
     for _ in 0..2 {
         let mut store = start(dir.path()).await.unwrap();
@@ -65,11 +68,13 @@ async fn empty_store_starts_from_a_backup_with_configured_members() {
                 .api,
             "new-2:1"
         );
+
         let log = store.log.get_log_state().await.unwrap();
         assert_eq!(
             (log.last_log_id, log.last_purged_log_id),
             (applied, applied)
         );
+
         let (tokens, revision, last) = store.catalog.read(|state, _| {
             let last = state.audit().after(0).last().unwrap();
             (
@@ -78,17 +83,20 @@ async fn empty_store_starts_from_a_backup_with_configured_members() {
                 last.change.action(),
             )
         });
+
         assert_eq!((tokens, last), (1, "restored"));
         assert!(
             revision.0 > 7 + 1_000_000,
             "not beyond the previous servers: {revision}"
         );
+
         reached.push(revision);
         assert!(
             !dir.path().join(RESTORE_FILE).exists(),
             "the file was not renamed"
         );
     }
+
     assert_eq!(reached[0], reached[1]);
 }
 
@@ -115,12 +123,14 @@ async fn restore_is_repeated_after_a_crash_and_never_replaces_a_log() {
 async fn damaged_or_other_backup_is_refused() {
     let mut damaged = backup_of("lab");
     damaged[40] ^= 1;
+
     for (bytes, expected) in [
         (damaged, "is damaged"),
         (backup_of("prod"), "a backup of clusterset prod"),
     ] {
         let dir = tempfile::tempdir().unwrap();
         put(dir.path(), &bytes);
+
         let refused = start(dir.path()).await.unwrap_err().to_string();
         assert!(refused.contains(expected), "{refused}");
         assert_eq!(

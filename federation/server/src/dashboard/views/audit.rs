@@ -41,16 +41,17 @@ struct Row {
 
 pub(super) fn audit(snapshot: &DashboardSnapshot, query: &Query) -> Audit {
     let audit = snapshot.state.audit();
+
     let words: Vec<&str> = query.text.split_whitespace().collect();
     let row = |record: &Record| {
         if !query.endpoints && matches!(record.change, Change::EndpointsChanged { .. }) {
             return None;
         }
-        let (actor, action, subject) = (
-            record.actor.name(),
-            record.change.action(),
-            record.change.subject(),
-        );
+
+        let actor = record.actor.name();
+        let action = record.change.action();
+        let subject = record.change.subject();
+
         let contains = |word: &&str| {
             [actor.as_str(), action, &subject]
                 .iter()
@@ -59,7 +60,11 @@ pub(super) fn audit(snapshot: &DashboardSnapshot, query: &Query) -> Audit {
         if !words.iter().all(contains) {
             return None;
         }
-        let (number, revision, at) = (record.number, record.revision.0, record.at.0);
+
+        let number = record.number;
+        let revision = record.revision.0;
+        let at = record.at.0;
+
         Some(Row {
             number,
             revision,
@@ -69,18 +74,22 @@ pub(super) fn audit(snapshot: &DashboardSnapshot, query: &Query) -> Audit {
             subject,
         })
     };
+
     let mut rows: Vec<Row> = audit
         .before(query.before.unwrap_or(u64::MAX))
         .filter_map(row)
         .take(PAGE + 1)
         .collect();
+
     let more = rows.len() > PAGE;
     rows.truncate(PAGE);
+
     let next = if more {
         rows.last().map(|row| row.number)
     } else {
         None
     };
+
     Audit {
         last: audit.last(),
         next,
@@ -99,7 +108,9 @@ mod tests {
         for n in 0..PAGE {
             clusterset.export("west", &format!("demo/s{n}"), 1, 1);
         }
+
         clusterset.export("west", "demo/s0", 0, 1).drain("west", 50);
+
         let snapshot = clusterset.snapshot();
         let page = |query| {
             let audit = audit(&snapshot, &query);
@@ -109,6 +120,7 @@ mod tests {
                 audit.next,
             )
         };
+
         let (first, rows, next) = page(Query::default());
         assert_eq!((first, rows), (Some("drain_asked"), PAGE));
         assert_eq!(
@@ -118,11 +130,13 @@ mod tests {
             }),
             (Some("export_added"), 2, None)
         );
+
         let text = |text: &str| Query {
             text: text.to_owned(),
             endpoints: true,
             ..Query::default()
         };
+
         assert_eq!(page(text("ana drain")), (Some("drain_asked"), 1, None));
         assert_eq!(
             page(text("endpoints")),

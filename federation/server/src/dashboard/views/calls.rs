@@ -50,6 +50,7 @@ pub(super) fn rates(
             });
         },
     );
+
     rates.sort_by_key(|row| std::cmp::Reverse(row.per_minute));
     rates
 }
@@ -66,6 +67,7 @@ pub(super) fn sums<K: Ord>(
             sums.entry(key).or_default().add(stats, interval_ms);
         }
     });
+
     sums.into_iter()
         .map(|(key, rates)| (key, rates.figures()))
         .collect()
@@ -84,6 +86,7 @@ fn for_each(
             .imports(from, snapshot.now, |(service, to)| {
                 select(from, service, to.as_ref())
             });
+
         let Some(sum) = sum else { continue };
         for (call, stats) in sum.imports.iter().filter(|(_, stats)| stats.has_calls()) {
             visit(from, call, stats, sum.interval_ms);

@@ -13,13 +13,15 @@ use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;
 
-/// Limits the simulations of one view. One simulation of a service evaluates each pair of a client cluster and an exporter.
+/// Limits the simulations of one view. One simulation of a service evaluates each pair of a client
+/// cluster and an exporter.
 pub(super) const MAX_PAIRS: usize = 200_000;
 
 /// The load of a service that declares a capacity.
 #[derive(Debug, Serialize)]
 pub(super) struct Capacity {
-    /// The utilization at which spill-over begins, in percent. Absent if session affinity prevents it.
+    /// The utilization at which spill-over begins, in percent. Absent if session affinity prevents
+    /// it.
     spill_over_at: Option<u32>,
     load: Load,
     /// The load after the loss of each exporter. The busiest exporters are simulated first.
@@ -54,7 +56,8 @@ pub(super) struct Shortage {
     load: Load,
 }
 
-/// The result of simulating the loss of each exporter, for the services that have a capacity and calls.
+/// The result of simulating the loss of each exporter, for the services that have a capacity and
+/// calls.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
     pub(super) coverage: Coverage,
@@ -79,7 +82,10 @@ impl From<ServiceLoad> for Load {
             utilization: load.utilization().map(Utilization::percent),
             overloaded: load.is_overloaded(),
         };
-        let (fits, unserved) = (load.fits(), load.unserved.as_f64());
+
+        let fits = load.fits();
+        let unserved = load.unserved.as_f64();
+
         Self {
             fits,
             unserved,
@@ -101,6 +107,7 @@ impl Losses {
             declares_capacity(exports(routing, service))
                 && total_demand(routing, service) > Rate::ZERO
         };
+
         let services: Vec<&ServiceId> = routing.demand.keys().filter(has_load).collect();
         let simulated = select_busiest(routing, services.clone(), max_pairs, |exporters| exporters);
         let coverage = Coverage {
@@ -108,6 +115,7 @@ impl Losses {
             simulated: simulated.len(),
         };
         let mut shortages: BTreeMap<ClusterId, Vec<Shortage>> = BTreeMap::new();
+
         for export in simulated
             .into_iter()
             .flat_map(|service| exports(routing, service))
@@ -124,6 +132,7 @@ impl Losses {
                     .push(shortage);
             }
         }
+
         Self {
             coverage,
             shortages,
@@ -136,11 +145,13 @@ pub(super) fn capacity(snapshot: &DashboardSnapshot, service: &ServiceId) -> Opt
     if !declares_capacity(snapshot.state.exports_of(service)) {
         return None;
     }
+
     let routing = snapshot.measured_routing();
     let load = routing.load(service);
     let mut busiest = Vec::from_iter(&load.exporters);
     busiest.sort_by_key(|(_, load)| Reverse(load.calls));
     busiest.truncate(MAX_PAIRS / count_pairs(routing, service).max(1));
+
     let without = |(id, _): (&ClusterId, _)| (id.clone(), routing.load_without(service, id).into());
     let is_sticky = exports(routing, service).any(|export| export.session_affinity.is_client_ip());
     Some(Capacity {
@@ -157,7 +168,8 @@ pub(crate) fn declares_capacity<'a>(exports: impl IntoIterator<Item = &'a Export
         .any(|export| export.capacity.is_some() && export.kind != ExportKind::Headless)
 }
 
-/// The services that can be simulated within `max_pairs`: by utilization, and then by calls, in descending order.
+/// The services that can be simulated within `max_pairs`: by utilization, and then by calls, in
+/// descending order.
 ///
 /// `simulations` returns how often a service with this many exporters is simulated.
 pub(super) fn select_busiest<'a>(
@@ -171,6 +183,7 @@ pub(super) fn select_busiest<'a>(
         let capacity = exports(routing, service)
             .filter_map(Export::total_capacity)
             .sum();
+
         Reverse((
             ExporterLoad {
                 calls,
@@ -180,6 +193,7 @@ pub(super) fn select_busiest<'a>(
             calls,
         ))
     });
+
     services.retain(|service| {
         let pairs = count_pairs(routing, service) * simulations(exports(routing, service).count());
         let Some(remaining) = max_pairs.checked_sub(pairs) else {

@@ -1,4 +1,5 @@
-//! One cluster: its agent, gateways, exports, imports, links, calls, hosts, and what a drain or its loss would do.
+//! One cluster: its agent, gateways, exports, imports, links, calls, hosts, and what a drain or its
+//! loss would do.
 
 mod hosts;
 mod preview;
@@ -141,16 +142,19 @@ pub(super) fn cluster(
     let cluster = snapshot.state.cluster(id)?;
     let measurements = snapshot.live.of(id);
     let all: Vec<&Export> = snapshot.state.exports().collect();
+
     let exports: Vec<&Export> = all
         .iter()
         .copied()
         .filter(|export| export.cluster == *id)
         .collect();
+
     let services = all.chunk_by(|a, b| a.service == b.service);
     let imported = services
         .filter(|exports| exports.iter().any(|export| export.visible_to(id)))
         .count();
     let calls = &snapshot.health.calls;
+
     let export = |export: &&Export| ExportRow {
         service: export.service.to_string(),
         ready: export.ready(),
@@ -158,12 +162,14 @@ pub(super) fn cluster(
         condition: calls.worst(&export.service).as_str(),
         traffic: cluster.traffic_of(&export.service).get(),
     };
+
     let mut sorted: Vec<ExportRow> = exports.iter().map(export).collect();
     sorted.sort_by_key(|row| {
         HealthState::ALL
             .iter()
             .position(|state| state.as_str() == row.condition)
     });
+
     sorted.truncate(MAX_ROWS);
     let unhealthy = calls.unhealthy.iter().filter_map(|(service, callers)| {
         let health = CallerHealth::new(callers.get(id)?);
@@ -172,17 +178,20 @@ pub(super) fn cluster(
             health,
         })
     });
+
     let gateways = measurements
         .iter()
         .flat_map(|measurements| &measurements.gateways);
     let proxies = measurements
         .iter()
         .flat_map(|measurements| &measurements.proxies);
+
     let proxies = proxies.map(|(name, proxy)| ProxyRow {
         name: name.clone(),
         since: snapshot.health.now.0.saturating_sub(proxy.connected_ms),
         problem: proxy.problem.clone(),
     });
+
     let links = snapshot.state.clusters().filter_map(|to| {
         let (link, _) = present(snapshot, id, &to.id)?;
         Some(LinkRow {
@@ -192,14 +201,17 @@ pub(super) fn cluster(
             path: indirect_path(snapshot, cluster, to),
         })
     });
+
     let mut outgoing = rates(snapshot, |from, _, _| from == id);
     let mut incoming = rates(snapshot, |from, _, to| from != id && to == Some(id));
     outgoing.truncate(MAX_CALLS);
     incoming.truncate(MAX_CALLS);
+
     let drain = snapshot.state.drains().get(id);
     let named = |problem: &&federation_model::health::Problem| {
         problem.clusters().iter().any(|name| name == id.as_str())
     };
+
     Some(ClusterPage {
         id: id.to_string(),
         region: cluster.region.as_ref().map(ToString::to_string),
@@ -279,12 +291,14 @@ fn loss(snapshot: &DashboardSnapshot, id: &ClusterId, exports: &[&Export]) -> Op
     {
         return None;
     }
+
     let losses = snapshot.losses();
     let all = losses
         .shortages
         .get(id)
         .map(Vec::as_slice)
         .unwrap_or_default();
+
     let shortages = all.iter().take(MAX_ROWS).cloned().collect();
     Some(Loss {
         coverage: losses.coverage,

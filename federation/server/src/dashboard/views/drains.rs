@@ -52,6 +52,7 @@ pub(super) fn drains(
             .of(cluster)
             .and_then(|it| it.drained_connections.get(scope).copied()),
     };
+
     let selected = snapshot
         .state
         .all_drains()

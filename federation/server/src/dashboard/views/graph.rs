@@ -117,9 +117,11 @@ pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPag
         .map(|node| node.namespace)
         .filter(|name| !name.is_empty())
         .collect();
+
     let selects_all = [&query.namespace, &query.text, &query.node]
         .iter()
         .all(|filter| filter.is_empty());
+
     if query.grouping.is_none()
         && selects_all
         && graph.edges.len() > MAX_READABLE_EDGES
@@ -128,16 +130,19 @@ pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPag
         by = Grouping::Namespace;
         graph = query.select(reports, by);
     }
+
     let mut edges: Vec<_> = graph.edges.into_iter().collect();
     let found = edges.len();
     edges.sort_by_cached_key(|(_, traffic)| {
         std::cmp::Reverse((traffic.figures().failed_share, traffic.total))
     });
     edges.truncate(MAX_EDGES);
+
     let ends: BTreeSet<Node<'_>> = edges
         .iter()
         .flat_map(|((from, to), _)| [*from, *to])
         .collect();
+
     let nodes = graph
         .nodes
         .into_iter()
@@ -149,15 +154,18 @@ pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPag
             inbound: traffic.inbound,
             outbound: traffic.outbound,
         });
+
     let edges = edges.into_iter().map(|((from, to), traffic)| EdgeRow {
         from: from.to_string(),
         to: to.to_string(),
         traffic,
     });
+
     let workloads = reports
         .iter()
         .flat_map(|report| report.edges.keys())
         .flat_map(|edge| [&edge.source, &edge.destination]);
+
     GraphPage {
         by,
         nodes: nodes.collect(),

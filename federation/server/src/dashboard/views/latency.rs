@@ -39,8 +39,9 @@ struct ClusterRef {
     connectivity: Option<Connectivity>,
 }
 
-/// Median round trip in microseconds (`None`: never measured), percentage of lost probes, and whether the target
-/// responds. A tuple without names keeps the JSON small: there is one per pair of clusters.
+/// Median round trip in microseconds (`None`: never measured), percentage of lost probes, and
+/// whether the target responds. A tuple without names keeps the JSON small: there is one per pair
+/// of clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 struct LinkSummary(Option<u32>, u8, bool);
 
@@ -59,10 +60,11 @@ struct LinkDetails {
     answers: bool,
     /// Since when the target does not respond.
     since: Option<u64>,
-    /// Samples over time: timestamp, the three percentiles, lost probes since the last sample in percent, and whether the
-    /// target responded.
+    /// Samples over time: timestamp, the three percentiles, lost probes since the last sample in
+    /// percent, and whether the target responded.
     history: Vec<(u64, u32, u32, u32, u8, bool)>,
-    /// For each of these samples, the 50th, 95th and 99th percentile of the calls since the one before.
+    /// For each of these samples, the 50th, 95th and 99th percentile of the calls since the one
+    /// before.
     call_history: Vec<Option<[u32; 3]>>,
     /// The latest first.
     failovers: Vec<Failover>,
@@ -73,7 +75,8 @@ struct LinkDetails {
     interval_millis: u64,
 }
 
-/// A link at present: as measured, or else as replicated, which is rounded. A cluster without a gateway measures none.
+/// A link at present: as measured, or else as replicated, which is rounded. A cluster without a
+/// gateway measures none.
 pub(super) fn present(
     snapshot: &DashboardSnapshot,
     from: &ClusterId,
@@ -86,6 +89,7 @@ pub(super) fn present(
     {
         return None;
     }
+
     let inputs = snapshot.inputs(from);
     let link = inputs.links.get(to)?;
     let replicated = || {
@@ -98,12 +102,13 @@ pub(super) fn present(
             ..LinkSample::default()
         }
     };
+
     let measured = measurements.and_then(|measurements| measurements.links.get(to).cloned());
     Some((measured.unwrap_or_else(replicated), link.loss_percent))
 }
 
-/// The path between two clusters at present, regardless of failover policies: `reverse`, `relay south` or `no path`. `None` if it is
-/// direct, which keeps the JSON small.
+/// The path between two clusters at present, regardless of failover policies: `reverse`,
+/// `relay south` or `no path`. `None` if it is direct, which keeps the JSON small.
 pub(super) fn indirect_path(
     snapshot: &DashboardSnapshot,
     from: &Cluster,
@@ -112,6 +117,7 @@ pub(super) fn indirect_path(
     if from.id == to.id || (!to.has_no_inbound() && to.named_relays().next().is_none()) {
         return None;
     }
+
     let inputs = snapshot.inputs(&from.id);
     let working = inputs
         .links
@@ -121,11 +127,13 @@ pub(super) fn indirect_path(
         [] => to.paths_from(from, &snapshot.clusters),
         relays => relays.iter().cloned().map(Path::Relay).collect(),
     };
+
     let is_drained = |path: &Path| {
         path.relay()
             .and_then(|relay| snapshot.clusters.get(relay))
             .is_some_and(|it| it.traffic == Traffic::NONE)
     };
+
     match paths.into_iter().min_by_key(is_drained) {
         None => Some("no path".to_owned()),
         Some(Path::Direct) => None,
@@ -140,6 +148,7 @@ pub(super) fn latency(
 ) -> Option<Latency> {
     let mut clusters: Vec<&Cluster> = snapshot.state.clusters().collect();
     clusters.sort_by(|a, b| (&a.region, &a.id).cmp(&(&b.region, &b.id)));
+
     let row = |from: &&Cluster| {
         let summary = |to: &&Cluster| {
             let (sample, loss_percent) = present(snapshot, &from.id, &to.id)?;
@@ -148,6 +157,7 @@ pub(super) fn latency(
         };
         clusters.iter().map(summary).collect()
     };
+
     let pair = match requested {
         None => None,
         Some((from, to)) => {
@@ -161,17 +171,20 @@ pub(super) fn latency(
             ])
         }
     };
+
     let cluster_ref = |cluster: &&Cluster| ClusterRef {
         id: cluster.id.to_string(),
         region: cluster.region.as_ref().map(ToString::to_string),
         connectivity: cluster.connectivity.clone(),
     };
+
     let paths_of = |from: &&Cluster| {
         clusters
             .iter()
             .map(|to| indirect_path(snapshot, from, to))
             .collect()
     };
+
     let calls = sums(snapshot, |from, (_, to)| Some((from.clone(), to.clone()?)));
     let calls_of = |from: &&Cluster| {
         clusters
@@ -179,8 +192,10 @@ pub(super) fn latency(
             .map(|to| calls.get(&(from.id.clone(), to.id.clone())).copied())
             .collect()
     };
+
     let ids = clusters.iter().map(|cluster| &cluster.id).collect();
     let flows = flows::between(&ids, &snapshot.live, &snapshot.past, snapshot.now);
+
     let flows_of = |from: &&Cluster| {
         let summary = |to: &&Cluster| {
             let flow = flows.0.get(&(from.id.clone(), to.id.clone()))?;
@@ -188,6 +203,7 @@ pub(super) fn latency(
         };
         clusters.iter().map(summary).collect()
     };
+
     Some(Latency {
         paths: clusters.iter().map(paths_of).collect(),
         flows: clusters.iter().map(flows_of).collect(),
@@ -201,14 +217,19 @@ pub(super) fn latency(
 fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) -> LinkDetails {
     let present = present(snapshot, from, to);
     let history = snapshot.past.links().of(&(from.clone(), to.clone()));
+
     let recovery = snapshot
         .inputs(from)
         .links
         .get(to)
         .map(|link| link.recovery);
+
     let mut points = Vec::new();
-    let (mut probes, mut lost, mut before) = (0, 0, None::<LinkSample>);
+    let mut probes = 0;
+    let mut lost = 0;
+    let mut before = None::<LinkSample>;
     let call_history = history.iter().map(|(.., calls)| *calls).collect();
+
     let failovers = snapshot
         .past
         .failovers()
@@ -216,6 +237,7 @@ fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) 
         .take(MAX_FAILOVERS)
         .cloned()
         .collect();
+
     for (at, sample, _) in history {
         // Gateways count from their start, so a lower number means that one was restarted.
         let since = |now: u64, then: u64| now.checked_sub(then).unwrap_or(now);
@@ -225,7 +247,10 @@ fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) 
                 since(sample.lost, before.lost),
             ]
         });
-        (probes, lost) = (probes + sent, lost + missing);
+
+        probes += sent;
+        lost += missing;
+
         let [p50, p90, p99] = sample.round_trip_micros.unwrap_or_default();
         points.push((
             at.0,
@@ -235,8 +260,10 @@ fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) 
             percent(missing, sent),
             sample.reachable,
         ));
+
         before = Some(sample);
     }
+
     LinkDetails {
         from: from.to_string(),
         to: to.to_string(),
@@ -276,6 +303,7 @@ mod tests {
     #[test]
     fn unmeasured_links_are_empty() {
         let mut clusterset = TestState::new(&["east", "south", "west"]);
+
         let link = |micros: u32, recovery| {
             let round_trip = RoundTrip::from(micros);
             Link {
@@ -289,6 +317,7 @@ mod tests {
                 relays: Vec::new(),
             }
         };
+
         let lost = Recovery::Down {
             since: UnixMillis(7),
         };
@@ -296,16 +325,19 @@ mod tests {
             ("west".parse().unwrap(), link(82_000, Recovery::Stable)),
             ("south".parse().unwrap(), link(1_000, lost)),
         ];
+
         let inputs = Arc::new(FailoverInputs {
             links: links.into(),
             ..FailoverInputs::default()
         });
         let instance = "0".repeat(32).parse().unwrap();
+
         clusterset.apply(Command::PutFailoverInputs {
             cluster: "east".parse().unwrap(),
             instance,
             inputs,
         });
+
         let snapshot = clusterset.snapshot();
         let requested = ("east".parse().unwrap(), "south".parse().unwrap());
         let latency = latency(&snapshot, Some(&requested)).unwrap();
@@ -318,11 +350,13 @@ mod tests {
             ]
         );
         assert_eq!(latency.rows[1], [None; 3]);
+
         let [there, back] = latency.pair.unwrap();
         assert_eq!(
             (there.answers, there.since, back.spread),
             (false, Some(7), None)
         );
+
         let absent = ("east".parse().unwrap(), "absent".parse().unwrap());
         assert!(super::latency(&snapshot, Some(&absent)).is_none());
     }

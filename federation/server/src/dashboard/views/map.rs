@@ -17,7 +17,6 @@ use crate::history::flows;
 /// With more clusters than this, the map shows routes between regions.
 const MAX_CLUSTERS: usize = 6;
 
-/// The map.
 #[derive(Debug, Serialize)]
 pub(super) struct Map {
     clusters: Vec<ClusterNode>,
@@ -82,8 +81,9 @@ struct ClusterDetails {
     total: u32,
 }
 
-/// Adds the present calls to the planned routes. Calls on other routes, for example during a failover, get a route without
-/// planned services. `node` maps a cluster to its node on the map; calls within a region are a route from it to itself.
+/// Adds the present calls to the planned routes. Calls on other routes, for example during a
+/// failover, get a route without planned services. `node` maps a cluster to its node on the map;
+/// calls within a region are a route from it to itself.
 fn add_traffic(
     snapshot: &DashboardSnapshot,
     routes: &mut Vec<PlannedFlow>,
@@ -92,6 +92,7 @@ fn add_traffic(
     let sums = sums(snapshot, |from, (_, to)| {
         node(from.as_str()).zip(node(to.as_ref().filter(|to| *to != from)?.as_str()))
     });
+
     for ((from, to), figures) in sums {
         let index = routes
             .iter()
@@ -100,6 +101,7 @@ fn add_traffic(
             routes.push(new_route(&from, &to, 0));
             routes.len() - 1
         });
+
         if let Some(route) = routes.get_mut(index) {
             route.calls = figures.whole_per_minute();
             route.failed = route.calls.saturating_mul(figures.failed_share.into()) / 1_000;
@@ -110,6 +112,7 @@ fn add_traffic(
 /// The map of all clusters.
 pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
     let routing = snapshot.routing();
+
     let clusters: Vec<ClusterNode> = snapshot
         .state
         .clusters()
@@ -124,11 +127,13 @@ pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
             chosen: None,
         };
     }
+
     let name = |region: Option<&Region>| region.map(ToString::to_string).unwrap_or_default();
     let mut flows: Vec<PlannedFlow> = routing
         .by_region()
         .map(|(from, to, services)| new_route(&name(from), &name(to), services))
         .collect();
+
     let regions: BTreeMap<&str, String> = clusters
         .iter()
         .map(|node| (node.id.as_str(), node.region.clone().unwrap_or_default()))
@@ -136,6 +141,7 @@ pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
     add_traffic(snapshot, &mut flows, |cluster| {
         regions.get(cluster).cloned()
     });
+
     Map {
         between: RouteLevel::Regions,
         flows,
@@ -153,6 +159,7 @@ pub(super) fn cluster_map(snapshot: &DashboardSnapshot, id: &ClusterId) -> Optio
         .get(id)
         .copied()
         .unwrap_or_default();
+
     let chosen = ClusterDetails {
         id: id.to_string(),
         network: cluster.network.to_string(),
@@ -167,6 +174,7 @@ pub(super) fn cluster_map(snapshot: &DashboardSnapshot, id: &ClusterId) -> Optio
         ready: summary.ready,
         total: summary.total,
     };
+
     Some(Map {
         clusters: snapshot
             .state
@@ -188,7 +196,8 @@ fn gateway_text(cluster: &Cluster, gateway: &SocketAddr) -> String {
 }
 
 fn new_route(from: &str, to: &str, services: u32) -> PlannedFlow {
-    let (from, to) = (from.to_owned(), to.to_owned());
+    let from = from.to_owned();
+    let to = to.to_owned();
     PlannedFlow {
         from,
         to,
@@ -209,17 +218,21 @@ fn cluster_routes(snapshot: &DashboardSnapshot, only: Option<&ClusterId>) -> Vec
     let mut routes: Vec<PlannedFlow> = planned.filter(is_shown).collect();
     add_traffic(snapshot, &mut routes, |cluster| Some(cluster.to_owned()));
     routes.retain(is_shown);
+
     let flows = flows::between(
         &snapshot.clusters.keys().collect(),
         &snapshot.live,
         &snapshot.past,
         snapshot.now,
     );
+
     let cluster = |name: &str| snapshot.state.cluster(&name.parse().ok()?);
+
     for route in &mut routes {
         let Some((from, to)) = cluster(&route.from).zip(cluster(&route.to)) else {
             continue;
         };
+
         let link = present(snapshot, &from.id, &to.id).map(|(sample, _)| sample);
         route.micros = link
             .as_ref()
@@ -227,6 +240,7 @@ fn cluster_routes(snapshot: &DashboardSnapshot, only: Option<&ClusterId>) -> Vec
             .map(|[p50, ..]| p50);
         route.answers = link.is_none_or(|link| link.reachable);
         route.path = indirect_path(snapshot, from, to);
+
         let directions = [(from, to), (to, from)]
             .map(|(from, to)| flows.0.get(&(from.id.clone(), to.id.clone())));
         let rates = directions
@@ -235,6 +249,7 @@ fn cluster_routes(snapshot: &DashboardSnapshot, only: Option<&ClusterId>) -> Vec
             .map(|flow| flow.bytes_per_second());
         route.bytes_per_second = rates.reduce(u64::saturating_add);
     }
+
     routes
 }
 
@@ -266,6 +281,7 @@ mod tests {
         for (n, name) in names.iter().enumerate() {
             clusterset.region(name, if n < 2 { "eu" } else { "us" });
         }
+
         clusterset.export("c00", "demo/a", 1, 1);
         let snapshot = clusterset.snapshot();
         let all = map(&snapshot);
@@ -273,6 +289,7 @@ mod tests {
             (all.between, all.flows),
             (RouteLevel::Regions, vec![new_route("us", "eu", 1)])
         );
+
         let one = cluster_map(&snapshot, &"c05".parse().unwrap()).unwrap();
         assert_eq!(
             (one.between, one.flows),

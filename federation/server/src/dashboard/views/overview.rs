@@ -23,7 +23,6 @@ const MAX_EVENTS: usize = 8;
 /// Maximum number of services that the loss of one cluster names.
 const MAX_NAMED_SERVICES: usize = 3;
 
-/// The overview.
 #[derive(Debug, Serialize)]
 pub(super) struct Overview {
     clusterset: String,
@@ -154,8 +153,10 @@ pub(super) fn summary(snapshot: &DashboardSnapshot) -> Summary {
         standing: ClusterState::of(cluster),
         severity: severity_of(snapshot, &cluster.id),
     };
+
     let mut clusters: Vec<ClusterStatus> = snapshot.state.clusters().map(cluster_status).collect();
     clusters.sort_by(|a, b| (&a.region, &a.id).cmp(&(&b.region, &b.id)));
+
     Summary {
         clusterset: snapshot.server.clusterset.clone(),
         server: snapshot.raft.leadership.me.0,
@@ -169,22 +170,26 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
     let catalog = snapshot.catalog();
     let edges = snapshot.past.rates().edges(TimeRange::MINUTE, snapshot.now);
     let totals = Totals::new(&edges);
+
     let mut clusters: Vec<ClusterRow> = snapshot
         .state
         .clusters()
         .map(|cluster| cluster_row(snapshot, cluster, &totals))
         .collect();
+
     clusters.sort_by(|a, b| (a.standing, &a.region, &a.id).cmp(&(b.standing, &b.region, &b.id)));
     let mut events = timeline::events(&snapshot.state);
     let mut entries = timeline::entries(snapshot, &events);
     entries.truncate(MAX_EVENTS);
     events.reverse();
     events.truncate(MAX_EVENTS);
+
     let unreachable_servers = snapshot
         .member_answers
         .values()
         .filter(|answer| answer.is_err())
         .count();
+
     Overview {
         clusterset: snapshot.server.clusterset.clone(),
         problems: problems(snapshot),
@@ -225,6 +230,7 @@ fn summarize_losses(snapshot: &DashboardSnapshot) -> LossSummary {
             .map(|it| it.service.clone())
             .collect(),
     };
+
     let losses = snapshot.losses();
     LossSummary {
         coverage: losses.coverage,
@@ -244,23 +250,27 @@ impl<'a> Totals<'a> {
         let mut totals = Self::default();
         for (edge, stats, interval_ms) in federation_model::graph::all_edges(clusters) {
             totals.all.add(stats, interval_ms);
+
             // A client without a certificate counts for the cluster of its server.
             let client = edge
                 .source
                 .cluster
                 .as_ref()
                 .or(edge.destination.cluster.as_ref());
+
             totals
                 .by_client
                 .entry(client)
                 .or_default()
                 .add(stats, interval_ms);
+
             totals
                 .by_security
                 .entry(edge.security)
                 .or_default()
                 .add(stats, interval_ms);
         }
+
         totals
     }
 }
@@ -272,6 +282,7 @@ fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster, totals: &Totals<
         .get(&cluster.id)
         .copied()
         .unwrap_or_default();
+
     let drain = snapshot.state.drains().get(&cluster.id);
     ClusterRow {
         id: cluster.id.to_string(),
@@ -312,6 +323,7 @@ mod tests {
     fn clusters_with_problems_come_first() {
         let mut clusterset = TestState::new(&["a", "b", "c"]);
         clusterset.drain("b", 40).disconnect("c");
+
         let overview = overview(&clusterset.snapshot());
         let order: Vec<(&str, ClusterState, u8)> = overview
             .clusters
@@ -324,6 +336,7 @@ mod tests {
                 )
             })
             .collect();
+
         assert_eq!(
             order,
             [

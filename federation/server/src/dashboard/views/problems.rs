@@ -9,7 +9,6 @@ use crate::dashboard::snapshot::DashboardSnapshot;
 /// Expiring certificates listed one by one; the others are only counted.
 const MAX_NAMED_CERTIFICATES: usize = 2;
 
-/// A problem.
 #[derive(Debug, Serialize, PartialEq, Eq)]
 pub(super) struct ProblemRow {
     grave: bool,
@@ -69,6 +68,7 @@ pub(super) fn severity_of(snapshot: &DashboardSnapshot, cluster: &ClusterId) -> 
             .iter()
             .any(|name| name == cluster.as_str())
     };
+
     snapshot
         .health
         .problems
@@ -83,15 +83,18 @@ pub(super) fn problems(snapshot: &DashboardSnapshot) -> Vec<ProblemRow> {
     let is_expiry = |problem: &&Problem| matches!(problem, Problem::CertificateExpiring { .. });
     let problems = &snapshot.health.problems;
     let certificates = problems.iter().filter(is_expiry).count();
+
     // Certificates issued on one day expire on one day, so most of them are only counted.
     let mut listed = 0;
     let mut rows: Vec<ProblemRow> = Vec::new();
+
     for problem in problems {
         listed += usize::from(is_expiry(&problem));
         if !is_expiry(&problem) || listed <= MAX_NAMED_CERTIFICATES {
             rows.push(problem.into());
         }
     }
+
     if certificates > MAX_NAMED_CERTIFICATES {
         let more = certificates - MAX_NAMED_CERTIFICATES;
         rows.push(ProblemRow {
@@ -103,6 +106,7 @@ pub(super) fn problems(snapshot: &DashboardSnapshot) -> Vec<ProblemRow> {
             runbook: "certificate-ending",
         });
     }
+
     rows
 }
 
@@ -176,6 +180,7 @@ mod tests {
         let mut clusterset = TestState::new(&["east", "west"]);
         clusterset.export("west", "demo/a", 2, 2);
         assert_eq!(texts(&clusterset.snapshot()), []);
+
         clusterset.export("east", "demo/b", 0, 2).disconnect("west");
         let expected = [
             (true, "demo/b has no ready endpoints in east: traffic fails"),
@@ -184,6 +189,7 @@ mod tests {
                 "cluster west is disconnected: last heartbeat 0 ms ago; its 1 export is used as last resort",
             ),
         ];
+
         assert_eq!(
             texts(&clusterset.snapshot()),
             expected.map(|(grave, text)| (grave, text.to_owned()))
@@ -194,27 +200,33 @@ mod tests {
     fn unreachable_gateways_are_a_problem_of_the_services_behind_them() {
         let mut clusterset = TestState::new(&["east", "south", "west"]);
         clusterset.export("west", "demo/a", 2, 2);
+
         for from in ["east", "south"] {
             let recovery = Recovery::Down {
                 since: UnixMillis(1),
             };
+
             let link = Link {
                 round_trip: None,
                 loss_percent: 100,
                 recovery,
                 relays: Vec::new(),
             };
+
             let inputs = FailoverInputs {
                 links: [("west".parse().unwrap(), link)].into(),
                 ..FailoverInputs::default()
             };
-            let (cluster, instance) = (from.parse().unwrap(), "0".repeat(32).parse().unwrap());
+            let cluster = from.parse().unwrap();
+            let instance = "0".repeat(32).parse().unwrap();
+
             clusterset.apply(Command::PutFailoverInputs {
                 cluster,
                 instance,
                 inputs: Arc::new(inputs),
             });
         }
+
         let text = "the east-west gateways of west do not respond to east and south: traffic fails for demo/a";
         assert_eq!(texts(&clusterset.snapshot()), [(true, text.to_owned())]);
     }

@@ -24,17 +24,20 @@ type RegionPair = (Option<Region>, Option<Region>);
 impl PlannedRouting {
     pub(crate) fn of(snapshot: &DashboardSnapshot) -> Self {
         let exports: Vec<&Export> = snapshot.state.exports().collect();
+
         let mut routing = Self::default();
         for exports in exports.chunk_by(|a, b| a.service == b.service) {
             let is_public = exports
                 .iter()
                 .all(|export| export.scope == ExportScope::All);
+
             // Merged once if all clusters see the same exports.
             let public_import = is_public
                 .then(|| Import::merge(exports.iter().copied()))
                 .flatten();
             let mut region_pairs: BTreeSet<(Option<&Region>, Option<&Region>)> = BTreeSet::new();
             let mut loads = client_loads(snapshot, exports);
+
             for client in snapshot.state.clusters() {
                 let loads = loads.remove(&client.id).unwrap_or_default();
                 for destination in destinations(
@@ -48,15 +51,18 @@ impl PlannedRouting {
                         .clusters
                         .get(&destination)
                         .and_then(|cluster| cluster.region.as_ref());
+
                     if to != client.region.as_ref() {
                         region_pairs.insert((client.region.as_ref(), to));
                     }
+
                     *routing
                         .by_cluster
                         .entry((client.id.clone(), destination))
                         .or_default() += 1;
                 }
             }
+
             for (from, to) in region_pairs {
                 *routing
                     .by_region
@@ -64,6 +70,7 @@ impl PlannedRouting {
                     .or_default() += 1;
             }
         }
+
         routing
     }
 
@@ -98,6 +105,7 @@ fn destinations(
             .copied()
             .filter(|export| export.visible_to(from))
     };
+
     let scoped_import = public_import
         .is_none()
         .then(|| Import::merge(visible()))
@@ -105,9 +113,11 @@ fn destinations(
     let Some(import) = public_import.or(scoped_import.as_ref()) else {
         return Vec::new();
     };
+
     let Some(port) = import.ports.first() else {
         return Vec::new();
     };
+
     let client = Caller {
         cluster: from,
         clusters: &snapshot.clusters,
@@ -115,10 +125,12 @@ fn destinations(
         loads,
         now: snapshot.now,
     };
+
     let targets = client
         .rank_port(&import.service, visible(), port)
         .exporters
         .into_iter();
+
     targets
         .filter(|target| target.share > 0 && &target.cluster != from)
         .map(|target| target.cluster)
@@ -136,12 +148,15 @@ mod tests {
             .region("east", "eu")
             .region("north", "eu")
             .region("west", "us");
+
         // North serves its region, and west, which does not export the service.
         clusterset
             .export("north", "demo/a", 2, 2)
             .export("west", "demo/b", 2, 2);
+
         // Exported to north only.
         clusterset.export_for("west", "demo/c", &["north"]);
+
         let snapshot = clusterset.snapshot();
         let routing = snapshot.routing();
         let by_region = routing
@@ -151,10 +166,12 @@ mod tests {
             by_region.collect::<Vec<_>>(),
             [("eu", "us", 2), ("us", "eu", 1)]
         );
+
         let routing: Vec<(&str, &str, u32)> = routing
             .cluster_pairs()
             .map(|(a, b, n)| (a.as_str(), b.as_str(), n))
             .collect();
+
         assert_eq!(
             routing,
             [

@@ -23,6 +23,7 @@ pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
     let matches = |name: &str| {
         !words.is_empty() && words.iter().all(|word| name.to_lowercase().contains(word))
     };
+
     let clusters = snapshot.state.clusters().map(|cluster| {
         (
             "cluster",
@@ -30,6 +31,7 @@ pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
             format!("clusters/{}", cluster.id),
         )
     });
+
     let services = snapshot.catalog().services.iter().map(|service| {
         (
             "service",
@@ -37,6 +39,7 @@ pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
             format!("services/{}", service.text),
         )
     });
+
     let servers = snapshot.raft.members.iter().map(|member| {
         (
             "server",
@@ -44,6 +47,7 @@ pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
             "servers".to_owned(),
         )
     });
+
     let domains = snapshot.state.bundles().map(|bundle| {
         (
             "trust domain",
@@ -51,6 +55,7 @@ pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
             "trust".to_owned(),
         )
     });
+
     let all = clusters.chain(servers).chain(domains).chain(services);
     let found = all.filter(|(_, name, _)| matches(name)).take(MAX_RESULTS);
     found
@@ -67,6 +72,7 @@ mod tests {
     fn all_kinds_of_objects_are_found() {
         let mut clusterset = TestState::new(&["east", "west"]);
         clusterset.export("west", "demo/west-echo", 1, 1);
+
         let snapshot = clusterset.snapshot();
         let found = |text: &str| -> Vec<(&str, String)> {
             search(&snapshot, text)
@@ -74,11 +80,13 @@ mod tests {
                 .map(|found| (found.kind, found.page))
                 .collect()
         };
+
         let cluster = ("cluster", "clusters/west".to_owned());
         assert_eq!(
             found("west"),
             [cluster, ("service", "services/demo/west-echo".to_owned())]
         );
+
         assert_eq!(
             found("demo echo"),
             [("service", "services/demo/west-echo".to_owned())]

@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;
 
-/// The servers.
 #[derive(Debug, Serialize)]
 pub(super) struct Servers {
     /// This server.
@@ -64,7 +63,9 @@ struct Here {
 }
 
 pub(super) fn servers(snapshot: &DashboardSnapshot) -> Servers {
-    let (raft, server) = (&snapshot.raft, snapshot.server.clone());
+    let raft = &snapshot.raft;
+
+    let server = snapshot.server.clone();
     Servers {
         me: raft.leadership.me.0,
         leader: raft.leadership.leader.map(|leader| leader.0),
@@ -112,6 +113,7 @@ fn to_member(snapshot: &DashboardSnapshot, member: &MemberStatus) -> Member {
         Some(Err(why)) => (member.matched, None, Some(why.clone())),
         None => (member.matched, None, None),
     };
+
     let round_trips = if member.id == snapshot.raft.leadership.me {
         Some(&snapshot.raft.round_trips)
     } else {
@@ -120,6 +122,7 @@ fn to_member(snapshot: &DashboardSnapshot, member: &MemberStatus) -> Member {
             .get(&member.id)
             .and_then(|answer| Some(&answer.as_ref().ok()?.round_trips))
     };
+
     Member {
         id: member.id.0,
         role: match member.role {
@@ -158,6 +161,7 @@ mod tests {
             role: MemberRole::Follower,
             matched: Some(7),
         };
+
         snapshot.raft.members = [1, 2, 3, 4].map(member).into();
         let round_trips = [(ServerId(1), std::time::Duration::from_millis(80))].into();
         let answer = MemberInfo {
@@ -166,13 +170,16 @@ mod tests {
             round_trips,
             ..MemberInfo::default()
         };
+
         snapshot.member_answers = [
             (ServerId(2), Ok(answer)),
             (ServerId(3), Err("refused".to_owned())),
         ]
         .into();
+
         let servers = servers(&snapshot);
         assert_eq!(servers.members[1].round_trip_micros, [(1, 80_000)].into());
+
         let rows: Vec<(Option<u64>, Option<&str>, Option<&str>)> = servers
             .members
             .iter()
@@ -184,6 +191,7 @@ mod tests {
                 )
             })
             .collect();
+
         assert_eq!(
             rows,
             [

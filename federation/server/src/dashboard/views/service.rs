@@ -138,12 +138,14 @@ pub(super) fn service(
         .and_then(offered)
         .or_else(|| import.ports.first())
         .map(|port| port.port.clone());
+
     let conflict = |(conflict, clusters): (&federation_model::import::Conflict, _)| Conflict {
         reason: conflict.reason(),
         clusters: names(clusters),
     };
     let mut ways: Vec<ClientRouting> = Vec::new();
     let mut loads = client_loads(snapshot, &exports);
+
     for client in snapshot.state.clusters() {
         let loads = loads.remove(&client.id).unwrap_or_default();
         let mut routing = selected
@@ -151,10 +153,12 @@ pub(super) fn service(
             .map(|port| routing(snapshot, client, &loads, &exports, port))
             .unwrap_or_default();
         routing.from.push(client.id.to_string());
+
         if !ways.iter_mut().any(|existing| existing.merge(&mut routing)) {
             ways.push(routing);
         }
     }
+
     let headless = import.kind == ExportKind::Headless;
     Some(Service {
         service: id.to_string(),
@@ -208,11 +212,13 @@ fn callers(
         exports
             .iter()
             .find(|export| export.visible_to(&client.id))?;
+
         let healthy = CallerHealth {
             state: HealthState::Healthy.as_str(),
             reason: None,
             since: None,
         };
+
         let health = snapshot
             .health
             .calls
@@ -220,6 +226,7 @@ fn callers(
             .map_or(healthy, CallerHealth::new);
         Some((client.id.to_string(), health))
     };
+
     snapshot.state.clusters().filter_map(of).collect()
 }
 
@@ -256,6 +263,7 @@ fn endpoints(export: &Export) -> Vec<ExportedEndpoint> {
         .flat_map(EndpointList::endpoints)
         .collect();
     listed.sort_by_key(|(_, endpoint)| std::cmp::Reverse(endpoint.state));
+
     let shown = listed
         .into_iter()
         .take(MAX_ENDPOINTS)
@@ -269,6 +277,7 @@ fn endpoints(export: &Export) -> Vec<ExportedEndpoint> {
             identity: endpoint.class.identity.clone(),
             labels: endpoint.class.pod_labels(),
         });
+
     shown.collect()
 }
 
@@ -305,7 +314,9 @@ mod tests {
         ] {
             clusterset.region(cluster, region);
         }
+
         clusterset.export("west", "demo/a", 2, 2);
+
         let service = service(&clusterset.snapshot(), &"demo/a".parse().unwrap(), None).unwrap();
         assert_eq!(
             routes(&service),

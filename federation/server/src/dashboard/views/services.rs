@@ -141,22 +141,26 @@ impl std::str::FromStr for StateFilter {
 pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services {
     let catalog = snapshot.catalog();
     let words: Vec<&str> = query.text.split_whitespace().collect();
+
     let exports = |summary: &ServiceSummary| {
         query
             .cluster
             .as_ref()
             .is_none_or(|cluster| snapshot.state.export(&summary.service, cluster).is_some())
     };
+
     let health = |summary: &ServiceSummary| snapshot.health.calls.worst(&summary.service);
     let matches = |summary: &&ServiceSummary| {
         query.show.includes(summary, health(summary))
             && words.iter().all(|word| summary.text.contains(word))
             && exports(summary)
     };
+
     let mut found: Vec<&ServiceSummary> = catalog.services.iter().filter(matches).collect();
     let calls = sums(snapshot, |_, (service, _)| Some(service.clone()));
     let calls_of =
         |summary: &ServiceSummary| calls.get(&summary.service).copied().unwrap_or_default();
+
     // Stable sorts keep the order by name.
     match query.sort {
         Sort::State => found.sort_by_key(|summary| health(summary)),
@@ -169,17 +173,20 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
             found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).failed_share))
         }
     }
+
     let last_page = found.len().saturating_sub(1) / PAGE;
     let page = usize::try_from(query.page)
         .unwrap_or(usize::MAX)
         .min(last_page);
     let first = PAGE * page;
+
     let rows: Vec<Row> = found
         .iter()
         .skip(first)
         .take(PAGE)
         .map(|summary| row(snapshot, summary, calls_of(summary)))
         .collect();
+
     Services {
         total: catalog.services.len(),
         down: count(snapshot, HealthState::Down),
@@ -210,6 +217,7 @@ fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -
         ready: export.ready(),
         total: export.total(),
     };
+
     Row {
         service: summary.service.to_string(),
         // The names are part of the API.
@@ -271,11 +279,13 @@ mod tests {
         clusterset
             .export("west", "shop/cart", 0, 2)
             .export("west", "shop/echo", 1, 3);
+
         let snapshot = clusterset.snapshot();
         let text = |text: &str| Query {
             text: text.to_owned(),
             ..Query::default()
         };
+
         let show = |show| Query {
             show,
             ..Query::default()
@@ -284,6 +294,7 @@ mod tests {
             cluster: Some("east".parse().unwrap()),
             ..Query::default()
         };
+
         for (query, expected) in [
             (
                 Query::default(),
@@ -312,9 +323,11 @@ mod tests {
         for n in 0..=PAGE {
             clusterset.export("west", &format!("demo/s{n:03}"), 1, 1);
         }
+
         let snapshot = clusterset.snapshot();
         let (rows, all, more) = found(&snapshot, Query::default());
         assert_eq!((rows.len(), all, more), (PAGE, PAGE + 1, true));
+
         let last = found(
             &snapshot,
             Query {
@@ -322,6 +335,7 @@ mod tests {
                 ..Query::default()
             },
         );
+
         assert_eq!(last, (vec!["demo/s100".to_owned()], PAGE + 1, false));
         assert_eq!(
             found(

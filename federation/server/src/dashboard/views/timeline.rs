@@ -27,7 +27,6 @@ pub(crate) enum Window {
     Week,
 }
 
-/// The timeline.
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
     from: u64,
@@ -92,6 +91,7 @@ pub(super) fn events(state: &State) -> Vec<Event> {
 /// Incidents that this server recorded, and operators' actions from the audit log; latest first.
 pub(super) fn entries(snapshot: &DashboardSnapshot, events: &[Event]) -> Vec<Entry> {
     let mut entries: Vec<Entry> = snapshot.past.incidents().iter().map(Entry::from).collect();
+
     // Disconnected clusters are incidents as well.
     entries.extend(
         events
@@ -99,6 +99,7 @@ pub(super) fn entries(snapshot: &DashboardSnapshot, events: &[Event]) -> Vec<Ent
             .filter(|event| event.mark != EventKind::Problem)
             .map(Entry::from),
     );
+
     entries.sort_by_key(|entry| Reverse(entry.from));
     entries
 }
@@ -112,15 +113,22 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
         spans, mut events, ..
     } = TimelineBuilder::of(&snapshot.state);
     let is_visible = |span: &Span| span.from <= to && span.to.is_none_or(|end| end >= from);
+
     let lanes = spans.into_iter().filter_map(|(cluster, mut spans)| {
         spans.retain(is_visible);
-        (!spans.is_empty()).then(|| Lane {
+        if spans.is_empty() {
+            return None;
+        }
+
+        Some(Lane {
             cluster: cluster.to_string(),
             spans,
         })
     });
+
     let mut entries = entries(snapshot, &events);
     let words: Vec<&str> = query.text.split_whitespace().collect();
+
     entries.retain(|entry| {
         let text = entry.text.to_lowercase();
         entry.from <= to
@@ -128,11 +136,13 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
             && query.kind.is_none_or(|kind| kind == entry.kind)
             && words.iter().all(|word| text.contains(word))
     });
+
     let found = entries.len();
     entries.truncate(MAX_EVENTS);
     events.retain(|event| (from..=to).contains(&event.at));
     events.reverse();
     events.truncate(MAX_EVENTS);
+
     let clusters = snapshot.state.clusters().count();
     Timeline {
         from,
@@ -161,12 +171,14 @@ mod tests {
         let lost = clusterset.now;
         clusterset.now += 9_000;
         clusterset.reconnect("west").drain("east", 0);
+
         let timeline = timeline(&clusterset.snapshot(), &Query::default());
         let spans: Vec<(&str, &[Span])> = timeline
             .lanes
             .iter()
             .map(|lane| (lane.cluster.as_str(), lane.spans.as_slice()))
             .collect();
+
         let now = clusterset.now;
         assert_eq!(
             spans,
@@ -191,11 +203,13 @@ mod tests {
                 ),
             ]
         );
+
         let texts: Vec<&str> = timeline
             .events
             .iter()
             .map(|event| event.text.as_str())
             .collect();
+
         assert_eq!(
             texts,
             [
@@ -216,7 +230,11 @@ mod tests {
         clusterset
             .grant_host("example.com", &["east", "west"])
             .grant_host("example.com", &[]);
-        let (cluster, scope, service) = (parse("east"), DrainScope::Cluster, parse("demo/a"));
+
+        let cluster = parse("east");
+        let scope = DrainScope::Cluster;
+        let service = parse("demo/a");
+
         clusterset.apply(Command::AbortDrain {
             cluster,
             scope,
@@ -224,6 +242,7 @@ mod tests {
             service,
             failed_share: 125,
         });
+
         let timeline = timeline(&clusterset.snapshot(), &Query::default());
         assert_eq!(
             Vec::from_iter(
@@ -257,6 +276,7 @@ mod tests {
                 ..DrainOptions::default()
             },
         );
+
         clusterset.now += 2_000;
         let timeline = timeline(&clusterset.reconnect("east").snapshot(), &Query::default());
         assert!(
@@ -274,6 +294,7 @@ mod tests {
         clusterset.disconnect("west").reconnect("west");
         clusterset.now += 2 * HOUR_MILLIS;
         clusterset.reconnect("east").reconnect("west");
+
         let is_visible = |window| {
             let timeline = timeline(
                 &clusterset.snapshot(),
@@ -284,6 +305,7 @@ mod tests {
             );
             (timeline.lanes.len(), timeline.events.len())
         };
+
         assert_eq!(
             (is_visible(Window::Hour), is_visible(Window::Day)),
             ((0, 0), (1, 2))

@@ -91,6 +91,7 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
             .or_default()
             .push(cluster.id.to_string());
     }
+
     let now = SystemTime::UNIX_EPOCH + Duration::from_millis(snapshot.now.0);
     let domain = |bundle: Bundle| {
         let clusters = owners
@@ -99,6 +100,7 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
             .unwrap_or_default();
         Domain::of(state, &bundle, clusters, now)
     };
+
     let to_federated_domain = |(domain, relationship): (&TrustDomain, &Relationship)| {
         let fetch = snapshot.fetches.get(domain).cloned().unwrap_or_default();
         FederatedDomain {
@@ -109,6 +111,7 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
             problem: fetch.problem,
         }
     };
+
     Trust {
         own: snapshot.server.certificates.clone(),
         domains: state.bundles().map(domain).collect(),
@@ -127,10 +130,12 @@ impl Domain {
             .into_iter()
             .map(|(_, problem)| problem.to_string())
             .collect();
+
         if bundle.authorities.is_empty() {
             problems
                 .push("the domain has no CA, so none of its certificates are trusted".to_owned());
         }
+
         let authorities = bundle.authorities.iter().filter_map(|authority| {
             let ca = inspect(&CertificateDer::from(authority.0.as_slice()), now).ok()?;
             Some(Ca {
@@ -140,6 +145,7 @@ impl Domain {
                 until: ca.lifetime.not_after,
             })
         });
+
         Self {
             trust_domain: bundle.trust_domain.to_string(),
             clusters,
@@ -160,6 +166,7 @@ fn progress(state: &State, rotation: &Rotation) -> Progress {
         cluster: cluster.id.to_string(),
         alive: matches!(cluster.lease, Lease::Held { .. }),
     };
+
     Progress {
         steps: STEPS.map(Step::name),
         at: STEPS
@@ -191,6 +198,7 @@ mod tests {
         let made = DomainCa::create(&"west.lab".parse().unwrap(), lifetime)
             .unwrap()
             .ca_certificate();
+
         for (cluster, authority) in [("east", CaCertificate(vec![0])), ("west", made)] {
             clusterset.apply(Command::PutBundle {
                 cluster: cluster.parse().unwrap(),
@@ -204,17 +212,21 @@ mod tests {
                 ),
             });
         }
-        let (cluster, by) = ("west".parse().unwrap(), Operator::from_certificate("ana"));
+
+        let cluster = "west".parse().unwrap();
+        let by = Operator::from_certificate("ana");
         clusterset.apply(Command::Rotate {
             cluster,
             sequence: 1,
             without: Default::default(),
             by,
         });
+
         let trust = trust(&clusterset.snapshot());
         let [east, west] = trust.domains.as_slice() else {
             panic!("{trust:?}")
         };
+
         assert_eq!(
             (east.authorities.len(), east.problems.len()),
             (0, 1),
@@ -224,6 +236,7 @@ mod tests {
             (west.clusters.as_slice(), west.authorities[0].until),
             (&["west".to_owned()][..], 9_000)
         );
+
         let rotation = west.rotation.as_ref().unwrap();
         assert_eq!(
             (rotation.steps[rotation.at], rotation.waits_for.len()),

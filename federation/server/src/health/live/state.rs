@@ -17,9 +17,11 @@ use tokio::time::Instant;
 const MEASUREMENT_LIFETIME: Duration = Duration::from_secs(20);
 /// The demand in a report is ignored after this time, so that a lost cluster frees its room.
 const DEMAND_LIFETIME: Duration = Duration::from_secs(15);
-/// A target that accepts connections again within this time is not reported: its endpoints were replaced.
+/// A target that accepts connections again within this time is not reported: its endpoints were
+/// replaced.
 const TARGET_GRACE: Duration = Duration::from_secs(1);
-/// On a LAN, an agent may be disconnected for this time without being reported, because it changes to another server.
+/// On a LAN, an agent may be disconnected for this time without being reported, because it changes
+/// to another server.
 pub(super) const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 /// A server that has sent no update for this time has no connected agents.
 pub(super) const SERVER_LIFETIME: Duration = Duration::from_secs(4);
@@ -48,7 +50,11 @@ pub(super) struct LiveCluster {
 impl LiveCluster {
     /// `None` if it is outdated.
     pub(super) fn demand(&self) -> Option<&BTreeMap<ServiceId, Rate>> {
-        (self.received_at.elapsed() < DEMAND_LIFETIME).then_some(&self.measurements.demand)
+        if self.received_at.elapsed() < DEMAND_LIFETIME {
+            Some(&self.measurements.demand)
+        } else {
+            None
+        }
     }
 }
 
@@ -62,6 +68,7 @@ impl Live {
                 .next()
                 .is_some()
         };
+
         // After the recovery of a link, the next calls show whether they succeed.
         let before = self
             .clusters
@@ -71,6 +78,7 @@ impl Live {
             .map(|before| before.failing_calls)
             .unwrap_or_default();
         failing_calls.retain(|_, (_, at)| now.duration_since(*at) < FAILURE_LIFETIME);
+
         for (service, calls) in measurements.traffic.by_service() {
             if calls.failure().is_some() {
                 failing_calls.insert(service.clone(), (calls, now));
@@ -78,6 +86,7 @@ impl Live {
                 failing_calls.remove(service);
             }
         }
+
         let live = LiveCluster {
             measurements: Arc::clone(measurements),
             received_at: now,
@@ -98,6 +107,7 @@ impl Live {
             .servers
             .values()
             .filter(|(at, _)| at.elapsed() < SERVER_LIFETIME);
+
         let connected = self
             .connected
             .keys()
@@ -120,18 +130,25 @@ impl Live {
                     .saturating_sub(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
             )
         };
+
         let replicated = || state.failover_inputs().get(&cluster.id).cloned();
         let inputs = live
             .map(|live| Arc::clone(&live.measurements.inputs))
             .or_else(replicated)
             .unwrap_or_default();
+
         let disconnected = || {
             let since = self.last_connected.get(&cluster.id)?;
-            (connections_known && since.elapsed() > reconnect_grace(&inputs))
-                .then(|| ago(since.elapsed()))
+            if connections_known && since.elapsed() > reconnect_grace(&inputs) {
+                Some(ago(since.elapsed()))
+            } else {
+                None
+            }
         };
+
         let mut failing_targets: BTreeMap<ServiceId, BTreeMap<ClusterId, UnixMillis>> =
             BTreeMap::new();
+
         if let Some(live) = live {
             for ((service, target), millis) in &live.measurements.failing_targets {
                 let failing = live.received_at.elapsed() + Duration::from_millis(*millis);
@@ -143,6 +160,7 @@ impl Live {
                 }
             }
         }
+
         ClusterSignals {
             disconnected_since: match cluster.lease {
                 Lease::Expired { at } => Some(at),

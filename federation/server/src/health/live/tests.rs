@@ -1,6 +1,7 @@
 use federation_model::health::Cause;
 use federation_model::link::{Link, Percentiles};
 use federation_model::recovery::Recovery;
+use federation_model::traffic::failure::TrafficFailure;
 use federation_model::traffic::{TrafficReport, TrafficStats};
 use federation_model::{ServiceId, testing};
 
@@ -30,10 +31,8 @@ fn update(server: u64, connected: &[&str]) -> Vec<u8> {
 
 #[tokio::test(start_paused = true)]
 async fn agent_is_disconnected_when_no_server_has_its_connection() {
-    let (live, state) = (
-        LiveMeasurements::new(History::default()),
-        TestState::new(&["west"]).state(),
-    );
+    let live = LiveMeasurements::new(History::default());
+    let state = TestState::new(&["west"]).state();
     let west = testing::parse("west");
     let now = UnixMillis(100_000);
     let since = |known| live.signals(&state, now, known)[&west].disconnected_since;
@@ -60,11 +59,11 @@ async fn agent_is_disconnected_when_no_server_has_its_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn distant_agent_has_more_time_to_reconnect() {
-    let (live, state) = (
-        LiveMeasurements::new(History::default()),
-        TestState::new(&["west"]).state(),
-    );
-    let (west, now, p50) = (testing::parse("west"), UnixMillis(100_000), 400_000.into());
+    let live = LiveMeasurements::new(History::default());
+    let state = TestState::new(&["west"]).state();
+    let west = testing::parse("west");
+    let now = UnixMillis(100_000);
+    let p50 = 400_000.into();
     let round_trip = Some(Percentiles {
         p50,
         p90: p50,
@@ -108,14 +107,10 @@ async fn distant_agent_has_more_time_to_reconnect() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_calls_count_until_calls_succeed() {
-    let (live, state) = (
-        LiveMeasurements::new(History::default()),
-        TestState::new(&["east"]).state(),
-    );
-    let (east, service) = (
-        testing::parse("east"),
-        testing::parse::<ServiceId>("demo/a"),
-    );
+    let live = LiveMeasurements::new(History::default());
+    let state = TestState::new(&["east"]).state();
+    let east = testing::parse("east");
+    let service = testing::parse::<ServiceId>("demo/a");
     let failure = || {
         let signals = live.signals(&state, UnixMillis(0), true);
         signals[&east]
@@ -123,14 +118,14 @@ async fn failed_calls_count_until_calls_succeed() {
             .get(&service)
             .and_then(TrafficStats::failure)
     };
+    let down = Some(TrafficFailure {
+        cause: Cause::ConnectionsFail,
+        is_down: true,
+    });
     live.record(&east, calls(2, 2), UnixMillis(0));
-    assert_eq!(failure(), Some((Cause::ConnectionsFail, true)));
+    assert_eq!(failure(), down);
     live.record(&east, Measurements::default(), UnixMillis(0));
-    assert_eq!(
-        failure(),
-        Some((Cause::ConnectionsFail, true)),
-        "nothing was called since"
-    );
+    assert_eq!(failure(), down, "nothing was called since");
     live.record(&east, calls(2, 0), UnixMillis(0));
     assert_eq!(failure(), None);
 
@@ -145,10 +140,12 @@ async fn failed_calls_count_until_calls_succeed() {
             },
         )]
         .into();
+
         let inputs = Arc::new(FailoverInputs {
             links,
             ..FailoverInputs::default()
         });
+
         Measurements {
             inputs,
             ..calls(2, 2)
@@ -161,7 +158,7 @@ async fn failed_calls_count_until_calls_succeed() {
         }),
         UnixMillis(0),
     );
-    assert_eq!(failure(), Some((Cause::ConnectionsFail, true)));
+    assert_eq!(failure(), down);
     live.record(
         &east,
         Measurements {
@@ -175,15 +172,12 @@ async fn failed_calls_count_until_calls_succeed() {
 
 #[tokio::test(start_paused = true)]
 async fn target_that_accepts_no_connection_is_reported_although_others_serve_the_calls() {
-    let (live, state) = (
-        LiveMeasurements::new(History::default()),
-        TestState::new(&["east"]).state(),
-    );
-    let (east, service) = (
-        testing::parse("east"),
-        testing::parse::<ServiceId>("demo/a"),
-    );
+    let live = LiveMeasurements::new(History::default());
+    let state = TestState::new(&["east"]).state();
+    let east = testing::parse("east");
+    let service = testing::parse::<ServiceId>("demo/a");
     let failing_targets = [((service.clone(), testing::parse("west")), 500)].into();
+
     live.record(
         &east,
         Measurements {
@@ -192,6 +186,7 @@ async fn target_that_accepts_no_connection_is_reported_although_others_serve_the
         },
         UnixMillis(0),
     );
+
     let failing = || {
         let signals = live.signals(&state, UnixMillis(9_000), true);
         signals[&east]
@@ -200,40 +195,41 @@ async fn target_that_accepts_no_connection_is_reported_although_others_serve_the
             .map(|targets| targets.values().map(|at| at.0).sum())
     };
     assert_eq!(failing(), None, "its endpoints may have been replaced");
+
     tokio::time::advance(Duration::from_millis(500)).await;
     assert_eq!(failing(), Some(8_000_u64));
 }
 
 #[tokio::test]
 async fn other_servers_receive_each_report_once() {
-    let (here, there) = (
-        LiveMeasurements::new(History::default()),
-        LiveMeasurements::new(History::default()),
-    );
+    let here = LiveMeasurements::new(History::default());
+    let there = LiveMeasurements::new(History::default());
     let east = testing::parse("east");
     here.record(&east, calls(1, 0), UnixMillis(0));
     here.record(&east, calls(2, 0), UnixMillis(0));
+
     let message = here.next_update(ServerId(1)).encode_to_vec();
     there.receive(&message, UnixMillis(0));
     assert_eq!(there.of(&east).as_deref(), Some(&calls(2, 0)));
     assert_eq!(there.sharing_servers(), [ServerId(1)].into());
     assert_eq!(here.next_update(ServerId(1)).measurements, []);
+
     assert_eq!(
         there.next_update(ServerId(2)).measurements,
         [],
         "reports are not passed on twice"
     );
+
     there.receive(b"\xff", UnixMillis(0));
     assert_eq!(there.sharing_servers().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn reported_demand_expires() {
-    let (live, west) = (
-        LiveMeasurements::new(History::default()),
-        testing::parse("west"),
-    );
+    let live = LiveMeasurements::new(History::default());
+    let west = testing::parse("west");
     let demand = BTreeMap::from([(testing::parse("demo/a"), Rate::per_second(7))]);
+
     live.record(
         &west,
         Measurements {
@@ -242,11 +238,13 @@ async fn reported_demand_expires() {
         },
         UnixMillis(0),
     );
+
     tokio::time::advance(Duration::from_secs(14)).await;
     assert_eq!(
         (live.has_reported_demand(), live.reported_demand(&west)),
         (true, demand)
     );
+
     tokio::time::advance(Duration::from_secs(1)).await;
     assert_eq!(
         (live.has_reported_demand(), live.reported_demand(&west)),

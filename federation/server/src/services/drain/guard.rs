@@ -18,27 +18,33 @@ pub(super) fn check(
     now: UnixMillis,
 ) -> Result<(), Problem> {
     let DrainRequest { cluster, scope, .. } = request;
+
     // The service or zone of a drain may be gone by the time of the undrain.
     if request.to == Traffic::ALL {
         return Ok(());
     }
+
     let Some(drained) = state.cluster(cluster) else {
         let rejection = Rejection::UnknownCluster {
             cluster: cluster.clone(),
         };
         return Err((rejection.reason(), rejection.to_string()));
     };
+
     let affected = state
         .exports()
         .filter(|export| export.cluster == *cluster && scope.affects(export));
+
     let mut routing = live.routing(
         state,
         affected.map(|export| &export.service),
         Demand::new(),
         now,
     );
+
     check_scope(&routing.view, cluster, scope)
         .map_err(|error| ("unknown_scope", error.to_string()))?;
+
     if drained.connectivity.is_none()
         && let Some(task) = task_of_agent(request)
     {
@@ -47,19 +53,24 @@ pub(super) fn check(
         );
         return Err(("agent_not_upgraded", message));
     }
+
     if !request.is_guarded() {
         return Ok(());
     }
-    // The request replaces a drain of the same scope. If that drain counted as complete, the request would always pass.
+
+    // The request replaces a drain of the same scope. If that drain counted as complete, the
+    // request would always pass.
     routing.complete_drains(
         state
             .all_drains()
             .filter(|(id, part, _)| *id != cluster || *part != scope),
     );
+
     let stranded = routing.stranded_by(cluster, scope);
     let Some(Stranded { service, client }) = stranded.first() else {
         return Ok(());
     };
+
     let count = BTreeSet::from_iter(stranded.iter().map(|stranded| &stranded.service)).len();
     let message = format!(
         "no other cluster serves {count} of the services of {cluster}, for example {service} to the clients in {client}; to drain {} \

@@ -31,6 +31,7 @@ impl DrainRequest {
             .scope
             .parse::<DrainScope>()
             .map_err(|error| ("bad_scope", error.to_string()))?;
+
         let Some(to) = u8::try_from(from.percent)
             .ok()
             .filter(|percent| *percent <= 100)
@@ -41,6 +42,7 @@ impl DrainRequest {
                 format!("{} is not a percentage from 0 to 100", from.percent),
             ));
         };
+
         let duration_ms = from.over_seconds.saturating_mul(1_000);
         if duration_ms > MAX_OVER_MILLIS {
             return Err((
@@ -48,6 +50,7 @@ impl DrainRequest {
                 format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000),
             ));
         }
+
         let options = from.options.map(DrainOptions::from).unwrap_or_default();
         let request = Self {
             cluster,
@@ -57,6 +60,7 @@ impl DrainRequest {
             options,
             force: from.force,
         };
+
         request
             .check_options()
             .map_err(|message| ("bad_options", message.to_owned()))?;
@@ -80,6 +84,7 @@ impl DrainRequest {
             close_after_ms,
         } = self.options;
         let end = self.duration_ms.saturating_add(close_after_ms.unwrap_or(0));
+
         if self.to == Traffic::ALL && !self.options.is_default() {
             Err("an undrain cannot expire, abort or close connections; remove these options")
         } else if close_after_ms.is_some() && self.to != Traffic::NONE {
@@ -104,7 +109,8 @@ mod tests {
 
     #[test]
     fn options_must_fit_the_drain() {
-        // Percent, expiry, limit for errors, delay of closing, and whether a drain of 10 s can have them.
+        // Percent, expiry, limit for errors, delay of closing, and whether a drain of 10 s can have
+        // them.
         for (percent, expires_after_millis, max_error_increase, close_after_millis, is_valid) in [
             (100, None, None, None, true),
             (100, Some(60_000), None, None, false),
@@ -123,7 +129,10 @@ mod tests {
                 max_error_increase,
                 close_after_millis,
             });
-            let (cluster, scope) = ("east".to_owned(), "*".to_owned());
+
+            let cluster = "east".to_owned();
+            let scope = "*".to_owned();
+
             let request = wire::StartDrainRequest {
                 cluster,
                 scope,
@@ -132,6 +141,7 @@ mod tests {
                 force: false,
                 options,
             };
+
             let reason = DrainRequest::parse(&request)
                 .err()
                 .map(|(reason, _)| reason);

@@ -9,7 +9,8 @@ use federation_model::{Bundle, ClusterId, Export, Revision, ServiceId, State};
 /// Maximum number of exports in one offer.
 pub(super) const MAX_OFFERED_EXPORTS: usize = 256;
 
-/// The catalog's version of the offered exports. Hashed later, so that the catalog is locked briefly.
+/// The catalog's version of the offered exports. Hashed later, so that the catalog is locked
+/// briefly.
 #[derive(Debug)]
 pub(super) struct CatalogEntries {
     exports: Vec<Option<Arc<Export>>>,
@@ -43,6 +44,7 @@ impl CatalogEntries {
                     ContentHash::of_export(present).is(&offered.content_hash)
                 }),
             };
+
         let bundle = self.bundle.as_ref();
         wire::Compared {
             exports: self.exports.iter().zip(&offer.exports).map(known).collect(),

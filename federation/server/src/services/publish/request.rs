@@ -1,6 +1,7 @@
 //! Validates one message of a publish stream and turns it into a command or a refusal.
 //!
-//! Commands name the cluster of the caller's certificate. A message that names another cluster is refused.
+//! Commands name the cluster of the caller's certificate. A message that names another cluster is
+//! refused.
 
 use federation_api::UNKNOWN_BASE;
 use federation_api::convert::export::check_size;
@@ -78,7 +79,8 @@ impl From<&Rejection> for Refusal {
 
 impl From<LimitExceeded> for Refusal {
     fn from(exceeded: LimitExceeded) -> Self {
-        let (reason, message) = (exceeded.quota.reason(), exceeded.to_string());
+        let reason = exceeded.quota.reason();
+        let message = exceeded.to_string();
         Self {
             reason,
             message,
@@ -103,6 +105,7 @@ impl Session {
             instance,
             number: session,
         } = self.clone();
+
         Command::RemoveExport {
             cluster,
             instance,
@@ -154,16 +157,15 @@ impl Action {
         export.endpoint_list.take().is_some()
     }
 
-    /// Removes the capacity of an export. Returns whether it had one.
-    pub(super) fn drop_capacity(&mut self) -> bool {
-        let Self::Command {
+    /// Removes the capacity of an export.
+    pub(super) fn drop_capacity(&mut self) {
+        if let Self::Command {
             command: Command::PutExport { export, .. },
             ..
         } = self
-        else {
-            return false;
-        };
-        export.capacity.take().is_some()
+        {
+            export.capacity = None;
+        }
     }
 
     fn of<E: std::error::Error + 'static>(item: Item, command: Result<Command, E>) -> Self {
@@ -210,9 +212,11 @@ pub(super) fn hello(
         subject: Subject::Hello(echo),
         generation: 0,
     };
+
     match registration(cluster.clone(), hello) {
         Ok(valid) if !may_own(cluster, clusterset, &valid.trust_domain) => {
-            let (cluster, trust_domain) = (cluster.clone(), valid.trust_domain);
+            let cluster = cluster.clone();
+            let trust_domain = valid.trust_domain;
             Action::rejected(
                 item,
                 &Rejection::NotOwner {
@@ -246,10 +250,12 @@ pub(super) fn patch(
         Err(refused) => return *refused,
     };
     let base = Generation(patch.base_generation);
+
     let patch = ExportPatch::try_from(wire::ExportPatch {
         export: Some(export),
         ..patch
     });
+
     let Some(export) = patch
         .map(|patch| versions.resolve(base, &patch))
         .transpose()
@@ -257,6 +263,7 @@ pub(super) fn patch(
         let message = format!(
             "the server does not have generation {base} of the export; put the whole export"
         );
+
         return Action::Refused {
             item,
             refusal: Refusal {
@@ -266,6 +273,7 @@ pub(super) fn patch(
             },
         };
     };
+
     // Patches could otherwise add up to an export that no message can carry.
     let export = export.and_then(|export| check_size(&(&export).into()).map(|()| export));
     Action::of(item, export.map(|export| session.put_export(export)))
@@ -282,6 +290,7 @@ fn own_export(
         subject,
         generation: export.generation,
     };
+
     if !export.cluster.is_empty() && export.cluster != cluster.as_str() {
         let message = format!("cluster {cluster} may not export for another cluster");
         let refusal = Refusal {
@@ -291,6 +300,7 @@ fn own_export(
         };
         return Err(Action::Refused { item, refusal }.into());
     }
+
     Ok((
         item,
         wire::Export {
@@ -306,6 +316,7 @@ pub(super) fn remove(session: &Session, remove: wire::RemoveExport) -> Action {
         subject: Subject::Export(service.clone()),
         generation: remove.generation,
     };
+
     let service = ServiceId::try_from(service);
     Action::of(
         item,
@@ -318,12 +329,15 @@ pub(super) fn bundle(session: &Session, bundle: wire::Bundle) -> Action {
         subject: Subject::Bundle(bundle.trust_domain.clone()),
         generation: 0,
     };
+
     let Session {
         cluster,
         instance,
         number: session,
     } = session.clone();
+
     let bundle = Bundle::try_from(bundle);
+
     Action::of(
         item,
         bundle.map(|bundle| Command::PutBundle {
@@ -346,6 +360,7 @@ mod tests {
             instance: "0123456789abcdef0123456789abcdef".parse().unwrap(),
             number: SessionNumber(1),
         };
+
         let foreign = wire::Export {
             cluster: "west".to_owned(),
             ..wire::Export::default()
@@ -355,6 +370,7 @@ mod tests {
             matches!(&action, Action::Refused { refusal, .. } if refusal.reason == "foreign_cluster"),
             "{action:?}"
         );
+
         let action = put(&session, wire::Export::default());
         assert!(
             matches!(&action, Action::Refused { refusal, .. } if refusal.reason == "invalid"),

@@ -1,8 +1,8 @@
 //! Delays watchers that have just sent changes, so that frequent changes travel in batches.
 //!
-//! The cost of a change is mostly the wake-up, the encryption and the system call at both ends. After sending changes
-//! a watcher pauses for about as long as sending them to all watchers takes, at most 40 ms. A single change after a
-//! pause is sent at once.
+//! The cost of a change is mostly the wake-up, the encryption and the system call at both ends.
+//! After sending changes a watcher pauses for about as long as sending them to all watchers takes,
+//! at most 40 ms. A single change after a pause is sent at once.
 
 use std::time::Duration;
 
@@ -43,11 +43,13 @@ mod tests {
     async fn watcher_pauses_after_sending_changes() {
         let mut delay = BatchDelay::default();
         assert_eq!(delay.take(), None);
+
         delay.start(2, 100);
         assert_eq!(
             delay.take(),
             Some(Instant::now() + Duration::from_millis(12))
         );
+
         delay.start(2, 100);
         tokio::time::advance(Duration::from_millis(12)).await;
         assert_eq!(delay.take(), None);

@@ -31,16 +31,19 @@ impl Encoder {
         {
             return bytes.clone();
         }
+
         // Encoded without the lock; two threads that do this at once get equal bytes.
         let bytes = encoded(item);
         let mut cache = self.lock();
         if cache.bytes.saturating_add(bytes.len()) > MAX_BYTES {
             *cache = Cache::default();
         }
+
         cache.bytes += bytes.len();
         if let Some((_, old)) = cache.encoded.insert(key, (item.clone(), bytes.clone())) {
             cache.bytes = cache.bytes.saturating_sub(old.len());
         }
+
         bytes
     }
 
@@ -49,7 +52,8 @@ impl Encoder {
     }
 }
 
-/// Whether two entries of the same key have the same encoding. Exports are shared, so their pointers are compared.
+/// Whether two entries of the same key have the same encoding. Exports are shared, so their
+/// pointers are compared.
 fn same_encoding(one: &Item, other: &Item) -> bool {
     match (one, other) {
         (Item::Export(one), Item::Export(other)) => Arc::ptr_eq(one, other),

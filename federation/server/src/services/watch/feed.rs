@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 
 use federation_model::state::{Change, ChangeLog, Position};
-use federation_model::{ClusterId, ExportPatch, Incarnation, Item, ItemKey, Revision, State};
+use federation_model::{
+    ClusterId, ExportPatch, Incarnation, Item, ItemKey, PatchSupport, Revision, State,
+};
 
 use super::snapshots::{SharedSnapshots, SnapshotReader};
 
@@ -22,7 +24,6 @@ pub(super) enum Event {
     Patch(Box<ExportPatch>),
     /// Removes an entry that was deleted or is no longer visible.
     Remove(ItemKey),
-    /// Ends a snapshot.
     SnapshotEnd(Revision, Incarnation),
     /// Everything up to this revision was sent.
     Progress(Revision),
@@ -33,8 +34,9 @@ pub(super) enum Event {
 pub(super) struct Feed {
     cluster: ClusterId,
     stage: Stage,
-    accepts_patches: bool,
-    /// The watcher has each entry at least as of this revision. The position does not tell: an entry that changes again moves behind it.
+    patch_support: PatchSupport,
+    /// The watcher has each entry at least as of this revision. The position does not tell: an
+    /// entry that changes again moves behind it.
     complete: Revision,
     /// Something was sent after the last [`Event::Progress`].
     progress_due: bool,
@@ -66,16 +68,17 @@ impl Feed {
     pub(super) fn new(
         cluster: ClusterId,
         resume_after: Option<Revision>,
-        accepts_patches: bool,
+        patch_support: PatchSupport,
     ) -> Self {
         let stage = resume_after.map_or(Stage::New, |revision| {
             Stage::Changes(Position::end_of(revision))
         });
+
         let complete = resume_after.unwrap_or_default();
         Self {
             cluster,
             stage,
-            accepts_patches,
+            patch_support,
             complete,
             progress_due: false,
             processed: 0,
@@ -95,8 +98,8 @@ impl Feed {
         std::mem::take(&mut self.processed)
     }
 
-    /// Appends the next page of the snapshot to `out`. Returns false outside a snapshot: call [`Self::next_changes`]
-    /// then.
+    /// Appends the next page of the snapshot to `out`. Returns false outside a snapshot: call
+    /// [`Self::next_changes`] then.
     pub(super) fn next_snapshot_page(
         &mut self,
         snapshots: &SharedSnapshots,
@@ -105,29 +108,33 @@ impl Feed {
         let Stage::Snapshot(reader, after) = &mut self.stage else {
             return false;
         };
+
         let Some(snapshot) = reader.state() else {
             self.stage = Stage::New;
             return false;
         };
-        let mut processed = 0;
+
         let page: Vec<ItemKey> = snapshot.keys_after(after.as_ref()).take(PAGE).collect();
+        let is_last_page = page.len() < PAGE;
         for key in page {
-            processed += 1;
             out.extend(snapshot.visible(&self.cluster, &key).map(Event::Upsert));
             *after = Some(key);
         }
-        if processed < PAGE {
+
+        if is_last_page {
             out.push_back(Event::SnapshotEnd(
                 snapshot.revision(),
                 snapshot.incarnation(),
             ));
             self.complete = snapshot.revision();
+
             let next = Stage::Changes(Position::end_of(snapshot.revision()));
             if let Stage::Snapshot(reader, _) = std::mem::replace(&mut self.stage, next) {
                 drop(snapshot);
                 snapshots.close(reader);
             }
         }
+
         true
     }
 
@@ -145,39 +152,49 @@ impl Feed {
         let Some(mut after) = changes.after(position) else {
             return self.start_snapshot(state, changes, snapshots, out);
         };
+
         for (position, change) in after.by_ref().take(PAGE) {
             self.stage = Stage::Changes(position);
             self.processed = self.processed.saturating_add(1);
+
             let key = change.key();
             let event = match state.visible(&self.cluster, key) {
-                Some(item) => self
-                    .patch(&item, change)
-                    .map_or(Event::Upsert(item), |patch| Event::Patch(patch.into())),
+                Some(item) => match self.patch(&item, change) {
+                    Some(patch) => Event::Patch(patch.into()),
+                    None => Event::Upsert(item),
+                },
                 None if change.may_have_been_visible_to(&self.cluster) => {
                     Event::Remove(key.clone())
                 }
                 None => continue,
             };
+
             out.push_back(event);
             self.progress_due = true;
         }
+
         if after.next().is_some() {
             return Next::More;
         }
+
         let revision = state.revision();
         self.complete = revision;
         self.stage = Stage::Changes(Position::end_of(revision));
         if std::mem::take(&mut self.progress_due) {
             out.push_back(Event::Progress(revision));
         }
+
         Next::CaughtUp(revision)
     }
 
+    /// Returns the change of an export as a patch, if the watcher can apply one.
     fn patch(&self, item: &Item, change: &Change) -> Option<ExportPatch> {
         match item {
-            Item::Export(export) if self.accepts_patches => {
-                ExportPatch::of(export, change.endpoints_after(self.complete)?)
-            }
+            Item::Export(export) => ExportPatch::of(
+                export,
+                change.endpoints_after(self.complete)?,
+                self.patch_support,
+            ),
             _ => None,
         }
     }

@@ -61,6 +61,7 @@ impl WatchLags {
             let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
             open.iter().filter_map(Weak::upgrade).collect()
         };
+
         let mut lags: BTreeMap<ClusterId, Lag> = BTreeMap::new();
         for watch in open
             .iter()
@@ -72,12 +73,14 @@ impl WatchLags {
                 .unwrap_or_else(PoisonError::into_inner);
             let lag = lag(position, state, changes, now);
             let present = lags.entry(watch.cluster.clone()).or_default();
+
             *present = Lag {
                 queue: present.queue.max(lag.queue),
                 revisions: present.revisions.max(lag.revisions),
                 millis: present.millis.max(lag.millis),
             };
         }
+
         lags
     }
 }
@@ -87,9 +90,11 @@ fn lag(position: Option<Position>, state: &State, changes: &ChangeLog, now: Unix
     let Some(mut unprocessed) = changes.after(from) else {
         return lag(None, state, changes, now);
     };
+
     let Some((_, first)) = unprocessed.next() else {
         return Lag::default();
     };
+
     Lag {
         queue: 1 + unprocessed.count() as u64,
         revisions: state.revision().0.saturating_sub(from.revision().0),
@@ -106,17 +111,14 @@ mod tests {
 
     #[test]
     fn lag_counts_unprocessed_changes() {
-        let (mut state, mut changes, lags) = (
-            State::default(),
-            ChangeLog::new(10, Revision(0)),
-            WatchLags::default(),
-        );
+        let mut state = State::default();
+        let mut changes = ChangeLog::new(10, Revision(0));
+        let lags = WatchLags::default();
         let [east, west]: [ClusterId; 2] = ["east", "west"].map(|id| id.parse().unwrap());
-        let (first, second, unregistered) = (
-            lags.open(east.clone()),
-            lags.open(east.clone()),
-            lags.open("unregistered".parse().unwrap()),
-        );
+        let first = lags.open(east.clone());
+        let second = lags.open(east.clone());
+        let unregistered = lags.open("unregistered".parse().unwrap());
+
         for (revision, cluster) in [(1, &east), (2, &west)] {
             let registration = testing::registration(cluster.as_str(), 0);
             let at = UnixMillis(revision * 1_000);
@@ -127,15 +129,18 @@ mod tests {
             let applied = state.apply(Revision(revision), &batch);
             changes.record(Revision(revision), at, applied);
         }
+
         let now = || lags.now(&state, &changes, UnixMillis(5_000));
         first.set(Some(Position::end_of(Revision(2))));
         second.set(Some(Position::end_of(Revision(1))));
+
         let behind = Lag {
             queue: 1,
             revisions: 1,
             millis: 3_000,
         };
         assert_eq!(now(), BTreeMap::from([(east.clone(), behind)]));
+
         second.set(None);
         assert_eq!(
             now()[&east],
@@ -145,6 +150,7 @@ mod tests {
                 millis: 4_000
             }
         );
+
         drop((second, unregistered));
         assert_eq!(now(), BTreeMap::from([(east, Lag::default())]));
     }

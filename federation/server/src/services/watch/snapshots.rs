@@ -1,7 +1,7 @@
 //! Snapshots of the catalog for new watchers, which then receive the changes since.
 //!
-//! Watchers that start at about the same time share one snapshot. At most two are kept, however many and however slow
-//! the watchers are. A watcher whose snapshot was dropped starts again.
+//! Watchers that start at about the same time share one snapshot. At most two are kept, however
+//! many and however slow the watchers are. A watcher whose snapshot was dropped starts again.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -49,6 +49,7 @@ impl SharedSnapshots {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         snapshots.retain(|snapshot| snapshot.readers.strong_count() > 0);
+
         if let Some(latest) = snapshots.last()
             && is_recent(&latest.state, changes)
             && let Some(readers) = latest.readers.upgrade()
@@ -58,14 +59,18 @@ impl SharedSnapshots {
                 _token: readers,
             };
         }
-        let (state, token) = (Arc::new(state.clone()), Arc::new(()));
+
+        let state = Arc::new(state.clone());
+        let token = Arc::new(());
         let reader = SnapshotReader {
             state: Arc::downgrade(&state),
             _token: Arc::clone(&token),
         };
+
         if snapshots.len() >= Self::MAX {
             snapshots.remove(0);
         }
+
         snapshots.push(Snapshot {
             state,
             readers: Arc::downgrade(&token),

@@ -1,7 +1,7 @@
 //! Access control and security headers of the dashboard.
 
 use federation_api::federation::OpenDashboardRequest;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use reqwest::header::{HOST, HeaderMap};
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response, StatusCode};
 use serde_json::{Value, json};
@@ -34,6 +34,7 @@ async fn first_event(mut response: Response) -> Value {
     while !text.contains("\n\n") {
         text.push_str(std::str::from_utf8(&response.chunk().await.unwrap().unwrap()).unwrap());
     }
+
     let data = text
         .lines()
         .find_map(|line| line.strip_prefix("data: "))
@@ -46,9 +47,11 @@ async fn loopback_address_is_open_and_read_only() {
     let federation = Federation::start().await;
     let loopback = format!("http://{}/dashboard", federation.servers[0].http);
     let client = Client::new();
+
     for path in VIEWS {
         let at = format!("{loopback}/api/v1/{path}");
         assert_eq!(status(client.get(&at)).await, StatusCode::OK, "{path}");
+
         // A DNS name that resolves to this address, and a request from another website.
         let rebound = client.get(&at).header(HOST, "rebound.example");
         assert_eq!(
@@ -56,6 +59,7 @@ async fn loopback_address_is_open_and_read_only() {
             StatusCode::MISDIRECTED_REQUEST,
             "{path}"
         );
+
         let foreign = client.get(&at).header("sec-fetch-site", "cross-site");
         assert_eq!(status(foreign).await, StatusCode::FORBIDDEN, "{path}");
         assert_eq!(
@@ -64,6 +68,7 @@ async fn loopback_address_is_open_and_read_only() {
             "{path}"
         );
     }
+
     for (path, expected) in [
         ("services?show=odd", StatusCode::BAD_REQUEST),
         ("services?color=red", StatusCode::BAD_REQUEST),
@@ -78,6 +83,7 @@ async fn loopback_address_is_open_and_read_only() {
             "{path}"
         );
     }
+
     federation.stop().await;
 }
 
@@ -85,6 +91,7 @@ async fn loopback_address_is_open_and_read_only() {
 async fn every_dashboard_response_has_security_headers() {
     let federation = Federation::start().await;
     let http = &federation.servers[0].http;
+
     for path in [
         "",
         "dashboard/",
@@ -100,6 +107,7 @@ async fn every_dashboard_response_has_security_headers() {
             policy.starts_with("default-src 'none'; script-src 'self'; style-src 'self';"),
             "{path}: {policy}"
         );
+
         assert!(!policy.contains("unsafe"), "{policy}");
         assert_eq!(
             answer.headers()["x-content-type-options"],
@@ -107,11 +115,13 @@ async fn every_dashboard_response_has_security_headers() {
             "{path}"
         );
     }
+
     // Other paths of this port are unaffected.
     let metrics = reqwest::get(format!("http://{http}/metrics"))
         .await
         .unwrap();
     assert!(!metrics.headers().contains_key("content-security-policy"));
+
     federation.stop().await;
 }
 
@@ -122,27 +132,33 @@ async fn viewers_receive_events_up_to_a_limit() {
         "http://{}/dashboard/api/v1/live",
         federation.servers[0].http
     );
+
     let sample = SampleClusterset {
         clusters: 1,
         services: 3,
     };
     let mut viewers = Vec::new();
+
     while viewers.len() < 64 {
         let viewer = reqwest::get(&live).await.unwrap();
         assert_eq!(viewer.status(), StatusCode::OK, "viewer {}", viewers.len());
         viewers.push(viewer);
     }
+
     assert_eq!(
         reqwest::get(&live).await.unwrap().status(),
         StatusCode::SERVICE_UNAVAILABLE
     );
+
     let before = first_event(viewers.pop().unwrap()).await;
+
     // A viewer that disconnects frees its place.
     let reconnected = async || {
         Some(reqwest::get(&live).await.unwrap()).filter(|answer| answer.status() == StatusCode::OK)
     };
     let mut viewer = eventually(LONG, reconnected).await.unwrap();
     sample.create(&federation.servers[0].node).await;
+
     let mut received = String::new();
     let changed = async || {
         received.push_str(std::str::from_utf8(&viewer.chunk().await.unwrap().unwrap()).unwrap());
@@ -152,6 +168,7 @@ async fn viewers_receive_events_up_to_a_limit() {
             .find_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
         last.is_some_and(|last| last["news"].as_u64() > before["news"].as_u64())
     };
+
     eventually(LONG, changed).await.unwrap();
     drop(viewers);
     federation.stop().await;
@@ -179,6 +196,7 @@ async fn sign_in_link_opens_one_session() {
             StatusCode::UNAUTHORIZED,
             "{path}"
         );
+
         let guessed = client
             .get(&at)
             .header("cookie", "__Host-isthmus-dashboard=0");
@@ -352,6 +370,7 @@ async fn revocation_ends_dashboard_sessions() {
         federation.servers[0].dashboard
     );
     let client = browser().build().unwrap();
+
     let link = federation
         .admin(0)
         .open_dashboard(OpenDashboardRequest {})
@@ -359,12 +378,14 @@ async fn revocation_ends_dashboard_sessions() {
         .unwrap()
         .into_inner()
         .secret;
+
     let signed_in = client
         .post(format!("{https}/session"))
         .json(&json!({ "link": link }))
         .send()
         .await
         .unwrap();
+
     let cookie = signed_in.headers()["set-cookie"]
         .to_str()
         .unwrap()
@@ -372,6 +393,7 @@ async fn revocation_ends_dashboard_sessions() {
         .next()
         .unwrap()
         .to_owned();
+
     let reads = async || {
         status(
             client
@@ -381,11 +403,13 @@ async fn revocation_ends_dashboard_sessions() {
         .await
     };
     assert_eq!(reads().await, StatusCode::OK);
+
     let ana = "spiffe://lab/isthmus/admin/ana".to_owned();
     let revoke = federation_api::federation::RevokeRequest {
         identity: ana,
         ..Default::default()
     };
+
     federation.admin(0).revoke(revoke).await.unwrap();
     eventually(LONG, async || reads().await == StatusCode::UNAUTHORIZED)
         .await

@@ -20,11 +20,14 @@ async fn pages_show_capacities_losses_drains_and_hosts() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let federation = Federation::start().await;
     let node = federation.servers[0].node.clone();
     SAMPLE.create(&node).await;
     SAMPLE.add_geo_failover(&node).await;
+
     let renewals = tokio::spawn(SAMPLE.renew_leases(node, &[]));
+
     let pages: [(&str, &[&str]); 5] = [
         (
             "",
@@ -69,6 +72,7 @@ async fn pages_show_capacities_losses_drains_and_hosts() -> anyhow::Result<()> {
             ],
         ),
     ];
+
     for (path, texts) in pages {
         for width in [360, 1280] {
             federation
@@ -76,6 +80,7 @@ async fn pages_show_capacities_losses_drains_and_hosts() -> anyhow::Result<()> {
                 .measure(SAMPLE.geo_failover_report(0))
                 .await?;
             browser.set_screen(width, 800, "light").await?;
+
             // A narrow screen hides some columns.
             let texts = if width == 360 { &texts[..1] } else { texts };
             browser
@@ -84,6 +89,7 @@ async fn pages_show_capacities_losses_drains_and_hosts() -> anyhow::Result<()> {
                     texts,
                 )
                 .await?;
+
             assert_eq!(
                 browser
                     .evaluate("document.documentElement.scrollWidth")
@@ -93,8 +99,10 @@ async fn pages_show_capacities_losses_drains_and_hosts() -> anyhow::Result<()> {
             );
         }
     }
+
     assert_eq!(browser.evaluate(MARK).await?, 85);
     assert_eq!(browser.take_errors(), [""; 0]);
+
     renewals.abort();
     federation.stop().await;
     Ok(())

@@ -1,13 +1,14 @@
-//! Every page in Chromium: its texts, its layout, and no script errors or violations of the Content-Security-Policy.
+//! Every page in Chromium: its texts, its layout, and no script errors or violations of the
+//! Content-Security-Policy.
 
 use std::time::Duration;
 
 use federation_api::federation::{
     self as wire, DrainRequest, OpenDashboardRequest, publish_request,
 };
-use federation_kit::testing::eventually;
 use federation_model::endpoint_list::{EndpointState, ListedEndpoint};
 use federation_model::{Command, EndpointId, Export, Operator, SessionNumber, Traffic, testing};
+use federation_testkit::eventually;
 use serde_json::Value;
 use tokio::task::AbortHandle;
 
@@ -133,9 +134,12 @@ async fn every_page_renders_on_any_screen_size() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
+
     for (width, scheme) in [(1280, "light"), (360, "dark"), (2560, "light")] {
         browser.set_screen(width, 800, scheme).await?;
+
         for (path, texts) in PAGES {
             browser.open(&dashboard.url(path), texts).await?;
             // The page must not need horizontal scrolling.
@@ -146,6 +150,7 @@ async fn every_page_renders_on_any_screen_size() -> anyhow::Result<()> {
             assert_eq!(browser.take_errors(), [""; 0], "{path} at {width}");
         }
     }
+
     browser
         .open(&dashboard.url("nothing/here"), &["Page not found"])
         .await?;
@@ -162,7 +167,8 @@ async fn pages_update_live_and_work_with_the_keyboard() -> anyhow::Result<()> {
     browser
         .open(&dashboard.url(""), &["lab needs attention", "live"])
         .await?;
-    let (cluster, gateway) = ("oslo".to_owned(), String::new());
+    let cluster = "oslo".to_owned();
+    let gateway = String::new();
     let drain = DrainRequest {
         cluster,
         percent: 30,
@@ -210,21 +216,25 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let federation = Federation::start().await;
     let mut agent = Publisher::open(federation.agent(0, "east")).await?;
     agent
         .commit(publish_request::Message::Hello(hello("east", 'a')))
         .await;
+
     let proxy = |name: &str, problem: &str| wire::ProxyState {
         name: name.to_owned(),
         connected_millis: 1_000,
         problem: problem.to_owned(),
     };
+
     let page = format!(
         "http://{}/dashboard/clusters/east",
         federation.servers[0].http
     );
     browser.open(&page, &["Gateways", "live"]).await?;
+
     let measurements = wire::Measurements {
         outlook: Some(wire::Outlook::default()),
         envoys: 2,
@@ -235,11 +245,13 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
         pods_without_sidecar: vec!["shop/old-1".to_owned()],
         ..wire::Measurements::default()
     };
+
     let request = wire::MeasureRequest {
         instance: instance('a'),
         measurements: Some(measurements),
     };
     federation.agent(0, "east").measure(request).await?;
+
     let texts = [
         "2 Envoys",
         "shop/web-1",
@@ -247,6 +259,7 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
         "restart shop/old-1",
     ];
     browser.wait_for_texts(&texts).await?;
+
     // The cluster bar follows the health, although the catalog has not changed.
     let is_marked = "document.querySelector('#clusters :is(.weak, .lost)') !== null";
     eventually(Duration::from_secs(60), async || {
@@ -256,7 +269,9 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
             .is_ok_and(|found| found == true)
     })
     .await?;
+
     assert_eq!(browser.take_errors(), [""; 0]);
+
     federation.stop().await;
     Ok(())
 }
@@ -266,6 +281,7 @@ async fn rules_of_client_clusters_are_listed() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
     let rule = wire::RouteRule {
         source: "VirtualService shop/cart, rule 1".to_owned(),
@@ -273,10 +289,12 @@ async fn rules_of_client_clusters_are_listed() -> anyhow::Result<()> {
         conditions: "path starts with /<b>".to_owned(),
         action: "75 % cart.shop subset v1, 25 % subset v2".to_owned(),
     };
+
     let service = Some(wire::ServiceId {
         namespace: "shop".to_owned(),
         name: "cart".to_owned(),
     });
+
     let measurements = wire::Measurements {
         outlook: Some(wire::Outlook::default()),
         rules: vec![wire::PortRules {
@@ -286,20 +304,24 @@ async fn rules_of_client_clusters_are_listed() -> anyhow::Result<()> {
         }],
         ..wire::Measurements::default()
     };
+
     let request = wire::MeasureRequest {
         instance: instance('0'),
         measurements: Some(measurements),
     };
+
     dashboard
         .federation
         .agent(0, "oslo")
         .measure(request)
         .await?;
+
     let texts = ["HTTP routes", &rule.conditions, &rule.action, &rule.source];
     browser
         .open(&dashboard.url("services/shop/cart"), &texts)
         .await?;
     assert_eq!(browser.take_errors(), [""; 0]);
+
     dashboard.end().await;
     Ok(())
 }
@@ -309,26 +331,31 @@ async fn endpoints_are_listed_with_their_state() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
     let endpoint = ListedEndpoint {
         state: EndpointState::Terminating,
         ..testing::listed_endpoint(&[("track", "<b>new")])
     };
     let endpoint_list = Some([(EndpointId(1), endpoint)].into_iter().collect());
+
     let export = Export {
         endpoint_list,
         ..testing::export("oslo", "demo/listed")
     }
     .into();
+
     let put = Command::PutExport {
         instance: instance('0').parse()?,
         session: SessionNumber(0),
         export,
     };
+
     dashboard.federation.servers[0]
         .node
         .propose(vec![put])
         .await?;
+
     browser
         .open(
             &dashboard.url("services/demo/listed"),
@@ -336,6 +363,7 @@ async fn endpoints_are_listed_with_their_state() -> anyhow::Result<()> {
         )
         .await?;
     assert_eq!(browser.take_errors(), [""; 0]);
+
     dashboard.end().await;
     Ok(())
 }
@@ -345,9 +373,11 @@ async fn names_are_never_parsed_as_html() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
     let name = "<img src=x onerror=alert(1)><b>ana</b>";
     let by = Operator::from_certificate(name);
+
     let drain = Command::Drain {
         cluster: "oslo".parse()?,
         to: Traffic::NONE,
@@ -355,17 +385,21 @@ async fn names_are_never_parsed_as_html() -> anyhow::Result<()> {
         force: true,
         by,
     };
+
     dashboard.federation.servers[0]
         .node
         .propose(vec![drain])
         .await?;
+
     for path in ["", "timeline", "audit"] {
         browser.open(&dashboard.url(path), &[name]).await?;
     }
+
     // The Content-Security-Policy stops scripts that would do it.
     let markup =
         "try { document.body.innerHTML = '<i>x</i>'; 'read' } catch (error) { error.name }";
     assert_eq!(browser.evaluate(markup).await?, Value::from("TypeError"));
+
     dashboard.end().await;
     Ok(())
 }
@@ -375,6 +409,7 @@ async fn sign_in_link_works_once_in_a_browser() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
     let url = format!(
         "https://{}/dashboard/",
@@ -383,6 +418,7 @@ async fn sign_in_link_works_once_in_a_browser() -> anyhow::Result<()> {
     browser
         .open(&url, &["Sign in", "isthmus dashboard"])
         .await?;
+
     let secret = dashboard
         .federation
         .admin(0)
@@ -390,6 +426,7 @@ async fn sign_in_link_works_once_in_a_browser() -> anyhow::Result<()> {
         .await?
         .into_inner()
         .secret;
+
     browser.open("about:blank", &[]).await?;
     browser
         .open(
@@ -397,12 +434,14 @@ async fn sign_in_link_works_once_in_a_browser() -> anyhow::Result<()> {
             &["lab needs attention", "live"],
         )
         .await?;
+
     let address = browser.evaluate("location.href + document.cookie").await?;
     assert_eq!(
         address,
         Value::from(url.clone()),
         "the URL does not keep the link, and scripts cannot read the session cookie"
     );
+
     browser.open("about:blank", &[]).await?;
     browser
         .open(
@@ -410,6 +449,7 @@ async fn sign_in_link_works_once_in_a_browser() -> anyhow::Result<()> {
             &["the sign-in link was used"],
         )
         .await?;
+
     dashboard.end().await;
     Ok(())
 }
@@ -419,6 +459,7 @@ async fn operator_drains_a_cluster_from_its_page() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
     let secret = dashboard
         .federation
@@ -427,6 +468,7 @@ async fn operator_drains_a_cluster_from_its_page() -> anyhow::Result<()> {
         .await?
         .into_inner()
         .secret;
+
     let url = format!(
         "https://{}/dashboard/",
         dashboard.federation.servers[0].dashboard
@@ -434,36 +476,42 @@ async fn operator_drains_a_cluster_from_its_page() -> anyhow::Result<()> {
     browser
         .open(&format!("{url}#link={secret}"), &["lab needs attention"])
         .await?;
+
     browser
         .open(&format!("{url}clusters/oslo"), &["Not drained", "Drain…"])
         .await?;
     browser
         .evaluate("document.querySelector('.panel a.button').click()")
         .await?;
+
     browser
         .wait_for_texts(&["A drain would make", "Its clients would use", "Drain oslo"])
         .await?;
     browser
         .evaluate("document.querySelector('form.traffic button').click()")
         .await?;
+
     browser
         .wait_for_texts(&["no other cluster serves", "Drain anyway"])
         .await?;
     browser
         .evaluate("document.querySelector('form.traffic select').value = 0")
         .await?;
+
     browser
         .evaluate("document.querySelector('form.traffic button[name=force]').click()")
         .await?;
     browser
         .wait_for_texts(&["Drained to 0 % of its normal traffic", "Undrain oslo"])
         .await?;
+
     browser
         .open(
             &format!("{url}timeline"),
             &["operator ana drained oslo to 0 %"],
         )
         .await?;
+
     dashboard.end().await;
     Ok(())
 }
@@ -473,11 +521,13 @@ async fn page_keeps_its_data_when_the_server_stops() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let dashboard = TestDashboard::new().await;
     browser
         .open(&dashboard.url("map"), &["No traffic at present", "live"])
         .await?;
     dashboard.end().await;
+
     browser
         .wait_for_texts(&[
             "This page shows old data",
@@ -485,6 +535,7 @@ async fn page_keeps_its_data_when_the_server_stops() -> anyhow::Result<()> {
             "dublin",
         ])
         .await?;
+
     let announced = browser
         .evaluate("document.getElementById('announcement').textContent")
         .await?;
@@ -494,5 +545,6 @@ async fn page_keeps_its_data_when_the_server_stops() -> anyhow::Result<()> {
             .is_some_and(|text| text.starts_with("This page shows old data")),
         "{announced}"
     );
+
     Ok(())
 }

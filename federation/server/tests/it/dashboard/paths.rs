@@ -1,22 +1,23 @@
-//! Clusters behind NAT and a cut link: the problems that a server reports, and its pages in Chromium.
+//! Clusters behind NAT and a cut link: the problems that a server reports, and its pages in
+//! Chromium.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use federation_api::federation::{MeasureRequest, StatusRequest};
-use federation_kit::testing::eventually;
 use federation_model::command::Registration;
 use federation_model::link::Percentiles;
 use federation_model::link_traffic::LinkCounters;
 use federation_model::measurements::{LinkSample, Measurements};
 use federation_model::testing::{self, parse};
 use federation_model::{Command, FailoverInputs, Link, SessionNumber};
+use federation_testkit::eventually;
 
 use crate::browser::Browser;
 use crate::harness::Federation;
 
-/// Registers the clusters, which also renews their leases. `east` reaches `west` only through `south`. `old` has an earlier release,
-/// and `shop` has no inbound address.
+/// Registers the clusters, which also renews their leases. `east` reaches `west` only through
+/// `south`. `old` has an earlier release, and `shop` has no inbound address.
 async fn report(federation: &Federation) -> anyhow::Result<()> {
     let clusters = [
         (testing::with_relays("east", &[]), "eu"),
@@ -93,16 +94,19 @@ async fn status_reports_missing_paths_cut_links_and_unusable_relays() -> anyhow:
             .await
             .unwrap()
             .into_inner();
+
         let calls = status
             .calls
             .iter()
             .map(|calls| format!("{} {}", calls.cause, calls.callers.join(",")));
+
         let failures = status.proxy_problems.iter().flat_map(|problems| {
             problems
                 .failures
                 .iter()
                 .map(move |failure| format!("{} {}", failure.code, problems.cluster))
         });
+
         calls.chain(failures).eq([
             "caller_outdated old",
             "direct_link_cut east",
@@ -110,6 +114,7 @@ async fn status_reports_missing_paths_cut_links_and_unusable_relays() -> anyhow:
         ])
     })
     .await?;
+
     federation.stop().await;
     Ok(())
 }
@@ -119,7 +124,9 @@ async fn pages_show_paths_with_round_trips_and_bytes() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
         return Ok(());
     };
+
     let federation = Federation::start().await;
+
     let pages: [(&str, &[&str]); 5] = [
         ("map", &["A square marks", "east → west"]),
         (
@@ -143,16 +150,19 @@ async fn pages_show_paths_with_round_trips_and_bytes() -> anyhow::Result<()> {
             &["relay south", "the direct link to west is cut"],
         ),
     ];
+
     for (path, texts) in pages {
         for width in [360, 1280] {
             report(&federation).await?;
             browser.set_screen(width, 800, "light").await?;
+
             browser
                 .open(
                     &format!("http://{}/dashboard/{path}", federation.servers[0].http),
                     texts,
                 )
                 .await?;
+
             assert_eq!(
                 browser
                     .evaluate("document.documentElement.scrollWidth")
@@ -162,7 +172,9 @@ async fn pages_show_paths_with_round_trips_and_bytes() -> anyhow::Result<()> {
             );
         }
     }
+
     assert_eq!(browser.take_errors(), [""; 0]);
+
     federation.stop().await;
     Ok(())
 }

@@ -53,6 +53,7 @@ async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<(
                 .measure(SAMPLE.report(n))
                 .await?;
         }
+
         for width in [360, 1280] {
             browser.set_screen(width, 800, "light").await?;
             browser.open(&url(path), texts).await?;
@@ -64,6 +65,7 @@ async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<(
                 "{path}"
             );
         }
+
         assert_eq!(browser.evaluate(UNREADABLE).await?, "", "{path}");
     }
 

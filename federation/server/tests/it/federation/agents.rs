@@ -59,6 +59,7 @@ pub(super) fn requests(
         failed_requests,
         ..TrafficStats::default()
     };
+
     testing::measured_imports([(
         (testing::parse(service), Some(testing::parse(target))),
         stats,
@@ -77,16 +78,20 @@ impl Agent {
         let by_service = exports
             .iter()
             .map(|export| (export.service.clone(), Arc::new(export.clone())));
+
         let publication = Publication {
             registration,
             bundle: None,
             exports: by_service.collect(),
         };
+
         let applied = AppliedRevisions::without_proxies(watch::channel(Revision(0)).1);
         let config = config(federation, server, cluster.as_str());
         let (client, handle) =
             AgentClient::new(config, watch::channel(Arc::new(publication)).1, applied).unwrap();
-        let ((measurements, reports), (drain, watcher)) = (mpsc::channel(1), drain::channel());
+        let (measurements, reports) = mpsc::channel(1);
+        let (drain, watcher) = drain::channel();
+
         tokio::spawn(async move {
             client
                 .with_measurements(reports)
@@ -94,12 +99,14 @@ impl Agent {
                 .await
                 .unwrap()
         });
+
         let is_published = |state: &State| {
             state.cluster(&cluster).is_some()
                 && exports
                     .iter()
                     .all(|it| state.export(&it.service, &cluster).is_some())
         };
+
         federation.wait_for_state(is_published).await;
         Self {
             handle,

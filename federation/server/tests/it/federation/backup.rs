@@ -2,8 +2,8 @@
 
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
-use federation_kit::testing::eventually;
 use federation_model::Backup;
+use federation_testkit::eventually;
 
 use crate::harness::{Federation, LONG, export, hello};
 use crate::streams::Publisher;
@@ -11,7 +11,8 @@ use crate::streams::Publisher;
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_from_any_server_contains_all_acknowledged_writes() {
     let federation = Federation::start().await;
-    let (leader, follower) = (federation.leader().await, federation.follower().await);
+    let leader = federation.leader().await;
+    let follower = federation.follower().await;
     let mut east = Publisher::open(federation.agent(leader, "east"))
         .await
         .unwrap();
@@ -37,7 +38,8 @@ async fn backup_from_any_server_contains_all_acknowledged_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
     let federation = Federation::start().await;
-    let (leader, follower) = (federation.leader().await, federation.follower().await);
+    let leader = federation.leader().await;
+    let follower = federation.follower().await;
     let request = wire::AuditRequest {
         after: 0,
         follow: true,
@@ -66,6 +68,7 @@ async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
     let expected = [
         ("the servers", "vips_configured", ""),
         ("operator ana", "token_created", "east"),
+        ("agent of east", "owner_recorded", ""),
         ("agent of east", "cluster_registered", ""),
         ("agent of east", "export_added", "demo/a"),
     ];
@@ -80,17 +83,20 @@ async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
             after: 3,
             follow: false,
         };
+
         let mut records = federation
             .admin(server)
             .audit(request)
             .await
             .unwrap()
             .into_inner();
+
         let mut numbers = Vec::new();
         while let Some(record) = records.message().await.unwrap() {
             numbers.push(record.number);
         }
-        numbers == [4]
+
+        numbers == [4, 5]
     };
     for server in 0..3 {
         eventually(LONG, async || is_complete(server).await)

@@ -22,12 +22,14 @@ async fn get(federation: &Federation, path: &str) -> (String, String) {
         bundles: federation.bundles.clone(),
         authorize,
     };
+
     let tls = client_config(ClientTls {
         identity: None,
         server,
         alpn: vec![],
     })
     .unwrap();
+
     let tcp = tokio::net::TcpStream::connect(federation.servers[0].bundles)
         .await
         .unwrap();
@@ -35,6 +37,7 @@ async fn get(federation: &Federation, path: &str) -> (String, String) {
     let mut stream = TlsConnector::from(tls).connect(name, tcp).await.unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -66,8 +69,6 @@ async fn bundle_endpoint_is_public_and_authenticated() {
             .ok()
             .filter(|served| *served == bundle)
     };
-    federation_kit::testing::eventually(LONG, served)
-        .await
-        .unwrap();
+    federation_testkit::eventually(LONG, served).await.unwrap();
     federation.stop().await;
 }

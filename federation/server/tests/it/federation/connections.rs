@@ -17,14 +17,17 @@ async fn wait_until_closed(federation: &Federation, address: &str, protocol: &[u
         bundles: federation.bundles.clone(),
         authorize,
     };
+
     let tls = client_config(ClientTls {
         identity: None,
         server,
         alpn: vec![protocol.to_vec()],
     })
     .unwrap();
+
     let tcp = TcpStream::connect(address).unwrap();
     tcp.set_read_timeout(Some(LONG)).unwrap();
+
     let tls = ClientConnection::new(tls, "server.test".try_into().unwrap()).unwrap();
     let read = move || StreamOwned::new(tls, tcp).read_to_end(&mut Vec::new());
     let error = tokio::task::spawn_blocking(read)
@@ -116,26 +119,28 @@ async fn https_ports_close_silent_connections_but_not_those_of_an_operator() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invented_tokens_do_not_keep_a_cluster_from_joining() {
     let federation = Federation::start().await;
-    let (token, key) = (
-        federation.token("east").await,
-        PrivateKey::generate().unwrap(),
-    );
+    let token = federation.token("east").await;
+    let key = PrivateKey::generate().unwrap();
     let server = federation.follower().await;
     let invented = JoinTokenText::generate("east".parse().unwrap(), federation.ca.fingerprint());
     let mut flood = tokio::task::JoinSet::new();
-    for client in (0..4).map(|_| federation.anonymous(server)) {
-        for mut client in std::iter::repeat_n(client, 32) {
+
+    for client in (0..24).map(|_| federation.anonymous(server)) {
+        for mut client in std::iter::repeat_n(client, 4) {
             let request = join_request(&invented, "east", &key);
             flood.spawn(async move { while client.join(request.clone()).await.is_err() {} });
         }
     }
+
     let is_full = async || federation.servers[server].metrics.refusal_count("busy") > 0;
     eventually(LONG, is_full).await.unwrap();
+
     federation
         .anonymous(server)
         .join(join_request(&token, "east", &key))
         .await
         .unwrap();
+
     flood.shutdown().await;
     federation.stop().await;
 }

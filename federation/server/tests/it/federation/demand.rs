@@ -2,11 +2,11 @@
 
 use federation_api::convert::capacity::{Rooms, all_demand_from_wire};
 use federation_api::federation as wire;
-use federation_kit::testing::eventually;
 use federation_model::capacity::{Demand, Utilization};
 use federation_model::measurements::Measurements;
 use federation_model::testing::{export, parse};
 use federation_model::{Export, ExportScope, Rate};
+use federation_testkit::eventually;
 
 use super::agents::{Agent, registration, requests};
 use crate::harness::{Federation, LONG, service};
@@ -21,6 +21,7 @@ async fn start_agents(federation: &Federation) -> [Agent; 3] {
                 ..export("east", service)
             }
         });
+
     [
         Agent::start(federation, 0, registration("east"), &exports).await,
         Agent::start(federation, 1, registration("west"), &[]).await,
@@ -28,7 +29,8 @@ async fn start_agents(federation: &Federation) -> [Agent; 3] {
     ]
 }
 
-/// The proxies have counted 10 calls per second to each service. The agent reports a `demand` for `demo/a`.
+/// The proxies have counted 10 calls per second to each service. The agent reports a `demand` for
+/// `demo/a`.
 fn report(demand: u32) -> Measurements {
     let mut report = requests("demo/a", "east", 50, 0);
     report
@@ -37,6 +39,7 @@ fn report(demand: u32) -> Measurements {
     report
         .traffic
         .add(&requests("demo/b", "west", 30, 0).traffic);
+
     Measurements {
         demand: [(parse("demo/a"), Rate::per_second(demand))].into(),
         ..report
@@ -49,6 +52,7 @@ async fn demand_is_the_reported_one_or_else_the_counted_calls() {
     let [_east, west, south] = start_agents(&federation).await;
     south.measure(report(900)).await;
     west.measure(report(70)).await;
+
     let demand = async |service| {
         let response = federation
             .admin(2)
@@ -57,12 +61,14 @@ async fn demand_is_the_reported_one_or_else_the_counted_calls() {
             .unwrap();
         all_demand_from_wire(response.into_inner()).unwrap()
     };
+
     let of_west = |service, rate| {
         (
             parse(service),
             [(parse("west"), Rate::per_second(rate))].into(),
         )
     };
+
     let expected = Demand::from([of_west("demo/a", 70), of_west("demo/b", 10)]);
     eventually(LONG, async || demand(None).await == expected)
         .await
@@ -71,6 +77,7 @@ async fn demand_is_the_reported_one_or_else_the_counted_calls() {
         demand(Some(service("b"))).await,
         Demand::from([of_west("demo/b", 10)])
     );
+
     federation.stop().await;
 }
 
@@ -79,6 +86,7 @@ async fn client_gets_the_room_that_the_exporters_own_clients_leave() {
     let federation = Federation::start().await;
     let [east, west, south] = start_agents(&federation).await;
     let rooms = |agent: &Agent| agent.handle.rooms.borrow().as_ref().unwrap().rooms.clone();
+
     for (local_demand, room) in [(60, 250_000), (30, 550_000)] {
         let expected =
             Rooms::from([(parse("demo/a"), [(parse("east"), Utilization(room))].into())]);
@@ -88,8 +96,10 @@ async fn client_gets_the_room_that_the_exporters_own_clients_leave() {
             west.measure(report(10)).await;
             rooms(&west) == expected
         };
+
         eventually(LONG, has_room).await.unwrap();
         assert_eq!(rooms(&south), Rooms::new());
     }
+
     federation.stop().await;
 }

@@ -1,12 +1,12 @@
 //! The guard of drains, their options, and the abort on errors.
 
 use federation_api::federation as wire;
-use federation_kit::testing::eventually;
 use federation_model::command::Registration;
 use federation_model::export::Locality;
 use federation_model::measurements::Measurements;
 use federation_model::testing::{export, parse};
 use federation_model::{Export, FailoverInputs, Link, Recovery, State, UnixMillis};
+use federation_testkit::eventually;
 use tonic::{Code, Status};
 
 use super::agents::{Agent, registration, requests};
@@ -14,7 +14,8 @@ use super::reason;
 use crate::harness::{Federation, LONG};
 
 pub(super) fn request(cluster: &str, scope: &str, percent: u32) -> wire::StartDrainRequest {
-    let (cluster, scope) = (cluster.to_owned(), scope.to_owned());
+    let cluster = cluster.to_owned();
+    let scope = scope.to_owned();
     wire::StartDrainRequest {
         cluster,
         scope,
@@ -35,6 +36,7 @@ pub(super) async fn start(
         .await?
         .into_inner()
         .revision;
+
     federation
         .wait_for_state(|state| state.revision().0 >= revision)
         .await;
@@ -49,12 +51,14 @@ pub(super) async fn two_exporters(federation: &Federation) -> [Agent; 2] {
             ready: 1,
             total: 1,
         }];
+
         let exports = [Export {
             localities,
             ..export(cluster, "demo/a")
         }];
         Agent::start(federation, server, registration(cluster), &exports).await
     };
+
     [start(0, "east").await, start(1, "west").await]
 }
 
@@ -66,10 +70,12 @@ pub(super) fn west_is_unreachable() -> Measurements {
         },
         ..Link::default()
     };
+
     let inputs = FailoverInputs {
         links: [(parse("west"), link)].into(),
         ..FailoverInputs::default()
     };
+
     Measurements {
         inputs: inputs.into(),
         ..Measurements::default()
@@ -143,10 +149,12 @@ async fn guard_checks_a_drain_that_replaces_a_slower_drain() {
     };
     start(&federation, 0, slow).await.unwrap();
     east.measure(west_is_unreachable()).await;
+
     let rejected = start(&federation, 0, request("east", "*", 0))
         .await
         .unwrap_err();
     assert_eq!(reason(&rejected), "last_place");
+
     federation.stop().await;
 }
 
@@ -154,12 +162,15 @@ async fn guard_checks_a_drain_that_replaces_a_slower_drain() {
 async fn only_one_of_two_concurrent_drains_passes() {
     let federation = Federation::start().await;
     let _agents = two_exporters(&federation).await;
-    let (mut first, mut second) = (federation.admin(1), federation.admin(2));
+    let mut first = federation.admin(1);
+    let mut second = federation.admin(2);
+
     for scope in ["*", "demo/a", "zone=a"].repeat(3) {
         let (east, west) = tokio::join!(
             first.start_drain(request("east", scope, 0)),
             second.start_drain(request("west", scope, 0))
         );
+
         let rejected = Vec::from_iter(
             [&east, &west]
                 .into_iter()
@@ -167,6 +178,7 @@ async fn only_one_of_two_concurrent_drains_passes() {
                 .map(reason),
         );
         assert_eq!(rejected, ["last_place"], "{scope}");
+
         start(
             &federation,
             0,
@@ -175,6 +187,7 @@ async fn only_one_of_two_concurrent_drains_passes() {
         .await
         .unwrap();
     }
+
     // Drains that do not conflict both pass.
     let (zone, service) = tokio::join!(
         first.start_drain(request("east", "zone=a", 0)),
@@ -192,10 +205,12 @@ async fn drain_needs_an_existing_scope_and_an_agent_that_can_apply_it() {
         ready: 1,
         total: 1,
     }];
+
     let earlier = Registration {
         connectivity: None,
         ..registration("east")
     };
+
     let _east = Agent::start(
         &federation,
         0,
@@ -206,10 +221,12 @@ async fn drain_needs_an_existing_scope_and_an_agent_that_can_apply_it() {
         }],
     )
     .await;
+
     let options = Some(wire::DrainOptions {
         close_after_millis: Some(0),
         ..Default::default()
     });
+
     for (request, expected) in [
         (request("south", "*", 0), "unknown_cluster"),
         (request("south", "*", 100), "unknown_cluster"),
@@ -240,6 +257,7 @@ async fn drain_needs_an_existing_scope_and_an_agent_that_can_apply_it() {
             "{request:?}"
         );
     }
+
     start(&federation, 1, request("east", "demo/b", 100))
         .await
         .unwrap();
@@ -321,6 +339,7 @@ async fn leader_aborts_only_the_drain_that_causes_errors() {
                 .unwrap()
                 .into_inner()
         };
+
         eventually(LONG, async || !calls().await.clients.is_empty())
             .await
             .unwrap();

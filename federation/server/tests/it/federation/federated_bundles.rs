@@ -2,9 +2,9 @@
 
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
-use federation_kit::testing::eventually;
 use federation_model::{Bundle, EndpointProfile, Item, ItemKey, Relationship, TrustDomain};
 use federation_server::federated_bundles::{FetchError, Fetcher};
+use federation_testkit::eventually;
 use federation_trust::jwks::to_jwks;
 use tonic::Code;
 
@@ -36,7 +36,8 @@ fn reason(fetched: Result<Bundle, FetchError>) -> &'static str {
 #[tokio::test(flavor = "multi_thread")]
 async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
     let partner = MockEndpoint::start("partner.example").await;
-    let (domain, bundle) = (partner.domain.clone(), partner.bundle(3));
+    let domain = partner.domain.clone();
+    let bundle = partner.bundle(3);
     let fetcher = Fetcher::new(None).unwrap();
     let relationship = by_spiffe(&partner, "spiffe://partner.example/spire/server");
     let fetch = async |relationship: &Relationship, endpoint_bundle: Option<&Bundle>| {
@@ -45,7 +46,8 @@ async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
     partner.set_response(MockResponse::Json(to_jwks(&bundle)));
     assert_eq!(fetch(&relationship, Some(&bundle)).await.unwrap(), bundle);
 
-    // The endpoint has another SPIFFE ID, is signed by another CA, or cannot be verified without a bundle.
+    // The endpoint has another SPIFFE ID, is signed by another CA, or cannot be verified without a
+    // bundle.
     let other = by_spiffe(&partner, "spiffe://partner.example/other");
     assert_eq!(reason(fetch(&other, Some(&bundle)).await), "unreachable");
     let forged = MockEndpoint::start("partner.example").await;
@@ -109,14 +111,14 @@ async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
 async fn web_endpoint_is_verified_by_host_name() {
     let web = WebCa::new();
     let domain: TrustDomain = "partner.example".parse().unwrap();
-    let (partner, other_host) = (
-        MockEndpoint::web(&web, "localhost").await,
-        MockEndpoint::web(&web, "elsewhere").await,
-    );
+    let partner = MockEndpoint::web(&web, "localhost").await;
+    let other_host = MockEndpoint::web(&web, "elsewhere").await;
     let fetcher = Fetcher::new(Some(&web.file)).unwrap();
+
     for served in [&partner, &other_host] {
         served.set_response(MockResponse::Json(to_jwks(&partner.bundle(1))));
     }
+
     assert_eq!(
         fetcher
             .fetch(&domain, &by_web(&partner), None)
@@ -124,10 +126,12 @@ async fn web_endpoint_is_verified_by_host_name() {
             .unwrap(),
         partner.bundle(1)
     );
+
     assert_eq!(
         reason(fetcher.fetch(&domain, &by_web(&other_host), None).await),
         "unreachable"
     );
+
     partner.set_response(MockResponse::Redirect(other_host.url("/")));
     assert_eq!(
         reason(fetcher.fetch(&domain, &by_web(&partner), None).await),
@@ -203,11 +207,13 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
             .await
             .unwrap()
             .into_inner();
+
         let partner = answer.relationships.into_iter().next().unwrap();
-        partner
-            .problem
-            .contains("is not newer than 3")
-            .then_some(partner)
+        if partner.problem.contains("is not newer than 3") {
+            Some(partner)
+        } else {
+            None
+        }
     };
     let partner_status = eventually(LONG, status_with_problem).await.unwrap();
     assert_eq!(partner_status.endpoint_url, partner.url("/?again"));

@@ -24,6 +24,7 @@ async fn operator_grants_and_revokes_a_host() {
     let federation = Federation::start().await;
     let _east = Agent::start(&federation, 0, registration("east"), &[]).await;
     let mut admin = federation.admin(1);
+
     for (request, expected) in [
         (request("*.com", "east", 1), "bad_host"),
         (request("a b.example.com", "east", 1), "bad_host"),
@@ -36,6 +37,7 @@ async fn operator_grants_and_revokes_a_host() {
             expected
         );
     }
+
     let wait_for_grant = async |expected: Option<HostGrant>| {
         let host = parse("*.example.com");
         federation
@@ -46,15 +48,18 @@ async fn operator_grants_and_revokes_a_host() {
             })
             .await;
     };
+
     admin
         .grant_host(request("*.Example.com.", "east", 3))
         .await
         .unwrap();
+
     wait_for_grant(Some(HostGrant {
         priority: 1,
         weight: Some(3),
     }))
     .await;
+
     admin
         .grant_host(wire::GrantHostRequest {
             host: "*.example.com".to_owned(),
@@ -62,6 +67,7 @@ async fn operator_grants_and_revokes_a_host() {
         })
         .await
         .unwrap();
+
     wait_for_grant(None).await;
     federation.stop().await;
 }

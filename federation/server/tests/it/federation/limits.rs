@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
-use federation_kit::testing::eventually;
 use federation_model::FederationView;
 use federation_server::limits::Limits;
+use federation_testkit::eventually;
 use tonic::Code;
 
 use super::reason;
@@ -20,6 +20,7 @@ fn headless(name: &str, endpoints: usize) -> wire::Export {
         ready: true,
         ..Default::default()
     };
+
     wire::Export {
         kind: wire::ExportKind::Headless.into(),
         endpoints: (0..endpoints).map(address).collect(),
@@ -93,18 +94,21 @@ async fn rate_limit_delays_messages_without_loss() {
         changes_burst: number(5),
         ..Limits::default()
     };
+
     let federation = Federation::start_with(limits).await;
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     east.send(Request::Hello(hello("east", '1'))).await;
     for generation in 1..=30 {
         east.send(Request::Put(export("a", generation, &[]))).await;
     }
+
     for _ in 0..=30 {
         assert!(matches!(
             east.next_response().await.unwrap(),
             Response::Committed(_)
         ));
     }
+
     federation.stop().await;
 }
 
@@ -115,10 +119,12 @@ async fn server_over_memory_limit_accepts_only_heartbeats() {
         ..Limits::default()
     })
     .await;
+
     let refusal = async || {
         let refused = Watcher::open(federation.agent(0, "east"), FederationView::default())
             .await
             .err()?;
+
         Some((
             refused.code(),
             reason(&refused).to_owned(),
@@ -127,27 +133,33 @@ async fn server_over_memory_limit_accepts_only_heartbeats() {
                 .contains("above 1 it accepts no new streams"),
         ))
     };
+
     let expected = (Code::ResourceExhausted, "memory".to_owned(), true);
     assert_eq!(eventually(LONG, refusal).await.unwrap(), expected);
+
     let refused = Publisher::open(federation.agent(0, "east"))
         .await
         .err()
         .unwrap();
     assert_eq!(reason(&refused), "memory");
     assert!(federation.servers[0].metrics.refusal_count("memory") >= 2);
+
     let report = wire::ReportRequest {
         instance: crate::harness::instance('1'),
         ..Default::default()
     };
+
     let mut leases = federation
         .agent(0, "east")
         .report(tokio_stream::iter([report]))
         .await
         .unwrap()
         .into_inner();
+
     assert_eq!(
         reason(&leases.message().await.unwrap_err()),
         "unknown_cluster"
     );
+
     federation.stop().await;
 }

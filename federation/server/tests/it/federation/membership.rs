@@ -7,7 +7,8 @@ use crate::harness::Federation;
 #[tokio::test(flavor = "multi_thread")]
 async fn membership_changes_are_audited() {
     let federation = Federation::start().await;
-    let (leader, follower) = (federation.leader().await, federation.follower().await);
+    let leader = federation.leader().await;
+    let follower = federation.follower().await;
     let third = (0..3)
         .find(|server| ![leader, follower].contains(server))
         .unwrap();

@@ -5,7 +5,9 @@ use federation_api::federation::publish_request::Message as Request;
 use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET};
 use federation_model::measurements::Measurements;
 use federation_model::testing::{self, parse};
-use federation_model::{EndpointId, Export, ExportPatch, Generation, Rate, State, Traffic};
+use federation_model::{
+    EndpointId, Export, ExportPatch, Generation, PatchSupport, Rate, State, Traffic,
+};
 use tonic::Code;
 
 use super::agents::{Agent, registration};
@@ -79,13 +81,13 @@ async fn capacity_is_stored_only_after_the_upgrade() {
         ..testing::export(cluster, "demo/a")
     };
     let _west = Agent::start(&federation, 1, registration("west"), &[listing("west", 1)]).await;
-    // This registration loses no field, so only the capacity ends its stream.
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;
-    let (first, second) = (listing("east", 1), listing("east", 2));
+    let first = listing("east", 1);
+    let second = listing("east", 2);
     let patch = wire::ExportPatch {
         base_generation: 1,
-        ..(&ExportPatch::between(&first, &second).unwrap()).into()
+        ..(&ExportPatch::between(&first, &second, PatchSupport::Lists).unwrap()).into()
     };
     let with_capacity = |state: &State| {
         state
@@ -98,6 +100,7 @@ async fn capacity_is_stored_only_after_the_upgrade() {
         federation
             .wait_for_state(|state| state.revision().0 >= revision)
             .await;
+
         assert_eq!(
             federation.servers[0]
                 .node

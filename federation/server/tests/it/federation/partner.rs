@@ -46,8 +46,10 @@ impl WebCa {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+
         let file = dir.path().join("roots.pem");
         std::fs::write(&file, params.self_signed(&key).unwrap().pem()).unwrap();
+
         Self {
             file,
             issuer: Issuer::new(params, key),
@@ -97,10 +99,13 @@ impl MockEndpoint {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let response = Arc::new(Mutex::new(MockResponse::Status("503 Service Unavailable")));
-        let (tls, shared_response) = (TlsAcceptor::from(Arc::new(tls)), Arc::clone(&response));
+        let tls = TlsAcceptor::from(Arc::new(tls));
+        let shared_response = Arc::clone(&response);
+
         tokio::spawn(async move {
             while let Ok((tcp, _)) = listener.accept().await {
-                // Clients that reject the certificate or the response close the connection; that is expected.
+                // Clients that reject the certificate or the response close the connection; that is
+                // expected.
                 let Ok(stream) = tls.accept(tcp).await else {
                     continue;
                 };
@@ -108,6 +113,7 @@ impl MockEndpoint {
                 let _ = respond(BufReader::new(stream), response).await;
             }
         });
+
         Self {
             domain: ca.domain().clone(),
             ca,
@@ -151,6 +157,7 @@ async fn respond<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin>(
     while stream.read_line(&mut line).await? > 2 {
         line.clear();
     }
+
     let (status, header, body) = match response {
         MockResponse::Json(body) => ("200 OK", String::new(), body),
         MockResponse::Redirect(url) => ("302 Found", format!("location: {url}\r\n"), String::new()),
@@ -159,6 +166,7 @@ async fn respond<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin>(
             ("200 OK", String::new(), " ".repeat(number * 1024 * 1024))
         }
     };
+
     let head = format!(
         "HTTP/1.1 {status}\r\n{header}content-length: {}\r\nconnection: close\r\n\r\n",
         body.len()

@@ -4,8 +4,9 @@ use federation_api::content_hash::ContentHash;
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
-use federation_kit::testing::eventually;
+use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::{Bundle, Export, FederationView, Revision};
+use federation_testkit::eventually;
 use tonic::Code;
 
 use super::reason;
@@ -90,7 +91,12 @@ async fn stream_without_changes_commits_only_its_hello() {
     };
     assert_eq!(
         opened.features,
-        [wire::Feature::Offer, wire::Feature::Patch].map(i32::from)
+        [
+            wire::Feature::Offer,
+            wire::Feature::Patch,
+            wire::Feature::AddressPatch
+        ]
+        .map(i32::from)
     );
     let all = ["a", "b", "c"].map(|name| offered(name, hash_of(export(name, 9, &[]))));
     let compared = second.request(offer(all.to_vec())).await.unwrap();
@@ -106,7 +112,8 @@ async fn stream_without_changes_commits_only_its_hello() {
         "only the hello was committed for this stream"
     );
 
-    // Differing exports are reported, exports that are not offered are removed, and an invalid name matches nothing.
+    // Differing exports are reported, exports that are not offered are removed, and an invalid name
+    // matches nothing.
     let narrowed = hash_of(export("b", 5, &["west".parse().unwrap()]));
     let invalid_export = wire::OfferedExport {
         service: None,
@@ -154,6 +161,7 @@ async fn cluster_writes_only_what_it_owns() {
     let federation = Federation::start().await;
     let mut west = Publisher::open(federation.agent(0, "west")).await.unwrap();
     west.commit(Request::Hello(hello("west", '2'))).await;
+
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     for domain in ["west.lab", "lab", "x.west.lab"] {
         let claim = wire::Registration {
@@ -166,6 +174,7 @@ async fn cluster_writes_only_what_it_owns() {
             "{domain}"
         );
     }
+
     east.commit(Request::Hello(hello("east", '1'))).await;
     let outdated = wire::Export {
         cluster: "west".to_owned(),
@@ -175,6 +184,7 @@ async fn cluster_writes_only_what_it_owns() {
         east.refused(Request::Put(outdated)).await,
         "foreign_cluster"
     );
+
     let bundle = |domain: &str| wire::Bundle {
         trust_domain: domain.to_owned(),
         authorities: vec![vec![1, 2, 3]],
@@ -182,10 +192,12 @@ async fn cluster_writes_only_what_it_owns() {
         refresh_hint_seconds: 1,
         ..Default::default()
     };
+
     assert_eq!(
         east.refused(Request::Bundle(bundle("west.lab"))).await,
         "not_owner"
     );
+
     east.commit(Request::Bundle(bundle("east.lab"))).await;
     assert_eq!(
         east.refused(Request::Bundle(wire::Bundle {
@@ -195,17 +207,19 @@ async fn cluster_writes_only_what_it_owns() {
         .await,
         "stale_bundle"
     );
+
     east.commit(Request::Put(export("a", 5, &[]))).await;
     assert_eq!(
         east.refused(Request::Put(export("a", 4, &[]))).await,
         "stale_generation"
     );
+
     federation.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn second_agent_is_refused_also_after_the_first_has_stopped() {
-    let federation = Federation::start().await;
+async fn second_agent_is_refused_while_the_servers_store_no_owners() {
+    let federation = Federation::start_at(OWNERS_COMMAND_SET - 1, |config| config).await;
     let mut first = Publisher::open(federation.agent(0, "east")).await.unwrap();
     first.commit(Request::Hello(hello("east", '1'))).await;
 
@@ -230,7 +244,7 @@ async fn second_agent_is_refused_also_after_the_first_has_stopped() {
     asks.send(report('1')).await.unwrap();
     let stream = tokio_stream::wrappers::ReceiverStream::new(requests);
     let mut leases = federation
-        .agent(2, "east")
+        .agent(0, "east")
         .report(stream)
         .await
         .unwrap()
@@ -274,7 +288,7 @@ async fn second_agent_is_refused_also_after_the_first_has_stopped() {
         .unwrap_err();
     assert_eq!(reason(&refusal), "held_by_another");
     assert!(
-        refusal.message().contains("isthmus clusters remove east"),
+        refusal.message().contains("--cluster east --replace"),
         "{refusal}"
     );
     let status = federation
@@ -290,7 +304,7 @@ async fn second_agent_is_refused_also_after_the_first_has_stopped() {
     };
     assert_eq!(status.refused_agents, [refused]);
     // The first agent can return.
-    let mut first = Publisher::open(federation.agent(2, "east")).await.unwrap();
+    let mut first = Publisher::open(federation.agent(0, "east")).await.unwrap();
     first.commit(Request::Hello(hello("east", '1'))).await;
     federation.stop().await;
 }
@@ -301,9 +315,11 @@ async fn newer_publish_stream_fences_the_older_one() {
     let mut older = Publisher::open(federation.agent(0, "east")).await.unwrap();
     older.commit(Request::Hello(hello("east", '1'))).await;
     older.commit(Request::Put(export("a", 1, &[]))).await;
+
     // The same agent, through another server that may not have applied the first session yet.
     let mut newer = Publisher::open(federation.agent(1, "east")).await.unwrap();
     newer.commit(Request::Hello(hello("east", '1'))).await;
+
     let refusal = older
         .request(Request::Put(export("a", 9, &[])))
         .await
@@ -312,6 +328,7 @@ async fn newer_publish_stream_fences_the_older_one() {
         (refusal.code(), reason(&refusal)),
         (Code::FailedPrecondition, "fenced")
     );
+
     // A repeated hello updates the registration.
     newer
         .commit(Request::Hello(wire::Registration {
@@ -319,15 +336,19 @@ async fn newer_publish_stream_fences_the_older_one() {
             ..hello("east", '1')
         }))
         .await;
+
     let revision = newer.commit(Request::Put(export("a", 2, &[]))).await;
     let node = &federation.servers[2].node;
     assert!(node.wait_applied(Revision(revision), LONG).await);
-    let (east, a) = ("east".parse().unwrap(), "demo/a".parse().unwrap());
+
+    let east = "east".parse().unwrap();
+    let a = "demo/a".parse().unwrap();
     let seen = node.read(|state, _| {
         let generation = state.export(&a, &east).unwrap().generation;
         (generation.0, state.cluster(&east).unwrap().region.clone())
     });
     assert_eq!(seen, (2, Some("eu".parse().unwrap())));
+
     federation.stop().await;
 }
 
@@ -391,6 +412,7 @@ async fn two_agents_with_a_copied_identity_are_reported() {
     let federation = Federation::start().await;
     let leader = federation.leader().await;
     let mut streams = Vec::new();
+
     for server in [leader, federation.follower().await] {
         let mut east = Publisher::open(federation.agent(server, "east"))
             .await
@@ -398,6 +420,7 @@ async fn two_agents_with_a_copied_identity_are_reported() {
         east.commit(Request::Hello(hello("east", '1'))).await;
         streams.push(east);
     }
+
     let reported = eventually(LONG * 3, async || {
         let status = federation
             .admin(leader)
@@ -407,6 +430,7 @@ async fn two_agents_with_a_copied_identity_are_reported() {
             .into_inner();
         status.refused_agents.first().cloned()
     });
+
     let copied = wire::RefusedAgent {
         cluster: "east".to_owned(),
         instance: instance('1'),
@@ -414,6 +438,7 @@ async fn two_agents_with_a_copied_identity_are_reported() {
         trust_domain: None,
     };
     assert_eq!(reported.await, Ok(copied));
+
     drop(streams);
     federation.stop().await;
 }
@@ -422,12 +447,14 @@ async fn two_agents_with_a_copied_identity_are_reported() {
 async fn host_names_of_gateways_are_replicated() {
     let federation = Federation::start().await;
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
+
     let named = wire::NamedGateway {
         host: "lb.example".to_owned(),
         port: 443,
         weight: 1,
         ..Default::default()
     };
+
     let registration = wire::Registration {
         named_gateways: vec![named],
         ..hello("east", '1')
@@ -435,8 +462,10 @@ async fn host_names_of_gateways_are_replicated() {
     let revision = east.commit(Request::Hello(registration)).await;
     let node = &federation.servers[2].node;
     assert!(node.wait_applied(Revision(revision), LONG).await);
+
     let stored = node.read(|state, _| state.clusters().next().unwrap().gateway_host_ports());
     assert_eq!(stored, ["lb.example:443", "127.0.0.1:15443"]);
+
     drop(east);
     federation.stop().await;
 }

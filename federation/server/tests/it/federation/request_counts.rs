@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use federation_client::{AgentClient, AppliedRevisions, Publication, RequestCounts};
 use federation_kit::drain::{self, DrainTrigger};
-use federation_kit::testing::eventually;
 use federation_model::request_counts::{Counted, Counter, MAX_INTERVAL_MS};
 use federation_model::{Revision, UnixMillis, testing};
+use federation_testkit::eventually;
 use tokio::sync::watch;
 
 use super::agents;
@@ -28,13 +28,16 @@ impl Agent {
             bundle: None,
             exports: Default::default(),
         };
+
         let applied = AppliedRevisions::without_proxies(watch::channel(Revision(0)).1);
         let (client, _) =
             AgentClient::new(config, watch::channel(Arc::new(publication)).1, applied).unwrap();
-        let (counts, (drain, watcher)) = (RequestCounts::default(), drain::channel());
+        let counts = RequestCounts::default();
+        let (drain, watcher) = drain::channel();
         let client = client.with_counts(counts.clone());
         tokio::spawn(async move { client.run(watcher).await.unwrap() });
         counts.set_needed(true);
+
         eventually(LONG, async || counts.is_current())
             .await
             .unwrap();

@@ -13,7 +13,8 @@ fn hello_as(cluster: &str, domain: &str) -> Request {
 }
 
 fn bundle(domain: &str) -> Request {
-    let (trust_domain, authorities) = (domain.to_owned(), vec![vec![1, 2, 3]]);
+    let trust_domain = domain.to_owned();
+    let authorities = vec![vec![1, 2, 3]];
     Request::Bundle(wire::Bundle {
         trust_domain,
         authorities,
@@ -29,7 +30,8 @@ fn assignment(cluster: &str, domain: &str) -> wire::AssignTrustDomainRequest {
     }
 }
 
-/// The trust domains whose CAs the other clusters trust. An alias for any other one admits no certificate.
+/// The trust domains whose CAs the other clusters trust. An alias for any other one admits no
+/// certificate.
 fn trusted(federation: &Federation, server: usize) -> Vec<String> {
     let node = &federation.servers[server].node;
     node.read(|state, _| {
@@ -132,12 +134,14 @@ async fn token_gives_its_trust_domain_to_one_membership() {
     let server = federation.follower().await;
     let mut admin = federation.admin(server);
     let join = async |domain: &str| {
-        let (cluster, trust_domain) = ("west".to_owned(), domain.to_owned());
+        let cluster = "west".to_owned();
+        let trust_domain = domain.to_owned();
         let request = wire::CreateTokenRequest {
             cluster,
             trust_domain,
-            ttl_seconds: 0,
+            ..Default::default()
         };
+
         let token = federation
             .admin(server)
             .create_token(request)
@@ -145,18 +149,22 @@ async fn token_gives_its_trust_domain_to_one_membership() {
             .unwrap()
             .into_inner()
             .token;
+
         let key = PrivateKey::generate().unwrap();
         let request = join_request(&token.parse().unwrap(), "west", &key);
+
         let answer = federation
             .anonymous(server)
             .join(request)
             .await
             .unwrap()
             .into_inner();
+
         let channel = federation.channel(
             server,
             Some(SharedIdentity::new(identity_from(&answer, &key))),
         );
+
         let open = async || {
             Publisher::open(FederationClient::new(channel.clone()))
                 .await

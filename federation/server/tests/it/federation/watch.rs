@@ -17,6 +17,7 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
         .await
         .unwrap();
     let mut watchers = Vec::new();
+
     for server in 0..3 {
         for cluster in ["east", "west", "south"] {
             let agent = federation.agent(server, cluster);
@@ -28,8 +29,10 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
             ));
         }
     }
+
     east.commit(Request::Hello(hello("east", '1'))).await;
     east.commit(Request::Put(export("open", 1, &[]))).await;
+
     let revision = east
         .commit(Request::Put(export(
             "scoped",
@@ -37,6 +40,7 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
             &["west".parse().unwrap()],
         )))
         .await;
+
     for (cluster, watcher) in &mut watchers {
         watcher.wait_for_revision(revision).await;
         let expected: &[&str] = if *cluster == "south" {
@@ -44,17 +48,21 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
         } else {
             &["open", "scoped"]
         };
+
         assert_eq!(
             watcher.exports().keys().collect::<Vec<_>>(),
             expected,
             "{cluster}"
         );
+
         // Only visible services have a VIP.
         assert_eq!(watcher.view.vips.len(), expected.len(), "{cluster}");
+
         let first = watcher.view.vips.values().next().unwrap().v4.to_string();
         assert!(first.starts_with("127.240."), "{first}");
         assert_eq!((watcher.snapshots, watcher.view.clusters.len()), (1, 1));
     }
+
     // After the scope is narrowed, west sees a removal.
     let revision = east
         .commit(Request::Put(export(
@@ -63,6 +71,7 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
             &["east".parse().unwrap()],
         )))
         .await;
+
     for (cluster, watcher) in &mut watchers {
         watcher.wait_for_revision(revision).await;
         assert_eq!(
@@ -71,15 +80,18 @@ async fn exports_reach_watchers_in_their_scope_at_every_server() {
             "{cluster}"
         );
     }
+
     let remove = wire::RemoveExport {
         service: Some(service("open")),
         generation: 1,
     };
     let revision = east.commit(Request::Remove(remove)).await;
+
     for (cluster, watcher) in &mut watchers {
         watcher.wait_for_revision(revision).await;
         assert!(!watcher.exports().contains_key("open"), "{cluster}");
     }
+
     federation.stop().await;
 }
 
@@ -137,6 +149,7 @@ async fn watcher_never_goes_back_in_time() {
             revision,
             ..kept.clone()
         };
+
         let mut watcher = Watcher::open(federation.agent(2, "west"), ahead)
             .await
             .unwrap();
@@ -153,6 +166,7 @@ async fn watcher_never_goes_back_in_time() {
             revision,
             ..FederationView::default()
         };
+
         let mut watcher = Watcher::open(federation.agent(2, "west"), outdated)
             .await
             .unwrap();

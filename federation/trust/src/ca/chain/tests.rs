@@ -49,12 +49,14 @@ fn external_ca_with_key(
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     edit(&mut params);
+
     let certificate = match issuer {
         Some(issuer) => params
             .signed_by(&key, &Issuer::from_params(&issuer.params, &issuer.key))
             .unwrap(),
         None => params.self_signed(&key).unwrap(),
     };
+
     ExternalCa {
         der: certificate.der().clone(),
         params,
@@ -92,7 +94,8 @@ fn external_ca_chain_is_presented_without_root() {
     assert_eq!(without_root.root(), None);
     assert_eq!(without_root.presented().count(), 2);
 
-    let (other_root, known) = (external_ca("root", None, |_| {}).der, root.der.clone());
+    let other_root = external_ca("root", None, |_| {}).der;
+    let known = root.der.clone();
     assert_eq!(
         without_root
             .clone()
@@ -111,7 +114,8 @@ fn external_ca_chain_is_presented_without_root() {
     );
     assert!(complete.clone().complete_with(&[other_root]).is_err());
 
-    // cert-manager saves the certificate that issued this one as `ca.crt`, whether it is a root or not.
+    // cert-manager saves the certificate that issued this one as `ca.crt`, whether it is a root or
+    // not.
     let alone = chain(&[&signing]).unwrap();
     assert_eq!(
         alone
@@ -148,6 +152,7 @@ fn invalid_ca_is_reported_with_position() {
             problem: CaProblem::NotCa
         }
     );
+
     let no_cert_sign = external_ca("no_cert_sign", Some(&root), |params| {
         params.key_usages = vec![KeyUsagePurpose::CrlSign]
     });
@@ -158,17 +163,20 @@ fn invalid_ca_is_reported_with_position() {
             problem: CaProblem::NoCertSign
         }
     );
+
     let no_key_usage = external_ca("no_key_usage", None, |params| params.key_usages.clear());
     assert!(
         chain(&[&no_key_usage]).is_ok(),
         "openssl's own roots have no key usage, which forbids nothing"
     );
+
     let named = external_ca("named", None, |params| {
         params.subject_alt_names = vec![SanType::URI(
             "spiffe://east.lab/ns/a/sa/b".try_into().unwrap(),
         )];
     });
     assert!(matches!(fault(&[&named]).problem, CaProblem::Name(name) if name.ends_with("/sa/b")));
+
     let odd = external_ca_with_key(
         "odd",
         KeyPair::generate_for(&PKCS_ED25519).unwrap(),
@@ -176,6 +184,7 @@ fn invalid_ca_is_reported_with_position() {
         |_| {},
     );
     assert!(matches!(fault(&[&odd]).problem, CaProblem::Key(_)));
+
     let unreadable =
         CaChain::new(CertificateDer::from(vec![0x30, 3, 1, 1, 1]), Vec::new()).unwrap_err();
     assert_eq!(
@@ -193,6 +202,7 @@ fn misplaced_ca_certificate_is_rejected() {
     let middle = external_ca("middle", Some(&root), |_| {});
     let signing = external_ca("signing", Some(&middle), |_| {});
     let other = external_ca("root", None, |_| {});
+
     assert_eq!(
         fault(&[&root, &middle]),
         CaChainError {
@@ -200,6 +210,7 @@ fn misplaced_ca_certificate_is_rejected() {
             problem: CaProblem::Order
         }
     );
+
     assert_eq!(
         fault(&[&signing, &root, &middle]),
         CaChainError {
@@ -207,6 +218,7 @@ fn misplaced_ca_certificate_is_rejected() {
             problem: CaProblem::Order
         }
     );
+
     assert_eq!(
         fault(&[&middle, &other]),
         CaChainError {
@@ -215,6 +227,7 @@ fn misplaced_ca_certificate_is_rejected() {
         },
         "a name is no proof"
     );
+
     assert_eq!(
         fault(&[&signing, &root]),
         CaChainError {
@@ -222,14 +235,17 @@ fn misplaced_ca_certificate_is_rejected() {
             problem: CaProblem::Unrelated
         }
     );
+
     let narrow = external_ca("narrow", None, |params| {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0))
     });
+
     let below = external_ca("below", Some(&narrow), |_| {});
     let problem = CaProblem::PathLength {
         allowed: 0,
         below: 1,
     };
+
     assert_eq!(
         fault(&[&below, &narrow]),
         CaChainError { number: 2, problem }
@@ -239,6 +255,7 @@ fn misplaced_ca_certificate_is_rejected() {
         chain(&[&middle, &root]),
         "repeated certificates"
     );
+
     let many: Vec<_> = (0..6).map(|_| external_ca("root", None, |_| {})).collect();
     assert_eq!(
         fault(&many.iter().collect::<Vec<_>>()),
@@ -258,6 +275,7 @@ fn validity_is_checked_separately() {
             .err()
             .map(|fault| fault.problem)
     };
+
     assert_eq!(problem(NOW - 1), Some(CaProblem::NotYetValid));
     assert_eq!(problem(NOW), None);
     assert_eq!(problem(NOW + 366 * 86_400), Some(CaProblem::Expired));
@@ -271,13 +289,16 @@ fn root_signs_separate_ca_for_each_domain() {
         not_after: year().not_after + 10,
         ..year()
     };
+
     let east = again
         .issue(&domain("east.lab"), KeyKind::EcdsaP384, long)
         .unwrap();
     assert_eq!(east.lifetime(), year(), "it does not outlive its root");
     assert_eq!(east.chain().root(), Some(root.chain().ca()));
+
     let pem = east.chain().to_pem();
     assert!(DomainCa::load(&domain("east.lab"), &pem, &east.key_pem()).is_ok());
+
     let foreign = DomainCa::load(&domain("west.lab"), &pem, &east.key_pem()).unwrap_err();
     assert!(matches!(
         foreign,
@@ -286,6 +307,7 @@ fn root_signs_separate_ca_for_each_domain() {
             ..
         })
     ));
+
     let narrow = RootCa::load(&pem, &east.key_pem()).unwrap_err();
     assert!(matches!(
         narrow,
@@ -294,6 +316,7 @@ fn root_signs_separate_ca_for_each_domain() {
             ..
         })
     ));
+
     let key = PrivateKey::generate().unwrap();
     assert!(matches!(
         RootCa::load(&root.chain().to_pem(), &key.to_pem()),
@@ -334,6 +357,7 @@ fn every_problem_names_next_step() {
         CaProblem::Expired,
         CaProblem::NotYetValid,
     ];
+
     for problem in all {
         let text = problem.to_string();
         assert!(text.contains("; "), "{text}");

@@ -1,4 +1,5 @@
-//! Time from a fault in `west` until all running name servers answer with `east`. Resolvers add the TTL.
+//! Time from a fault in `west` until all running name servers answer with `east`. Resolvers add the
+//! TTL.
 
 use std::time::{Duration, Instant};
 
@@ -11,8 +12,8 @@ use super::{isthmus, time_results};
 use crate::bench_result::BenchResult;
 use crate::samples::Samples;
 
-/// A restarted cluster is in the answers as soon as probes reach it. Until it also holds its lease again, its loss would be
-/// detected sooner than that of a healthy cluster.
+/// A restarted cluster is in the answers as soon as probes reach it. Until it also holds its lease
+/// again, its loss would be detected sooner than that of a healthy cluster.
 const SETTLE_TIME: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +50,7 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     let ingress = GlobalIngress::start(lab).await?;
     isthmus(lab, &format!("dns grant {HOST} --order west,east")).await?;
     ingress.wait_granted().await?;
+
     let mut results = Vec::new();
     for (fault, case, trials, target) in CASES {
         let mut times = Samples::default();
@@ -58,18 +60,22 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
                 .await?;
             let start = Instant::now();
             fault.inject(lab).await?;
+
             let mut expected = vec![("east", "east")];
             if fault != Fault::ClusterKilled {
                 expected.push(("west", "east"));
             }
+
             ingress.wait_answers(&expected).await?;
             let time = start.elapsed();
             eprintln!("{case} {trial}/{trials}: {} ms", time.as_millis());
             times.add(time);
             fault.repair(lab).await?;
         }
+
         results.extend(time_results(case, &times, target));
     }
+
     Ok(results)
 }
 

@@ -22,7 +22,8 @@ const MEASURED: Duration = Duration::from_secs(15);
 const MAX_DEVIATION_PERCENT: f64 = 10.0;
 
 const ABORT_TRIALS: u32 = 3;
-/// Time without errors before a drain. It is no multiple of the report interval, so the trials start at different phases.
+/// Time without errors before a drain. It is no multiple of the report interval, so the trials
+/// start at different phases.
 const BASELINE: Duration = Duration::from_secs(7);
 const ABORT_TARGET: Duration = Duration::from_secs(15);
 
@@ -37,7 +38,8 @@ struct PredictedLoad {
     calls_per_second_after: Option<f64>,
 }
 
-/// Drains `east`, whose clients then use `west` and `south` by weight. The service declares no capacity.
+/// Drains `east`, whose clients then use `west` and `south` by weight. The service declares no
+/// capacity.
 pub(super) async fn measure_prediction(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     lab.save_failover_policy("east", "shop", "weights: {west: 2, south: 1}")?;
     for cluster in ["east", "west", "south"] {
@@ -67,6 +69,7 @@ pub(super) async fn measure_prediction(lab: &Lab) -> anyhow::Result<Vec<BenchRes
         let predicted = predicted
             .with_context(|| format!("no load is predicted for {cluster}: {simulation:?}"))?;
         let measured = count_answered_by(&records, Some(cluster)) / MEASURED.as_secs_f64();
+
         let result = |metric, unit, value| {
             BenchResult::lower_is_better(
                 BENCH,
@@ -77,6 +80,7 @@ pub(super) async fn measure_prediction(lab: &Lab) -> anyhow::Result<Vec<BenchRes
                 records.len() as u64,
             )
         };
+
         let deviation = 100.0 * (predicted - measured).abs() / measured;
         results.push(result("predicted", "1/s", predicted).compared_with("measured", measured));
         results.push(result("deviation", "%", deviation).with_target(MAX_DEVIATION_PERCENT));
@@ -84,8 +88,8 @@ pub(super) async fn measure_prediction(lab: &Lab) -> anyhow::Result<Vec<BenchRes
     Ok(results)
 }
 
-/// Drains a service of `east` over 20 s, while half of the responses of `west` are errors. The time is that of the whole
-/// command, so it includes the time before the first error.
+/// Drains a service of `east` over 20 s, while half of the responses of `west` are errors. The time
+/// is that of the whole command, so it includes the time before the first error.
 pub(super) async fn measure_abort(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     let mut times = Samples::default();
     for trial in 1..=ABORT_TRIALS {
@@ -96,19 +100,23 @@ pub(super) async fn measure_abort(lab: &Lab) -> anyhow::Result<Vec<BenchResult>>
             .with_failures(50)
             .add_pod()
             .await?;
+
         let load = Proxy::Envoy
             .client(lab, "east", &service)
             .await?
             .start_load(100)?;
         sleep(BASELINE).await;
+
         let start = Instant::now();
         let line = format!("drain east --service demo/{service} --over 20s --abort-on-errors 1%");
         let output = run_isthmus(lab, &line).await?;
-        let (time, stderr) = (start.elapsed(), String::from_utf8_lossy(&output.stderr));
+        let time = start.elapsed();
+        let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             !output.status.success() && stderr.contains("aborted"),
             "the drain was not aborted: {stderr}"
         );
+
         let errors = count_answered_by(&load.stop().await, None);
         eprintln!(
             "abort {trial}/{ABORT_TRIALS}: after {} ms and {errors} errors",
@@ -116,5 +124,6 @@ pub(super) async fn measure_abort(lab: &Lab) -> anyhow::Result<Vec<BenchResult>>
         );
         times.add(time);
     }
+
     Ok(time_results("drain/abort", &times, ABORT_TARGET).into())
 }

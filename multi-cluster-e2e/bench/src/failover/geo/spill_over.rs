@@ -1,6 +1,7 @@
 //! Load in `east` below and above its capacity. `west` has the same capacity.
 //!
-//! Each run has new services, one for each proxy, and loads both at the same time. The p99 is of the successful requests.
+//! Each run has new services, one for each proxy, and loads both at the same time. The p99 is of
+//! the successful requests.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +17,15 @@ use super::{BENCH, ROUND_TRIP, count_answered_by, due_since};
 use crate::bench_result::BenchResult;
 use crate::samples::{Samples, millis};
 
-/// Requests per second that a cluster can take, so that a rate is also a percentage of the capacity.
+/// Requests per second that a cluster can take, so that a rate is also a percentage of the
+/// capacity.
 const CAPACITY: u32 = 100;
 const WORKERS: u32 = 5;
 const SERVICE_TIME: Duration = Duration::from_millis(50);
 const LOW_RATE: u32 = 78;
 const HIGH_RATE: u32 = 150;
-/// The percentages for `east` among which the best static weights are chosen. At 67, `east` is overloaded.
+/// The percentages for `east` among which the best static weights are chosen. At 67, `east` is
+/// overloaded.
 const STATIC_WEIGHTS: [u32; 3] = [50, 57, 63];
 /// Idle time before a run, in which the proxies get the new services.
 const IDLE: Duration = Duration::from_secs(2);
@@ -70,11 +73,14 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
         }
         .measure(lab)
     };
+
     let low = run("load-78", Routing::SpillOver, LOW_RATE, 0, 15).await?;
     let spill = run("spill-150", Routing::SpillOver, HIGH_RATE, 10, 15).await?;
+
     // No connection to `west` has to open, and the queue is full after two seconds.
     let local = run("no-spill-150", Routing::LocalOnly, HIGH_RATE, 2, 6).await?;
     let mut weighted: [Vec<Outcome>; 2] = Default::default();
+
     for percent in STATIC_WEIGHTS {
         let name = format!("weights-{percent}-{}", 100 - percent);
         let outcomes = run(&name, Routing::Weights(percent), HIGH_RATE, 10, 6).await?;
@@ -83,22 +89,26 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
             .zip(outcomes)
             .for_each(|(all, outcome)| all.push(outcome));
     }
+
     let mut results = Vec::new();
     for (((low, spill), local), weighted) in low.iter().zip(&spill).zip(&local).zip(&weighted) {
         let best = best(weighted).context("no static weights were measured")?;
         let [errors, p99, remote] = spill.results();
         let p99 = p99.with_target(millis(SERVICE_TIME + 2 * ROUND_TRIP));
+
         results.extend([
             errors.with_target(0.0),
             p99.compared_with("best static weights", best.p99_ms),
             remote,
             spill.result("remote_p50", "ms", spill.remote_p50_ms),
         ]);
+
         results.extend(local.results());
         results.extend(best.results());
         let [errors, _, remote] = low.results();
         results.extend([errors.with_target(0.0), remote.with_target(0.0)]);
     }
+
     Ok(results)
 }
 
@@ -120,7 +130,9 @@ impl Run {
             self.deploy(lab, &service).await?;
             clients.push(proxy.client(lab, "east", &service).await?);
         }
+
         sleep(IDLE).await;
+
         let start = Instant::now() + Duration::from_secs(self.skipped_seconds);
         let loads = clients
             .iter()
@@ -130,6 +142,7 @@ impl Run {
             self.skipped_seconds + self.measured_seconds,
         ))
         .await;
+
         let mut outcomes = Vec::new();
         for (proxy, records) in Proxy::ALL
             .into_iter()
@@ -140,6 +153,7 @@ impl Run {
                 .filter(|it| it.failures > 0)
                 .map(|it| it.started)
                 .max();
+
             let first = records.iter().map(|record| record.started).min();
             let outcome =
                 Outcome::new(format!("{proxy}/{}", self.name), &due_since(records, start));
@@ -149,6 +163,7 @@ impl Run {
             );
             outcomes.push(outcome);
         }
+
         Ok(outcomes)
     }
 
@@ -160,6 +175,7 @@ impl Run {
                 &format!("weights: {{east: {percent}, west: {}}}", 100 - percent),
             )?;
         }
+
         for cluster in ["east", "west"] {
             let mut deployment =
                 Deployment::new(lab, cluster, service)?.with_workers(WORKERS, SERVICE_TIME);
@@ -168,6 +184,7 @@ impl Run {
             }
             deployment.add_pod().await?;
         }
+
         Ok(())
     }
 }
@@ -182,6 +199,7 @@ impl Outcome {
                 .map(|record| record.ended - record.started)
                 .collect()
         };
+
         Self {
             case,
             requests: records.len() as u64,
@@ -221,14 +239,17 @@ mod tests {
             last_error: None,
             answered_by: cluster.map(str::to_owned),
         };
+
         let failing = Outcome::new(
             "failing".to_owned(),
             &[record(1, None), record(50, Some("east"))],
         );
+
         let slow = Outcome::new(
             "slow".to_owned(),
             &[record(50, Some("east")), record(130, Some("west"))],
         );
+
         assert_eq!(
             failing.results().map(|result| result.ours),
             [1.0, 50.0, 0.0]

@@ -8,7 +8,8 @@ use crate::testing::{
 
 fn violations_of(events: Vec<Event>) -> Vec<String> {
     let history = History { events };
-    let (writes, observations) = (Writes::of(&history).0, Observations::of(&history).0);
+    let writes = Writes::of(&history).0;
+    let observations = Observations::of(&history).0;
     violations(&writes, &observations)
         .iter()
         .map(ToString::to_string)
@@ -33,10 +34,12 @@ fn missing_acknowledged_write_is_a_violation() {
             "write 1 of demo/a of west, acknowledged at revision 5, is missing: watcher east saw {saw} at revision {revision} of server 1"
         )
     };
+
     assert_eq!(
         east(vec![put(1, "a"), ack(1, 5), progress("east", 5)]),
         [lost("nothing", 5)]
     );
+
     assert_eq!(
         east(vec![put(1, "a"), ack(1, 5), progress("east", 9)]),
         [lost("nothing", 9)]
@@ -57,6 +60,7 @@ fn overwritten_write_is_a_violation() {
         saw("east", 1, "a"),
         progress("east", 8),
     ];
+
     assert_eq!(
         east(events),
         [
@@ -84,6 +88,7 @@ fn unanswered_write_cannot_be_undone() {
         saw("north", 1, "a"),
         progress("north", 10),
     ];
+
     assert_eq!(
         east(events),
         [
@@ -104,6 +109,7 @@ fn acknowledged_removal_cannot_be_undone() {
             ack(3, 9),
         ]
     };
+
     assert!(east([begin(), vec![saw("east", 1, "a"), progress("east", 8)]].concat()).is_empty());
     assert_eq!(
         east(
@@ -136,6 +142,7 @@ fn observed_removal_cannot_be_undone() {
         saw("east", 1, "a"),
         progress("east", 8),
     ];
+
     assert_eq!(
         east(events),
         [
@@ -167,6 +174,7 @@ fn refused_write_must_not_happen() {
         ]),
         ["write 1 of demo/a of west was refused, and watcher east saw it at revision 8"]
     );
+
     assert_eq!(
         east(vec![
             put(1, "a"),
@@ -190,6 +198,7 @@ fn write_cannot_have_an_earlier_revision() {
         saw("east", 2, "a"),
         progress("east", 9),
     ];
+
     assert!(east(events).contains(
         &"write 2 of demo/a of west was proposed when revision 9 had been acknowledged, and watcher east saw it at revision 9"
             .to_owned()

@@ -61,6 +61,7 @@ impl Cluster {
             ..Options::default()
         })
         .await?;
+
         Ok(Self {
             objects: api.objects().await?,
             api,
@@ -85,15 +86,18 @@ impl Cluster {
                     .await?;
             }
         }
+
         if has_policy(&previous) {
             self.wait_for_policies().await?;
         }
+
         for name in names {
             let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("platforms/{name}.yaml"));
             self.loaded.extend(serde_saphyr::from_multiple::<Value>(
                 &std::fs::read_to_string(file)?,
             )?);
         }
+
         for object in &self.loaded {
             // The kind of a new CRD takes a moment.
             let apply = || async {
@@ -101,6 +105,7 @@ impl Cluster {
                     self.objects.apply(object.clone()).await,
                 ))
             };
+
             wait_until("the object to be accepted", TIMEOUT, apply).await?;
             if let Some(status) = object.get("status") {
                 let (kind, namespace, name) = identify(object);
@@ -109,19 +114,23 @@ impl Cluster {
                     .await?;
             }
         }
+
         if has_policy(&self.loaded) {
             self.wait_for_policies().await?;
         }
+
         Ok(())
     }
 
-    /// The API server reloads all admission policies together, so a change of one shows that the earlier changes apply.
+    /// The API server reloads all admission policies together, so a change of one shows that the
+    /// earlier changes apply.
     async fn wait_for_policies(&mut self) -> anyhow::Result<()> {
         self.generation += 1;
         let message = format!("generation {}.", self.generation);
         let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["*"], "resources": ["podtemplates"]});
         let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": message}]});
         let binding = json!({"policyName": "marker", "validationActions": ["Deny"]});
+
         for (kind, spec) in [
             ("ValidatingAdmissionPolicy", policy),
             ("ValidatingAdmissionPolicyBinding", binding),
@@ -129,10 +138,12 @@ impl Cluster {
             let api_version = "admissionregistration.k8s.io/v1";
             self.objects.apply(json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "marker"}, "spec": spec})).await?;
         }
+
         let template = json!({
             "apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "marker", "namespace": "default"},
             "template": {"spec": {"containers": [{"name": "a", "image": "a"}]}},
         });
+
         let poll = || async {
             let result = format!("{:?}", self.objects.apply(template.clone()).await);
             Ok(if result.contains(&message) {
@@ -141,12 +152,14 @@ impl Cluster {
                 Condition::NotMet(result)
             })
         };
+
         wait_until("the admission policies to apply", TIMEOUT, poll)
             .await
             .map(drop)
     }
 
-    /// Runs `isthmus install --dry-run` without a terminal, and with these arguments, separated by spaces.
+    /// Runs `isthmus install --dry-run` without a terminal, and with these arguments, separated by
+    /// spaces.
     pub(super) fn install(&self, arguments: &str) -> anyhow::Result<Run> {
         let mut isthmus = Command::new(Binaries::locate()?.program("isthmus")?);
         let tools = cache::path("ISTHMUS_KUBERNETES", "kubernetes");
@@ -155,11 +168,13 @@ impl Cluster {
             "PATH",
             std::env::join_paths([helm.parent().context("no directory")?, &tools])?,
         );
+
         // Garbage collection is a large part of the CPU time of kubectl and helm.
         isthmus
             .env("HOME", self.home.path())
             .env("KUBECONFIG", self.api.kubeconfig(ADMIN)?)
             .env("GOGC", "400");
+
         // The CRDs are the same on each platform, and slow to render.
         let groups = [
             "isthmus",
@@ -169,12 +184,14 @@ impl Cluster {
             "istioSecurity",
             "istioTelemetry",
         ];
+
         let without_crds = groups.map(|group| format!("--set=crds.{group}=false"));
         let output = isthmus
             .args(["install", "--dry-run"])
             .args(without_crds)
             .args(arguments.split_whitespace())
             .output()?;
+
         Ok(Run {
             succeeded: output.status.success(),
             manifests: String::from_utf8(output.stdout)?,

@@ -32,6 +32,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             .and_then(Value::as_array)
             .cloned()
             .unwrap_or_default();
+
         let error = problems
             .into_iter()
             .find(|problem| problem.get("severity") != Some(&Value::from("warning")));
@@ -47,7 +48,9 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             .unwrap_or_default()
             .to_owned()
     };
-    let (file, field, message) = (text("file"), text("field"), text("message"));
+    let file = text("file");
+    let field = text("field");
+    let message = text("message");
     let reported_line = problem.get("line").and_then(Value::as_u64);
     ensure!(
         file.ends_with(&file_name),

@@ -13,11 +13,13 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         backend.pod,
         backend.cluster
     );
+
     ensure!(
         backend.path == "/check",
         "the pod received the path {} instead of /check",
         backend.path
     );
+
     Ok(format!(
         "{} from {EAST} (at {}) was answered by pod {} in {} after {} ms",
         url("echo"),

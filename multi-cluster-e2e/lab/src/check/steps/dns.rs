@@ -1,5 +1,5 @@
-//! A cluster's DNS server answers names of exported services: A with the VIP, SRV with the port, and the pods of a
-//! headless service. Other names do not exist.
+//! A cluster's DNS server answers names of exported services: A with the VIP, SRV with the port,
+//! and the pods of a headless service. Other names do not exist.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,5 @@
-//! A request through Envoy is answered by another cluster, and the Envoys have accepted all xDS updates.
+//! A request through Envoy is answered by another cluster, and the Envoys have accepted all xDS
+//! updates.
 
 use anyhow::ensure;
 
@@ -21,12 +22,14 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         );
         return Ok(format!("skipped: {reason}"));
     }
+
     let poll = || async {
         let response = get_through_envoy(east, &url("echo")).await;
         Ok(Condition::from_result(response.and_then(|response| {
             Ok((response.backend()?, response.micros))
         })))
     };
+
     let ((backend, micros), waited) =
         wait_until("a response through Envoy", CHANGE_TIMEOUT, poll).await?;
     ensure!(
@@ -35,6 +38,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         backend.pod,
         backend.cluster
     );
+
     let mut accepted = 0;
     for cluster in &context.lab.topology().clusters {
         let counters = xds_counters(&context.lab, cluster).await?;
@@ -44,6 +48,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             "the Envoy of {} rejected {rejected} xDS updates",
             cluster.id
         );
+
         ensure!(
             counters.accepted > 0,
             "the Envoy of {} has not accepted any xDS update",
@@ -51,6 +56,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         );
         accepted += counters.accepted;
     }
+
     Ok(format!(
         "a request through the Envoy of {EAST} was answered by pod {} in {} after {} ms (ready after {} ms); {} Envoys \
          accepted {accepted} xDS updates and rejected 0",

@@ -1,4 +1,5 @@
-//! The leader of the federation servers is killed, and a service that is exported at that moment becomes callable.
+//! The leader of the federation servers is killed, and a service that is exported at that moment
+//! becomes callable.
 
 use std::time::Instant;
 

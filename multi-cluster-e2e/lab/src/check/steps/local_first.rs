@@ -1,5 +1,5 @@
-//! A service that two clusters export is answered by the caller's own cluster while that has a ready endpoint, and
-//! otherwise by the other one.
+//! A service that two clusters export is answered by the caller's own cluster while that has a
+//! ready endpoint, and otherwise by the other one.
 
 use std::time::Instant;
 
@@ -18,19 +18,23 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             "request {request} of {REQUESTS} was answered by {cluster}, although {EAST} has a ready endpoint"
         );
     }
+
     let ready = context.lab.sample_manifest(EAST, "whoami")?;
     let started = Instant::now();
     context
         .lab
         .save_manifest(EAST, &ready.clone().not_ready())?;
+
     let (during_failover, failover) = context
         .wait_until_answered_by("whoami", WEST, started)
         .await?;
     let started = Instant::now();
     context.lab.save_manifest(EAST, &ready)?;
+
     let (during_return, back) = context
         .wait_until_answered_by("whoami", EAST, started)
         .await?;
+
     Ok(format!(
         "{REQUESTS} of {REQUESTS} requests stayed in {EAST}; {WEST} took over {} ms after the endpoint in {EAST} became \
          unready, and {EAST} answered again {} ms after it was ready; 0 of {} requests in between failed",

@@ -1,5 +1,5 @@
-//! A cluster cannot tell a service that is not exported to it from one that does not exist, neither by DNS nor at the
-//! gateway.
+//! A cluster cannot tell a service that is not exported to it from one that does not exist, neither
+//! by DNS nor at the gateway.
 
 use anyhow::{Context, ensure};
 
@@ -8,7 +8,8 @@ use crate::check::context::{
 };
 use crate::wait::{Condition, wait_until};
 
-/// A service that does not exist, one that is not exported, and one that is exported only to `south`.
+/// A service that does not exist, one that is not exported, and one that is exported only to
+/// `south`.
 const HIDDEN: [&str; 3] = ["nosuch", "private", "reports"];
 
 pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<String> {
@@ -61,7 +62,8 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             visible_refusal(first)
         );
     }
-    // The gateway counts a refusal when the connection has ended, which the client may notice first.
+    // The gateway counts a refusal when the connection has ended, which the client may notice
+    // first.
     let poll = || async {
         let counted = context.refusals_by_west().await? - counted_before;
         Ok(if counted >= 3.0 {

@@ -1,4 +1,5 @@
-//! Requests succeed while all federation servers are down, and the agents reconnect when the servers are back.
+//! Requests succeed while all federation servers are down, and the agents reconnect when the
+//! servers are back.
 
 use anyhow::ensure;
 
@@ -14,9 +15,11 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     for server in servers {
         lab.stop(&server.name(), true).await?;
     }
+
     for cluster in [EAST, WEST] {
         wait_connected(context, cluster, false).await?;
     }
+
     for request in 1..=REQUESTS {
         let cluster = context.answered_by("echo").await?;
         ensure!(
@@ -24,16 +27,20 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
             "request {request} of {REQUESTS} was answered by {cluster} instead of {WEST}"
         );
     }
+
     for server in servers {
         lab.start(&server.name()).await?;
     }
+
     for server in servers {
         lab.wait_ready(&server.name(), server.http).await?;
     }
+
     let mut reconnected_after = 0;
     for cluster in lab.cluster_ids() {
         reconnected_after += wait_connected(context, cluster.as_str(), true).await?;
     }
+
     Ok(format!(
         "all {} federation servers were killed; {REQUESTS} of {REQUESTS} requests from {EAST} were still answered by {WEST}; \
          the agents reconnected {reconnected_after} ms after the servers were ready again",
@@ -41,7 +48,8 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     ))
 }
 
-/// Waits until an agent is connected to a server, or is not. Returns how long that took, in milliseconds.
+/// Waits until an agent is connected to a server, or is not. Returns how long that took, in
+/// milliseconds.
 async fn wait_connected(
     context: &CheckContext,
     cluster: &str,
@@ -54,17 +62,20 @@ async fn wait_connected(
             .pointer("/upstream/connected")
             .and_then(serde_json::Value::as_bool);
         let met = found == Some(connected);
+
         Ok(if met {
             Condition::Met(())
         } else {
             Condition::NotMet(format!("upstream.connected is {found:?}"))
         })
     };
+
     let change = if connected {
         "connect to a server"
     } else {
         "lose its connection to the servers"
     };
+
     let what = format!("the agent of {cluster} to {change}");
     Ok(wait_until(&what, ELECTION_TIMEOUT, poll)
         .await?

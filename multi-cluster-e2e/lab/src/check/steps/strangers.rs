@@ -1,5 +1,5 @@
-//! The gateway rejects clients without a certificate, and clients whose certificate was not issued by the CA of their
-//! trust domain, even if it contains a valid identity.
+//! The gateway rejects clients without a certificate, and clients whose certificate was not issued
+//! by the CA of their trust domain, even if it contains a valid identity.
 
 use anyhow::{Context, ensure};
 

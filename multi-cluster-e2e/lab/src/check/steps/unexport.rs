@@ -1,5 +1,5 @@
-//! After its ServiceExport is removed, a service is unknown to other clusters: its name does not resolve, and the
-//! gateway refuses it like one that never existed.
+//! After its ServiceExport is removed, a service is unknown to other clusters: its name does not
+//! resolve, and the gateway refuses it like one that never existed.
 
 use std::time::Instant;
 
@@ -18,7 +18,8 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     context.wait_nxdomain("echo").await?;
     let nxdomain_after = started.elapsed().as_millis();
 
-    // The gateway of west gets the change from its own agent, which may be later than the DNS server of east.
+    // The gateway of west gets the change from its own agent, which may be later than the DNS
+    // server of east.
     let unknown = context.call_west_gateway(&client, "nosuch").await?;
     let poll = || async {
         let outcome = context.call_west_gateway(&client, "echo").await?;

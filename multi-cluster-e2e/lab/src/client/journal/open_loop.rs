@@ -1,4 +1,5 @@
-//! Requests at a fixed rate, which do not wait for earlier responses. An overloaded server therefore does not lower the load.
+//! Requests at a fixed rate, which do not wait for earlier responses. An overloaded server
+//! therefore does not lower the load.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
@@ -12,14 +13,18 @@ use super::{RequestJournal, RequestRecord};
 use crate::client::connection::call;
 
 impl RequestJournal {
-    /// Starts `rate` evenly spaced requests per second, each with one attempt on a new connection. The time of a request
-    /// counts from when it was due, also if the load generator is late.
+    /// Starts `rate` evenly spaced requests per second, each with one attempt on a new connection.
+    /// The time of a request counts from when it was due, also if the load generator is late.
     pub fn start_open_loop(dial: SocketAddr, host: String, rate: NonZeroU32) -> Self {
-        let (entries, stop) = (Arc::<Mutex<Vec<_>>>::default(), CancellationToken::new());
-        let (finished, stopped) = (Arc::clone(&entries), stop.clone());
+        let entries = Arc::<Mutex<Vec<_>>>::default();
+        let stop = CancellationToken::new();
+        let finished = Arc::clone(&entries);
+        let stopped = stop.clone();
         let mut clients = JoinSet::new();
+
         clients.spawn(async move {
             let mut ticks = tokio::time::interval(Duration::from_secs(1) / rate.get());
+
             let mut open = JoinSet::new();
             loop {
                 tokio::select! {
@@ -33,6 +38,7 @@ impl RequestJournal {
                 }
             }
         });
+
         Self {
             entries,
             stop,

@@ -21,6 +21,7 @@ fn render(file: &str, values: &str) -> anyhow::Result<Objects> {
         "istioSecurity",
         "istioTelemetry",
     ];
+
     let without_crds = groups.map(|group| format!("crds.{group}=false")).join(",");
     rendered(
         &format!("{file}-values.yaml"),
@@ -71,12 +72,14 @@ fn release_with_reused_values_gets_only_the_internal_port() {
         objects.config("gateway")["internal_listen"].as_str(),
         Some("0.0.0.0:15444")
     );
+
     let service = &objects.get("Service", "gateway")["spec"];
     assert_eq!(service["type"], "LoadBalancer");
     assert_eq!(
         service["ports"],
         json!([{"name": "mtls", "port": 15_443, "targetPort": "mtls"}])
     );
+
     assert!(objects.variable("agent", "HTTPS_PROXY").is_null());
     assert_eq!(
         render("agent", "gateway.enabled=false")
@@ -94,11 +97,13 @@ fn cluster_without_inbound_address_has_no_load_balancer_unless_it_asks() {
         objects.connectivity(),
         json!({"inbound": false, "relays": ["east", "south"], "private_gateways": private, "internal_port": 15_444, "http_proxy": true})
     );
+
     let service = objects.get("Service", "gateway");
     assert!(
         service["spec"]["type"] == "ClusterIP" && !service.to_string().contains("alancer"),
         "{service}"
     );
+
     let from_pods = json!({"from": [{"namespaceSelector": {}}], "ports": [{"port": 15_444}]});
     assert!(
         objects.get("NetworkPolicy", "gateway")["spec"]["ingress"]
@@ -106,6 +111,7 @@ fn cluster_without_inbound_address_has_no_load_balancer_unless_it_asks() {
             .unwrap()
             .contains(&from_pods)
     );
+
     let kept = render("nat", "connectivity.keepServiceType=true").unwrap();
     assert_eq!(
         kept.get("Service", "gateway")["spec"]["type"],
@@ -121,15 +127,19 @@ fn url_of_the_proxy_is_only_in_a_secret_and_its_change_replaces_the_pods() {
         "clusterDomain=corp.internal,httpProxy.url=http://user:2@proxy.example:3128",
     )
     .unwrap();
+
     assert!(!json!(objects.0).to_string().contains("secret-1"));
     assert!(objects.get("Secret", "http-proxy")["data"]["url"].is_string());
+
     let existing = render("nat", "httpProxy.url=,httpProxy.existingSecret=own").unwrap();
     assert!(existing.get("Secret", "http-proxy").is_null());
+
     for pod in ["agent", "gateway"] {
         for (objects, name) in [(&objects, "isthmus-http-proxy"), (&existing, "own")] {
             let reference = &objects.variable(pod, "HTTPS_PROXY")["valueFrom"]["secretKeyRef"];
             assert_eq!(reference, &json!({"name": name, "key": "url"}));
         }
+
         let bypass = objects.variable(pod, "NO_PROXY")["value"].as_str().unwrap();
         for entry in [
             "$(KUBERNETES_SERVICE_HOST)",
@@ -139,6 +149,7 @@ fn url_of_the_proxy_is_only_in_a_secret_and_its_change_replaces_the_pods() {
         ] {
             assert!(bypass.split(',').any(|it| it == entry), "{bypass}");
         }
+
         assert_ne!(objects.pod(pod), changed.pod(pod));
     }
 }
@@ -155,11 +166,13 @@ fn relay_and_server_listen_on_port_443() {
                 .map(|port| json!([port["port"], port["targetPort"]])),
         )
     };
+
     assert_eq!(ports("gateway"), json!([[443, "mtls"]]));
     assert_eq!(
         ports("server"),
         json!([[7400, "api"], [443, "api"], [7401, "raft"]])
     );
+
     assert_eq!(objects.connectivity()["relay"], true);
     assert_eq!(
         objects.config("gateway")["limits"]["relay_connections"].as_integer(),

@@ -1,6 +1,7 @@
-//! Runs the configuration files of the guide "Install without Kubernetes", with the addresses of this machine.
+//! Runs the configuration files of the guide "Install without Kubernetes", with the addresses of
+//! this machine.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Stdio;
 
@@ -17,7 +18,6 @@ use tokio::process::{Child, Command};
 
 use super::files;
 
-const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NAME: &str = "echo.demo.svc.clusterset.local";
 
 /// The files of the guide by name.
@@ -31,11 +31,13 @@ impl Guide {
             .iter()
             .find(|(found, _)| found == name)
             .with_context(|| format!("no {name}"))?;
+
         let mut text = text.clone();
         for (from, to) in replaced {
             ensure!(text.contains(from), "{name} does not contain {from:?}");
             text = text.replace(from, to);
         }
+
         std::fs::create_dir_all(to.parent().context("no directory")?)?;
         Ok(std::fs::write(to, text)?)
     }
@@ -71,6 +73,7 @@ fn logs(directory: &Path) -> String {
         text += &format!("\n--- {log}\n");
         text.extend(lines.lines().skip(last).flat_map(|line| [line, "\n"]));
     }
+
     text
 }
 
@@ -92,8 +95,13 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
     let temporary = tempfile::tempdir()?;
     let directory = temporary.path();
     let file = |name: &str| directory.join(name).display().to_string();
+    let machine = LoopbackBlock::reserve_one()?;
     let mut ports = Ports::new(PortChoice::Random);
-    let mut pick = || ports.pick(LOCAL, 0).map(|address| address.to_string());
+    let mut pick = || {
+        ports
+            .pick(machine.daemon_address(), 0)
+            .map(|address| address.to_string())
+    };
     isthmus(
         directory,
         &["ca", "init", "--clusterset", "lab", "--out", "ca"],
@@ -114,6 +122,7 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
         .collect();
     for (index, (api, raft)) in api.iter().zip(&raft).enumerate() {
         let config = directory.join(format!("server-{index}.toml"));
+
         let own = [
             (
                 "id = 1\nclusterset",
@@ -125,6 +134,7 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
             ("127.0.0.1:7402", pick()?),
             ("/etc/isthmus/", file("ca/")),
         ];
+
         guide.write("server.toml", &config, &[&own[..], &members].concat())?;
         running.push(start("isthmus-server", &config)?);
     }
@@ -158,15 +168,18 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
             .lines()
             .find_map(|line| line.strip_prefix("mkdir -p "))
             .context("no mkdir")?;
+
         for created in mkdir.split(' ') {
             std::fs::create_dir_all(folder.join(created.trim_start_matches('/')))?;
         }
+
         let token = isthmus(
             directory,
             &[&operator[..], &["token", "create", "--cluster", cluster]].concat(),
         )
         .await?;
         std::fs::write(folder.join("token"), token)?;
+
         let check = isthmus(directory, &[&operator[..], &["check"]].concat())
             .await
             .unwrap_or_default();
@@ -174,7 +187,9 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
             !check.contains("All healthy"),
             "{cluster} has not joined: {check}"
         );
-        let (dns, gateway) = (pick()?, pick()?);
+
+        let dns = pick()?;
+        let gateway = pick()?;
         let agent = [
             ("cluster = \"east\"", format!("cluster = \"{cluster}\"")),
             ("/var/lib/isthmus-agent", path("agent")),
@@ -186,22 +201,26 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
             ("127.0.0.1:15014", pick()?),
             ("198.51.100.7:15443", gateway.clone()),
         ];
+
         let api_of_members: Vec<_> = members
             .iter()
             .filter(|(from, _)| from.ends_with("7400"))
             .cloned()
             .collect();
+
         guide.write(
             "agent.toml",
             &folder.join("agent.toml"),
             &[&agent[..], &api_of_members].concat(),
         )?;
+
         let own = [
             ("/run/isthmus/agent.sock", path("run/isthmus/agent.sock")),
             ("/var/lib/isthmus-gateway", path("gateway")),
             ("0.0.0.0:15443", gateway),
             ("127.0.0.1:15020", pick()?),
         ];
+
         guide.write("gateway.toml", &folder.join("gateway.toml"), &own)?;
         running.push(start("isthmus-agent", &folder.join("agent.toml"))?);
         running.push(start("isthmus-gateway", &folder.join("gateway.toml"))?);

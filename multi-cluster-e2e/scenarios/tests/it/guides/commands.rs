@@ -10,7 +10,6 @@ use anyhow::{Context, ensure};
 use multi_cluster_e2e_lab::binaries::Binaries;
 use multi_cluster_e2e_lab::layout::Layout;
 use multi_cluster_e2e_lab::state::LabState;
-use multi_cluster_e2e_scenarios::DEFAULT_PORTS;
 use tokio::process::Command;
 
 use super::{code_blocks, root};
@@ -57,13 +56,16 @@ fn commands(page: &str) -> anyhow::Result<Vec<String>> {
         .into_iter()
         .filter(|(language, _)| language.is_empty());
     let mut found = Vec::new();
+
     for (_, block) in blocks {
         for line in block.replace("\\\n", " ").lines() {
             let line = line.trim();
             let is_ours =
                 line.starts_with("isthmus ") || line.starts_with("target/debug/isthmus-lab ");
+
             // Hosts in `.example` do not exist.
             let is_runnable = !line.contains(".example") && !line.contains("localhost:7400");
+
             if is_ours && is_runnable && !SKIPPED.iter().any(|(begin, _)| line.starts_with(begin)) {
                 let replaced = REPLACED
                     .iter()
@@ -72,6 +74,7 @@ fn commands(page: &str) -> anyhow::Result<Vec<String>> {
             }
         }
     }
+
     Ok(found)
 }
 
@@ -91,6 +94,7 @@ impl Checkout {
         let directory = tempfile::tempdir()?;
         std::fs::create_dir(directory.path().join("target"))?;
         symlink(&programs, directory.path().join("target/debug"))?;
+
         Ok(Self {
             directory,
             programs,
@@ -111,9 +115,11 @@ impl Checkout {
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .output();
+
         let output = tokio::time::timeout(TIMEOUT, running).await;
         let output = output.with_context(|| format!("`{command}` does not end"))??;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+
         ensure!(
             output.status.success(),
             "`{command}` failed: {}{}",
@@ -123,12 +129,12 @@ impl Checkout {
         Ok(text(&output.stdout))
     }
 
-    /// Starts a lab, runs the commands of these pages in order, and stops the lab. Returns the number of commands.
+    /// Starts a lab, runs the commands of these pages in order, and stops the lab. Returns the
+    /// number of commands.
     async fn run_pages(&self, up: &str, pages: &[String]) -> anyhow::Result<usize> {
-        let started = {
-            let _ports = DEFAULT_PORTS.lock().await;
-            self.run(&format!("{up} -o json"), "").await?
-        };
+        let started = self
+            .run(&format!("{up} --random-ports -o json"), "")
+            .await?;
         let result = self.run_commands(&started, pages).await;
         self.run("target/debug/isthmus-lab down", "").await?;
         result
@@ -142,8 +148,10 @@ impl Checkout {
             .iter()
             .map(ToString::to_string)
             .collect();
+
         // Several pages print the same commands.
         let mut done = BTreeSet::new();
+
         for page in pages {
             for command in commands(page)? {
                 if !done.insert(command.clone()) {
@@ -156,6 +164,7 @@ impl Checkout {
                 println!("{:>6} ms  {command}", began.elapsed().as_millis());
             }
         }
+
         Ok(done.len())
     }
 }
@@ -168,6 +177,7 @@ fn runbooks() -> anyhow::Result<Vec<String>> {
             entry?.file_name().to_string_lossy()
         ));
     }
+
     pages.sort();
     Ok(pages)
 }
@@ -184,9 +194,12 @@ async fn commands_of_guides_and_runbooks_work_in_the_lab() -> anyhow::Result<()>
     ]
     .map(String::from)
     .to_vec();
+
     pages.extend(runbooks()?);
+
     // The last one, because it removes clusters.
     pages.push("docs/tasks/trust.md".to_owned());
+
     let count = Checkout::new()?
         .run_pages("target/debug/isthmus-lab up --detach", &pages)
         .await?;
@@ -202,6 +215,7 @@ async fn commands_of_the_latency_guide_work_in_the_lab() -> anyhow::Result<()> {
         std::fs::read_to_string(root().join(&page))?.contains(up),
         "the guide starts the lab in another way"
     );
+
     let count = Checkout::new()?.run_pages(up, &[page]).await?;
     ensure!(count > 5, "only {count} commands were found");
     Ok(())

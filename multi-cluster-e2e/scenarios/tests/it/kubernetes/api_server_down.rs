@@ -1,4 +1,5 @@
-//! The API server restarts, is down when the agent starts, or has a certificate that the agent does not trust.
+//! The API server restarts, is down when the agent starts, or has a certificate that the agent does
+//! not trust.
 
 use multi_cluster_e2e_kube::certificates::untrusted_ca;
 use multi_cluster_e2e_lab::ca::write_secret;
@@ -9,20 +10,25 @@ use super::federation::KubeFederation;
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_resumes_watches_after_api_server_restart() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.create_service("first").await?;
     west.export("first").await?;
     east.wait_import("first").await?;
+
     for cluster in [east, west] {
         cluster.api.stop_api().await?;
     }
+
     for cluster in [east, west] {
         cluster.api.start_api().await?;
     }
+
     west.create_service("second").await?;
     west.export("second").await?;
     east.wait_import("second").await?;
     east.wait_import("first").await?;
+
     let mut actions = Vec::new();
     federation
         .operator()?
@@ -31,32 +37,38 @@ async fn agent_resumes_watches_after_api_server_restart() -> anyhow::Result<()> 
             Ok::<_, std::convert::Infallible>(())
         })
         .await?;
+
     let count = |wanted| actions.iter().filter(|action| *action == wanted).count();
     assert_eq!(
         (count("export_added"), count("export_removed")),
         (2, 0),
         "{actions:?}"
     );
+
     federation.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_starts_from_snapshot_without_api_server() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.create_service("echo").await?;
     west.export("echo").await?;
     east.wait_import("echo").await?;
     west.wait_condition("echo", "Ready", "True").await?;
+
     federation
         .wait_saved(west, "objects.snapshot", "echo")
         .await?;
+
     west.api.stop_api().await?;
     federation.kill_agent(west).await?;
     federation.start_agent(west)?;
     federation
         .wait_ready(&west.lab.agent_name(), west.lab.agent_http)
         .await?;
+
     let exported = |status: &Value| {
         let Some(exports) = status["exports"].as_array() else {
             return false;
@@ -65,6 +77,7 @@ async fn agent_starts_from_snapshot_without_api_server() -> anyhow::Result<()> {
             .iter()
             .any(|e| e.to_string().contains("echo") && e["state"] == "committed")
     };
+
     federation
         .wait_status(west, "the agent to export from its snapshot", exported)
         .await?;
@@ -79,14 +92,17 @@ async fn agent_starts_from_snapshot_without_api_server() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_reports_untrusted_api_server_and_recovers() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.create_service("echo").await?;
     west.export("echo").await?;
     east.wait_import("echo").await?;
     federation.kill_agent(east).await?;
+
     let untrusted = east.api.kubeconfig_text("agent", &untrusted_ca()?);
     write_secret(&east.api.kubeconfig("agent")?, &untrusted)?;
     federation.start_agent(east)?;
+
     let reported = |status: &Value| {
         let text = status.to_string().to_lowercase();
         text.contains("certificate") || text.contains("ca ")
@@ -94,6 +110,7 @@ async fn agent_reports_untrusted_api_server_and_recovers() -> anyhow::Result<()>
     federation
         .wait_status(east, "the agent to report the certificate", reported)
         .await?;
+
     federation.kill_agent(east).await?;
     east.api.kubeconfig("agent")?;
     federation.start_agent(east)?;

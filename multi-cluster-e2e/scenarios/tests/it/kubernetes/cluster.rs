@@ -55,11 +55,13 @@ impl KubeCluster {
             .map(|port| json!({"name": port["name"], "protocol": "TCP", "port": 8080}))
             .take(100)
             .collect();
+
         self.objects
             .apply(json!({
                 "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": DEMO, "name": name}, "spec": spec,
             }))
             .await?;
+
         self.objects
             .apply(json!({
                 "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
@@ -99,6 +101,7 @@ impl KubeCluster {
                 })
                 .cloned()
         };
+
         self.objects
             .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, has_vip)
             .await
@@ -124,6 +127,7 @@ impl KubeCluster {
             let text = |key: &str| condition[key].as_str().unwrap_or_default().to_owned();
             Some((text("reason"), text("message")))
         };
+
         self.objects
             .wait_until(Kind::SERVICE_EXPORT, (DEMO, name), TIMEOUT, check)
             .await
@@ -138,9 +142,14 @@ impl KubeCluster {
             let condition = conditions
                 .iter()
                 .find(|c| c["type"] == "Valid" && c["status"] == "False")?;
-            (condition["reason"] == reason)
-                .then(|| condition["message"].as_str().unwrap_or_default().to_owned())
+
+            if condition["reason"] == reason {
+                Some(condition["message"].as_str().unwrap_or_default().to_owned())
+            } else {
+                None
+            }
         };
+
         self.objects
             .wait_until(Kind::SERVICE_EXPORT, (DEMO, name), TIMEOUT, check)
             .await
@@ -158,7 +167,8 @@ impl KubeCluster {
             .pop())
     }
 
-    /// Waits until the status of the derived Service of an import has `vip`, and returns the Service.
+    /// Waits until the status of the derived Service of an import has `vip`, and returns the
+    /// Service.
     pub(crate) async fn wait_derived_service(
         &self,
         vip: &str,
@@ -173,6 +183,7 @@ impl KubeCluster {
                 Condition::NotMet(derived.to_string())
             })
         };
+
         Ok(wait_until(
             &format!("the derived Service of {name} to have {vip}"),
             TIMEOUT,
@@ -194,6 +205,7 @@ impl KubeCluster {
                 _ => Condition::NotMet(format!("{found:?}")),
             })
         };
+
         Ok(
             wait_until(&format!("one EndpointSlice with {labels}"), TIMEOUT, check)
                 .await?
@@ -201,7 +213,8 @@ impl KubeCluster {
         )
     }
 
-    /// Creates the Service and EndpointSlice of the chart's gateways, with one ready pod at [`Self::gateway`].
+    /// Creates the Service and EndpointSlice of the chart's gateways, with one ready pod at
+    /// [`Self::gateway`].
     pub(crate) async fn create_gateway_pod(&self) -> anyhow::Result<()> {
         let labels = json!({"kubernetes.io/service-name": "isthmus-gateway"});
         let meta = |name: &str| json!({"namespace": SYSTEM, "name": name, "labels": labels});
@@ -210,6 +223,7 @@ impl KubeCluster {
             "apiVersion": "v1", "kind": "Service", "metadata": meta("isthmus-gateway"), "spec": {"ports": ports},
         });
         self.objects.apply(service).await?;
+
         let slice = json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": meta("isthmus-gateway-1"),
             "addressType": "IPv4", "ports": ports,
@@ -237,6 +251,7 @@ async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Re
             (rule.scope == scope || (rule.scope, scope) == (Scope::Replicas, Scope::OwnNamespace))
                 && selects(rule)
         });
+
         let to_json = |rule: &Rule| {
             let names: Vec<&str> = rule.name.into_iter().collect();
             json!({
@@ -245,8 +260,10 @@ async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Re
         };
         selected.map(to_json).collect()
     };
+
     let subject =
         json!([{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "agent"}]);
+
     for (kind, namespace, scope) in [
         ("ClusterRole", None, Scope::Cluster),
         ("Role", Some(SYSTEM), Scope::OwnNamespace),
@@ -259,6 +276,7 @@ async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Re
         let role =
             json!({"apiVersion": version, "kind": kind, "metadata": meta, "rules": rules(scope)});
         objects.apply(role).await?;
+
         let reference =
             json!({"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": "agent"});
         let binding = format!("{kind}Binding");
@@ -268,5 +286,6 @@ async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Re
             }))
             .await?;
     }
+
     Ok(())
 }

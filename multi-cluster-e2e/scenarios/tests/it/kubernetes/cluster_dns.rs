@@ -1,4 +1,5 @@
-//! Each backend of the stub zone on a real API server, with only the permissions in the agent's list.
+//! Each backend of the stub zone on a real API server, with only the permissions in the agent's
+//! list.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::Output;
@@ -35,7 +36,9 @@ async fn agent_configures_the_dns_of_each_platform() -> anyhow::Result<()> {
         Err(CoreDnsError::NoBackend)
     ));
     assert_eq!(cluster.remove().await?, ZoneChange::None);
+
     rke2_needs_a_manual_step(&cluster).await.context("RKE2")?;
+
     // Each platform leaves its objects, which the later ones take precedence over.
     kube_dns_gets_a_stub_domain(&cluster)
         .await
@@ -43,12 +46,14 @@ async fn agent_configures_the_dns_of_each_platform() -> anyhow::Result<()> {
     openshift_gets_a_server(&cluster)
         .await
         .context("OpenShift")?;
+
     edit_does_not_block_the_eks_add_on(&cluster)
         .await
         .context("EKS")?;
     edit_of_an_operator_stays_protected(&cluster)
         .await
         .context("edited Corefile")?;
+
     block_without_comments_is_removed_or_reported(&cluster)
         .await
         .context("kubeadm")?;
@@ -104,7 +109,8 @@ async fn kube_dns_gets_a_stub_domain(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 async fn openshift_gets_a_server(cluster: &Cluster) -> anyhow::Result<()> {
-    // The schema of `spec.servers` in OpenShift's CRD: an atomic list, whose entries have a default.
+    // The schema of `spec.servers` in OpenShift's CRD: an atomic list, whose entries have a
+    // default.
     let strings = json!({"type": "array", "items": {"type": "string"}});
     let object = |properties: Value| json!({"type": "object", "properties": properties});
     let forward =
@@ -193,11 +199,13 @@ async fn edit_of_an_operator_stays_protected(cluster: &Cluster) -> anyhow::Resul
         .merge(Kind::CONFIG_MAP, SYSTEM, "coredns", edited)
         .await?;
     cluster.add_zone().await?;
+
     let update = cluster.update_add_on(COREFILE)?;
     assert!(
         String::from_utf8_lossy(&update.stderr).contains(r#"conflict with "isthmus-agent""#),
         "{update:?}"
     );
+
     Ok(())
 }
 
@@ -205,9 +213,11 @@ async fn block_without_comments_is_removed_or_reported(cluster: &Cluster) -> any
     cluster.write("coredns", "Corefile", &with_zone()).await?;
     assert_eq!(cluster.apply().await?, ZoneChange::None);
     assert_eq!(cluster.remove().await?, ZoneChange::Removed);
+
     for config_map in ["coredns", "node-local-dns"] {
         assert_eq!(cluster.read(config_map, "Corefile").await?, COREFILE);
     }
+
     let edited = with_zone().replace("errors", "log");
     cluster.write("coredns", "Corefile", &edited).await?;
     assert!(matches!(
@@ -215,6 +225,7 @@ async fn block_without_comments_is_removed_or_reported(cluster: &Cluster) -> any
         Err(CoreDnsError::Remains { line: 5, .. })
     ));
     assert_eq!(cluster.read("coredns", "Corefile").await?, edited);
+
     Ok(())
 }
 
@@ -261,35 +272,44 @@ fn config_map(name: &str, key: &str, text: &str) -> Value {
 impl Cluster {
     async fn start() -> anyhow::Result<Self> {
         let api = ApiServer::start(Options::default().with_user("agent")).await?;
-        let (objects, agent) = (api.objects().await?, api.client("agent").await?);
+        let objects = api.objects().await?;
+        let agent = api.client("agent").await?;
         let scopes = [Scope::Cluster, Scope::KubeSystem, Scope::DnsOperator];
         let rules = RULES.iter().filter(|rule| scopes.contains(&rule.scope)).map(|rule| {
             let names = rule.name.as_slice();
             json!({"apiGroups": [rule.group], "resources": [rule.resource], "verbs": rule.verbs, "resourceNames": names})
         });
-        let (group, metadata) = ("rbac.authorization.k8s.io", json!({"name": "agent"}));
-        let (version, rules) = (format!("{group}/v1"), rules.collect::<Vec<_>>());
+
+        let group = "rbac.authorization.k8s.io";
+        let metadata = json!({"name": "agent"});
+        let version = format!("{group}/v1");
+        let rules = rules.collect::<Vec<_>>();
+
         objects
             .apply(
                 json!({"apiVersion": version, "kind": "ClusterRole", "metadata": metadata, "rules": rules}),
             )
             .await?;
+
         let binding = json!({
             "apiVersion": version, "kind": "ClusterRoleBinding", "metadata": metadata,
             "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": "agent"},
             "subjects": [{"apiGroup": group, "kind": "User", "name": "agent"}],
         });
         objects.apply(binding).await?;
+
         let cluster = Self {
             api,
             objects,
             agent,
         };
+
         let is_granted = || async {
             Ok(Condition::from_result(
                 cluster.remove().await.map_err(Into::into),
             ))
         };
+
         wait_until("the permissions to apply", TIMEOUT, is_granted).await?;
         Ok(cluster)
     }
@@ -332,15 +352,18 @@ impl Cluster {
             .map(drop)
     }
 
-    /// A server-side apply of the Corefile without `--force-conflicts`, by the field manager of EKS.
+    /// A server-side apply of the Corefile without `--force-conflicts`, by the field manager of
+    /// EKS.
     fn update_add_on(&self, corefile: &str) -> anyhow::Result<Output> {
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(
             &file,
             config_map("coredns", "Corefile", corefile).to_string(),
         )?;
+
         let mut kubectl = std::process::Command::new(Binaries::find()?.program("kubectl"));
         kubectl.arg("--kubeconfig").arg(self.api.kubeconfig(ADMIN)?);
+
         kubectl.args([
             "apply",
             "--server-side",

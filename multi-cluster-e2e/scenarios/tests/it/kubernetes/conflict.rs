@@ -1,4 +1,5 @@
-//! Two clusters export different versions of a service: the older export wins, and both report the conflict.
+//! Two clusters export different versions of a service: the older export wins, and both report the
+//! conflict.
 
 use multi_cluster_e2e_kube::Kind;
 use serde_json::{Value, json};
@@ -8,7 +9,8 @@ use super::federation::{DEMO, KubeFederation, TIMEOUT};
 #[tokio::test(flavor = "multi_thread")]
 async fn oldest_export_wins_and_all_exporters_report_the_conflict() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.create_service("echo").await?;
     west.export("echo").await?;
     east.wait_import("echo").await?;

@@ -7,7 +7,8 @@ use super::federation::{DEMO, KubeFederation};
 #[tokio::test(flavor = "multi_thread")]
 async fn export_creates_imports_until_the_last_export_is_deleted() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     east.create_gateway_pod().await?;
     west.create_service("echo").await?;
     west.export("echo").await?;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use federation_client::AdminClient;
-use federation_kit::testing;
-use multi_cluster_e2e_kube::{ApiServer, Options, crds};
+use multi_cluster_e2e_kube::proxy::Proxy;
+use multi_cluster_e2e_kube::{ApiServer, Options, crds, kubeconfig};
 use multi_cluster_e2e_lab::admin;
 use multi_cluster_e2e_lab::binaries::Binaries;
 use multi_cluster_e2e_lab::ca::{self, write_secret};
@@ -71,20 +71,24 @@ impl KubeFederation {
         let (east, west) =
             tokio::try_join!(ApiServer::start(options.clone()), ApiServer::start(options))?;
         east.install_crds(&crds::ours()?).await?;
+
         if crds == Crds::Installed {
             west.install_crds(&crds::ours()?).await?;
         }
+
         let layout = Layout::temporary()?;
         let clusters = ["east", "west"]
             .iter()
             .map(|id| id.parse())
             .collect::<Result<Vec<_>, _>>()?;
+
         let spec = LabSpec {
             servers: 1,
             clusters,
             ports: PortChoice::Random,
             ..LabSpec::default()
         };
+
         let (topology, blocks) = plan(&spec, &layout, None)?;
         let binaries = Binaries::locate()?;
         let supervisor = Supervisor::new(Reaper::start(&binaries.program("isthmus-lab")?)?);
@@ -94,6 +98,7 @@ impl KubeFederation {
             .for_each(|path| supervisor.remove_on_death(path));
         create_private_dir(&layout.root().join("logs"))?;
         ca::create(&layout, &topology.clusterset)?;
+
         let [east_lab, west_lab] = [0, 1].map(|index| topology.clusters[index].clone());
         let federation = Self {
             supervisor,
@@ -105,11 +110,13 @@ impl KubeFederation {
             west: KubeCluster::new(west, west_lab, "10.2.0.1".parse()?).await?,
             _blocks: blocks,
         };
+
         federation.start_server().await?;
         for cluster in [&federation.east, &federation.west] {
             prepare(&cluster.objects).await?;
             federation.write_agent_config(cluster).await?;
         }
+
         Ok(federation)
     }
 
@@ -144,7 +151,8 @@ impl KubeFederation {
         )
     }
 
-    /// Starts a replica of an agent with an empty data directory, as in a new pod. Returns its admin address.
+    /// Starts a replica of an agent with an empty data directory, as in a new pod. Returns its
+    /// admin address.
     pub(crate) fn launch_replica(
         &self,
         cluster: &KubeCluster,
@@ -156,6 +164,7 @@ impl KubeFederation {
         let mut config: toml::Table =
             std::fs::read_to_string(self.agent_config(cluster))?.parse()?;
         config["data_dir"] = directory.display().to_string().into();
+
         for (table, listen) in [
             ("local", "127.0.0.1:0".to_owned()),
             ("dns", "127.0.0.1:0".to_owned()),
@@ -163,6 +172,7 @@ impl KubeFederation {
         ] {
             config[table]["listen"] = listen.into();
         }
+
         let text = format!(
             "{}\n[replicas]\nname = '{name}'\nlisten = '127.0.0.1:0'\n",
             toml::to_string(&config)?
@@ -188,8 +198,10 @@ impl KubeFederation {
         command
             .args(["check", "--output", "json", "--config"])
             .arg(self.agent_config(cluster));
+
         // The connection to the API server must ignore it.
         command.env("HTTPS_PROXY", "http://127.0.0.1:1");
+
         let output = command.kill_on_drop(true).output().await?;
         let lines = String::from_utf8(output.stdout)?;
         lines
@@ -198,7 +210,63 @@ impl KubeFederation {
             .collect()
     }
 
-    /// Kills an agent.
+    /// Starts a proxy before the API server, for the agents that are launched afterwards.
+    pub(crate) async fn insert_proxy(&self, cluster: &KubeCluster) -> anyhow::Result<Proxy> {
+        let proxy = Proxy::start(cluster.api.address()).await?;
+        let path = self
+            .layout
+            .root()
+            .join(format!("{}.kubeconfig", proxy.address()));
+        write_secret(
+            &path,
+            &kubeconfig::text(proxy.address(), cluster.api.ca(), "agent"),
+        )?;
+
+        let mut config: toml::Table =
+            std::fs::read_to_string(self.agent_config(cluster))?.parse()?;
+        config["source"]["kubernetes"]["kubeconfig"] = path.display().to_string().into();
+        std::fs::write(self.agent_config(cluster), toml::to_string(&config)?)?;
+        Ok(proxy)
+    }
+
+    /// Waits until the JSON output of `isthmus check` matches.
+    pub(crate) async fn wait_check(
+        &self,
+        what: &str,
+        matches: impl Fn(&str) -> bool,
+    ) -> anyhow::Result<()> {
+        let server = self.topology.api_addresses()[0].to_string();
+        let identity = self.layout.admin().display().to_string();
+
+        // Each attempt starts a process.
+        let ticks = tokio::sync::Mutex::new(tokio::time::interval(Duration::from_millis(500)));
+
+        let check = || async {
+            ticks.lock().await.tick().await;
+
+            let args = [
+                "--servers",
+                &server,
+                "--identity",
+                &identity,
+                "-o",
+                "json",
+                "check",
+            ];
+
+            let output = multi_cluster_e2e_scenarios::run("isthmus", &args).await?;
+            let is_met = output.stdout.contains("problems") && matches(&output.stdout);
+
+            Ok(if is_met {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(output.to_string())
+            })
+        };
+
+        wait_until(what, TIMEOUT, check).await.map(drop)
+    }
+
     pub(crate) async fn kill_agent(&self, cluster: &KubeCluster) -> anyhow::Result<()> {
         self.supervisor.stop(&cluster.lab.agent_name(), true).await
     }
@@ -215,8 +283,9 @@ impl KubeFederation {
             .await
     }
 
-    /// Waits until a file in an agent's data directory contains `text`. `view.lkg` has the agent's view of the
-    /// federation, `objects.snapshot` the objects of its own cluster. The agent saves each at most once a second.
+    /// Waits until a file in an agent's data directory contains `text`. `view.lkg` has the agent's
+    /// view of the federation, `objects.snapshot` the objects of its own cluster. The agent saves
+    /// each at most once a second.
     pub(crate) async fn wait_saved(
         &self,
         cluster: &KubeCluster,
@@ -229,12 +298,14 @@ impl KubeFederation {
             let has = bytes
                 .windows(text.len())
                 .any(|window| window == text.as_bytes());
+
             Ok(if has {
                 Condition::Met(())
             } else {
                 Condition::NotMet(format!("{} bytes without {text}", bytes.len()))
             })
         };
+
         wait_until(&format!("the agent to save {text}"), TIMEOUT, check)
             .await
             .map(drop)
@@ -256,8 +327,9 @@ impl KubeFederation {
         Ok(std::fs::write(self.data_dir(cluster).join(VIEW), view)?)
     }
 
-    /// Waits until `find` returns `true` or a value for the `/status` of an agent, and returns the value.
-    pub(crate) async fn wait_status<C: testing::Condition>(
+    /// Waits until `find` returns `true` or a value for the `/status` of an agent, and returns the
+    /// value.
+    pub(crate) async fn wait_status<C: federation_testkit::Condition>(
         &self,
         cluster: &KubeCluster,
         what: &str,
@@ -272,7 +344,7 @@ impl KubeFederation {
     }
 
     /// The same for a process with its admin address.
-    pub(crate) async fn wait_status_of<C: testing::Condition>(
+    pub(crate) async fn wait_status_of<C: federation_testkit::Condition>(
         &self,
         (name, http): (&str, SocketAddr),
         what: &str,
@@ -286,6 +358,7 @@ impl KubeFederation {
                 Err(error) => Condition::NotMet(format!("{error:#}")),
             })
         };
+
         let waited = wait_until(what, TIMEOUT, check).await;
         waited
             .map(|(seen, _)| seen)
@@ -339,6 +412,7 @@ impl KubeFederation {
         let args = vec![OsString::from("--config"), config.into()];
         let program = self.binaries.program(program)?;
         let log = self.layout.log(name);
+
         self.supervisor
             .launch(ProcessSpec {
                 name: name.to_owned(),
@@ -364,22 +438,27 @@ impl KubeFederation {
         let id = &cluster.lab.id;
         let directory = self.layout.cluster(id.as_str());
         create_private_dir(&directory)?;
+
         let token = self.operator()?.create_token(id, 600).await?.token;
         write_secret(&directory.join("join-token"), &token)?;
         let mut config: toml::Table =
             agent_toml(&self.layout, &self.topology, &cluster.lab, Vec::new())?.parse()?;
         config.remove("vip_view");
+
         let kubeconfig = cluster.api.kubeconfig("agent")?.display().to_string();
         let settings = [
             ("kubeconfig".to_owned(), kubeconfig.into()),
             ("namespace".to_owned(), SYSTEM.into()),
         ];
+
         let source = [(
             "kubernetes".to_owned(),
             toml::Table::from_iter(settings).into(),
         )];
         config.insert("source".to_owned(), toml::Table::from_iter(source).into());
-        // Kubernetes rejects loopback addresses in endpoints. No client connects here, because there are no pods.
+
+        // Kubernetes rejects loopback addresses in endpoints. No client connects here, because
+        // there are no pods.
         let gateway = format!("{}:15443", cluster.gateway);
         let gateways = config
             .get_mut("gateways")

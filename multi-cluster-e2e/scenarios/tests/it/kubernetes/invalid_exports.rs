@@ -8,7 +8,8 @@ use super::federation::{DEMO, KubeFederation};
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_exports_report_their_reason_and_affect_no_others() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
 
     west.export("nothing").await?;
     west.wait_invalid("nothing", "NoService").await?;
@@ -60,14 +61,17 @@ async fn exported_labels_over_the_limit_are_rejected() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
     let west = federation.west();
     west.create_service("echo").await?;
+
     let labels: Value = (0..500)
         .map(|n| (format!("label-{n}"), Value::from("x".repeat(60))))
         .collect::<serde_json::Map<_, _>>()
         .into();
     west.export_with("echo", json!({"exportedLabels": labels}))
         .await?;
+
     let message = west.wait_invalid("echo", "InvalidService").await?;
     assert!(message.to_lowercase().contains("label"), "{message}");
+
     west.export_with("echo", json!({"exportedLabels": {"a": "b"}}))
         .await?;
     west.wait_condition("echo", "Valid", "True").await?;
@@ -77,11 +81,14 @@ async fn exported_labels_over_the_limit_are_rejected() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn exports_of_a_terminating_namespace_are_withdrawn() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.create_service("echo").await?;
     west.export("echo").await?;
     east.wait_import("echo").await?;
-    // A finalizer of another controller keeps the export, and so the namespace, in the state Terminating.
+
+    // A finalizer of another controller keeps the export, and so the namespace, in the state
+    // Terminating.
     west.objects
         .merge(
             Kind::SERVICE_EXPORT,
@@ -90,8 +97,10 @@ async fn exports_of_a_terminating_namespace_are_withdrawn() -> anyhow::Result<()
             json!({"metadata": {"finalizers": ["test.example/hold"]}}),
         )
         .await?;
+
     west.objects.delete(Kind::NAMESPACE, "", DEMO).await?;
     east.wait_deleted(Kind::SERVICE_IMPORT, "echo").await?;
+
     west.objects
         .merge(
             Kind::SERVICE_EXPORT,

@@ -7,7 +7,8 @@ use super::federation::{DEMO, KubeFederation, TIMEOUT};
 #[tokio::test(flavor = "multi_thread")]
 async fn import_follows_its_namespace_and_never_blocks_deletion() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     east.objects.delete(Kind::NAMESPACE, "", DEMO).await?;
     east.objects
         .wait_deleted(Kind::NAMESPACE, ("", DEMO), TIMEOUT)

@@ -8,7 +8,8 @@ use super::federation::{DEMO, KubeFederation, TIMEOUT};
 #[tokio::test(flavor = "multi_thread")]
 async fn manual_changes_of_imports_are_reverted() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.create_service("echo").await?;
     west.export("echo").await?;
     let import = east.wait_import("echo").await?;
@@ -50,7 +51,8 @@ async fn manual_changes_of_imports_are_reverted() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn unmanaged_imports_are_reported_and_not_changed() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     let unmanaged = json!({
         "apiVersion": "multicluster.x-k8s.io/v1beta1", "kind": "ServiceImport",
         "metadata": {"namespace": DEMO, "name": "echo"},

@@ -11,7 +11,8 @@ const IMPORTS: &str = "serviceimports.multicluster.x-k8s.io";
 async fn crds_can_be_installed_removed_and_reinstalled() -> anyhow::Result<()> {
     let federation = KubeFederation::without_agents(Crds::MissingInWest).await?;
     federation.start_agents().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     let reported = |status: &Value| status.to_string().contains("multicluster.x-k8s.io");
     federation
         .wait_status(west, "the agent to report the missing CRDs", reported)
@@ -39,7 +40,9 @@ async fn crds_can_be_installed_removed_and_reinstalled() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_with_only_v1alpha1_crds_works() -> anyhow::Result<()> {
     let federation = KubeFederation::without_agents(Crds::MissingInWest).await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
+
     for path in crds::ours()? {
         let mut crd = crds::read(&path)?;
         if crd["spec"]["group"] == "multicluster.x-k8s.io" {
@@ -47,27 +50,33 @@ async fn cluster_with_only_v1alpha1_crds_works() -> anyhow::Result<()> {
                 .as_array()
                 .cloned()
                 .unwrap_or_default();
+
             let mut only = versions
                 .iter()
                 .find(|v| v["name"] == "v1alpha1")
                 .or_else(|| versions.first())
                 .cloned()
                 .unwrap_or_default();
+
             only["name"] = "v1alpha1".into();
             only["served"] = true.into();
             only["storage"] = true.into();
             crd["spec"]["versions"] = json!([only]);
         }
+
         crds::install_one(&west.objects, crd).await?;
     }
+
     federation.start_agents().await?;
     west.create_service("echo").await?;
+
     west.objects
         .apply(json!({
             "apiVersion": "multicluster.x-k8s.io/v1alpha1", "kind": "ServiceExport",
             "metadata": {"namespace": DEMO, "name": "echo"},
         }))
         .await?;
+
     east.wait_import("echo").await?;
     let old = Kind::new("multicluster.x-k8s.io", "v1alpha1", "ServiceImport");
     west.objects

@@ -21,7 +21,8 @@ const EXPORT_RESOURCES: [&str; 5] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_writes_nothing_while_nothing_changes() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     for cluster in [east, west] {
         cluster.create_gateway_pod().await?;
     }
@@ -53,12 +54,14 @@ async fn agent_writes_nothing_while_nothing_changes() -> anyhow::Result<()> {
                 && (names.contains(&object.name)
                     || !EXPORT_RESOURCES.contains(&object.resource.as_str()))
         };
+
         let writes = cluster.api.audit_writes(mark)?;
         let needless: Vec<String> = writes
             .iter()
             .filter(|w| needless(w))
             .map(AuditEvent::brief)
             .collect();
+
         assert_eq!(
             needless,
             Vec::<String>::new(),
@@ -71,17 +74,21 @@ async fn agent_writes_nothing_while_nothing_changes() -> anyhow::Result<()> {
 
 /// Exports a service in `west` and waits until both agents have written everything for it.
 async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::Result<()> {
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     west.export(name).await?;
     west.wait_condition(name, "Ready", "True").await?;
     west.wait_condition(name, "Conflict", "False").await?;
+
     for cluster in [east, west] {
-        // The agent writes this field when the API server has published the schema of the CRD, after some seconds.
+        // The agent writes this field when the API server has published the schema of the CRD,
+        // after some seconds.
         let written = |import: Option<&Value>| {
             let import =
                 import.filter(|import| import["status"]["endpointSliceObjects"] == "Present")?;
             Some(import["spec"]["ips"][0].clone())
         };
+
         let vip = cluster
             .objects
             .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, written)
@@ -89,6 +96,7 @@ async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::R
         cluster
             .wait_derived_service(vip.as_str().unwrap_or_default(), name)
             .await?;
+
         let idle = |status: &Value| {
             let controller = &status["kubernetes"]["controller"]["status"];
             controller["pending"] == 0 && controller["in_flight"] == 0
@@ -97,6 +105,7 @@ async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::R
             .wait_status(cluster, "the controller to be idle", idle)
             .await?;
     }
+
     Ok(())
 }
 
@@ -113,5 +122,6 @@ async fn written_names(cluster: &KubeCluster) -> anyhow::Result<BTreeSet<String>
             names.extend(object["metadata"]["name"].as_str().map(str::to_owned));
         }
     }
+
     Ok(names)
 }

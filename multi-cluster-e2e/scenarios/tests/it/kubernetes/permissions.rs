@@ -1,4 +1,5 @@
-//! The agent has no permission for one kind: everything else works, and it reports the missing rule.
+//! The agent has no permission for one kind: everything else works, and it reports the missing
+//! rule.
 
 use multi_cluster_e2e_kube::Kind;
 use serde_json::Value;
@@ -8,7 +9,8 @@ use super::federation::{Crds, KubeFederation, TIMEOUT};
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_works_without_permission_for_one_kind() -> anyhow::Result<()> {
     let federation = KubeFederation::without_agents(Crds::Installed).await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     east.grant(|rule| rule.group != "about.k8s.io").await?;
     federation.start_agents().await?;
     west.create_service("echo").await?;

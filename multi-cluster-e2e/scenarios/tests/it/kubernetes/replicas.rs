@@ -1,9 +1,10 @@
-//! Replicas of an agent share one identity, one of them leads, and no state is lost with their data directories.
+//! Replicas of an agent share one identity, one of them leads, and no state is lost with their data
+//! directories.
 
 use std::net::SocketAddr;
 
 use federation_api::federation::RotateRequest;
-use federation_kit::testing::Condition;
+use federation_testkit::Condition;
 use multi_cluster_e2e_kube::Kind;
 use serde_json::{Value, json};
 
@@ -26,6 +27,7 @@ impl Replicas {
             running: Vec::new(),
             started: 0,
         };
+
         replicas.add()?;
         replicas.add()?;
         Ok(replicas)
@@ -56,6 +58,7 @@ impl Replicas {
                     .await?,
             );
         }
+
         Ok(found)
     }
 
@@ -66,17 +69,20 @@ impl Replicas {
                 .running
                 .iter()
                 .position(|(name, _)| status["replica"]["leader"] == *name);
+
             if status["replica"]["reaches_leader"] == true {
                 index
             } else {
                 None
             }
         };
+
         let leaders = self.wait_all("a leader", index).await?;
         assert!(
             leaders.iter().all(|leader| *leader == leaders[0]),
             "{leaders:?}"
         );
+
         Ok(leaders[0])
     }
 
@@ -106,7 +112,8 @@ async fn replicas_take_over_and_start_without_federation_servers() -> anyhow::Re
     let identity = replicas.identity().await?;
     for (service, is_killed) in [("first", false), ("second", true)] {
         replicas.replace_leader(is_killed).await?;
-        let (east, west) = (replicas.federation.east(), replicas.federation.west());
+        let east = replicas.federation.east();
+        let west = replicas.federation.west();
         east.create_service(service).await?;
         east.export(service).await?;
         west.wait_import(service).await?;
@@ -147,27 +154,33 @@ async fn ca_rotation_continues_with_each_new_leader() -> anyhow::Result<()> {
             status["upstream"]["server"].as_str().map(drop)
         })
         .await?;
+
     replicas.federation.east().create_service("echo").await?;
     replicas.federation.east().export("echo").await?;
     replicas.federation.west().wait_import("echo").await?;
+
     let request = RotateRequest {
         cluster: "east".to_owned(),
         without: Vec::new(),
     };
     replicas.federation.operator()?.rotate(&request).await?;
+
     let incoming = replicas
         .wait_all("the next CA", |status| {
             status["trust"]["incoming"].as_str().map(str::to_owned)
         })
         .await?;
     assert_eq!(incoming[0], incoming[1]);
+
     // A new leader confirms the steps up to this one in a row.
     replicas.replace_leader(false).await?;
+
     replicas
         .wait_all("the step retiring", |status| {
             status["trust"]["rotation"] == "retiring"
         })
         .await?;
+
     replicas.replace_leader(false).await?;
     let is_finished = |status: &Value| {
         let trust = &status["trust"];

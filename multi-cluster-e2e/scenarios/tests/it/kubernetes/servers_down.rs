@@ -1,4 +1,5 @@
-//! Without federation servers, the agent keeps all imports and restores deleted ones, also after a restart.
+//! Without federation servers, the agent keeps all imports and restores deleted ones, also after a
+//! restart.
 
 use multi_cluster_e2e_kube::Kind;
 use serde_json::Value;
@@ -8,7 +9,8 @@ use super::federation::{DEMO, KubeFederation, TIMEOUT};
 #[tokio::test(flavor = "multi_thread")]
 async fn imports_survive_server_loss_and_agent_restart() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
-    let (east, west) = (federation.east(), federation.west());
+    let east = federation.east();
+    let west = federation.west();
     east.create_gateway_pod().await?;
     west.create_service("echo").await?;
     west.export("echo").await?;

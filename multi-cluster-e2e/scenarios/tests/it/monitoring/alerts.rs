@@ -71,6 +71,7 @@ pub(crate) fn rules() -> anyhow::Result<Vec<Rule>> {
             }));
         }
     }
+
     Ok(rules)
 }
 
@@ -79,6 +80,7 @@ fn promtool(args: &[&str], directory: &str) -> anyhow::Result<()> {
         .args(args)
         .args(list(directory, "yaml")?)
         .output()?;
+
     let text = [output.stdout, output.stderr].concat();
     ensure!(
         output.status.success(),
@@ -129,22 +131,26 @@ fn every_alert_has_a_severity_and_a_runbook() -> anyhow::Result<()> {
         .filter(|rule| rule.alert.is_some())
         .collect();
     assert!(alerts.len() >= 8, "{alerts:?}");
+
     for rule in alerts {
         let severity = rule.labels.get("severity").map(String::as_str);
         assert!(
             matches!(severity, Some("info" | "warning" | "critical")),
             "{rule:?}"
         );
+
         let annotation = |name: &str| {
             rule.annotations
                 .get(name)
                 .map(String::as_str)
                 .unwrap_or_default()
         };
+
         assert!(
             !annotation("summary").is_empty() && annotation("description").len() > 60,
             "{rule:?}"
         );
+
         let page = std::fs::read_to_string(root(annotation("runbook")))?;
         let name = rule.alert.as_deref().unwrap_or_default();
         assert!(
@@ -152,5 +158,6 @@ fn every_alert_has_a_severity_and_a_runbook() -> anyhow::Result<()> {
             "{rule:?}"
         );
     }
+
     Ok(())
 }

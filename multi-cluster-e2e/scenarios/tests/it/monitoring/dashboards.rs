@@ -32,8 +32,16 @@ const MIN_DESCRIPTION: usize = 40;
 fn bounds(panel: &Value) -> Option<[u64; 4]> {
     let [x, y, w, h] =
         ["x", "y", "w", "h"].map(|name| panel.pointer(&format!("/gridPos/{name}"))?.as_u64());
-    let (x, y, w, h) = (x?, y?, w?, h?);
-    (w > 0 && h > 0 && x + w <= COLUMNS).then_some([x, y, x + w, y + h])
+    let x = x?;
+    let y = y?;
+    let w = w?;
+    let h = h?;
+
+    if w > 0 && h > 0 && x + w <= COLUMNS {
+        Some([x, y, x + w, y + h])
+    } else {
+        None
+    }
 }
 
 fn panel_problems(dashboard: &Dashboard, panel: &Value) -> Vec<String> {
@@ -47,15 +55,18 @@ fn panel_problems(dashboard: &Dashboard, panel: &Value) -> Vec<String> {
             ));
         }
     };
+
     check(!text(panel, "/title").is_empty(), "no title");
     if text(panel, "/type") == "row" {
         return problems;
     }
+
     check(PANEL_TYPES.contains(&text(panel, "/type")), "unknown type");
     check(
         text(panel, "/description").len() >= MIN_DESCRIPTION,
         "no description of what a bad value means",
     );
+
     check(
         text(panel, "/datasource/uid") == "${datasource}",
         "does not use the datasource variable",
@@ -64,6 +75,7 @@ fn panel_problems(dashboard: &Dashboard, panel: &Value) -> Vec<String> {
         UNITS.contains(&text(panel, "/fieldConfig/defaults/unit")),
         "no unit or an unknown one",
     );
+
     let targets = array(panel, "/targets");
     let ids: BTreeSet<&str> = targets
         .iter()
@@ -73,12 +85,14 @@ fn panel_problems(dashboard: &Dashboard, panel: &Value) -> Vec<String> {
         !targets.is_empty() && ids.len() == targets.len() && !ids.contains(""),
         "queries without a unique refId",
     );
+
     check(
         targets
             .iter()
             .all(|target| !text(target, "/expr").is_empty()),
         "a query is empty",
     );
+
     if let Some(steps) = panel
         .pointer("/fieldConfig/defaults/thresholds/steps")
         .and_then(Value::as_array)
@@ -93,6 +107,7 @@ fn panel_problems(dashboard: &Dashboard, panel: &Value) -> Vec<String> {
             "thresholds do not start with null or do not ascend",
         );
     }
+
     problems
 }
 
@@ -102,21 +117,25 @@ fn problems(dashboard: &Dashboard) -> Vec<String> {
         .iter()
         .flat_map(|panel| panel_problems(dashboard, panel))
         .collect();
+
     let mut check = |holds: bool, what: String| {
         if !holds {
             problems.push(format!("{}: {what}", dashboard.name));
         }
     };
+
     check(
         text(&dashboard.json, "/uid") == format!("isthmus-{}", dashboard.name),
         "the uid does not match the file name".to_owned(),
     );
+
     check(
         dashboard.json["schemaVersion"]
             .as_u64()
             .is_some_and(|version| version >= 36),
         "no schemaVersion".to_owned(),
     );
+
     check(panels.len() > 1, "no panels".to_owned());
     for (name, kind) in [("datasource", "datasource"), ("cluster", "query")] {
         let is =
@@ -126,6 +145,7 @@ fn problems(dashboard: &Dashboard) -> Vec<String> {
             format!("no variable {name}"),
         );
     }
+
     for variable in dashboard
         .variables()
         .iter()
@@ -140,11 +160,13 @@ fn problems(dashboard: &Dashboard) -> Vec<String> {
             ),
         );
     }
+
     let ids: BTreeSet<Option<u64>> = panels.iter().map(|panel| panel["id"].as_u64()).collect();
     check(
         ids.len() == panels.len() && !ids.contains(&None),
         "panels without a unique id".to_owned(),
     );
+
     for (index, panel) in panels.iter().enumerate() {
         let Some([left, top, right, bottom]) = bounds(panel) else {
             check(
@@ -153,17 +175,20 @@ fn problems(dashboard: &Dashboard) -> Vec<String> {
             );
             continue;
         };
+
         let overlaps = panels.iter().skip(index + 1).find(|other| {
             bounds(other).is_some_and(|[l, t, r, b]| l < right && left < r && t < bottom && top < b)
         });
         let other = overlaps
             .map(|other| text(other, "/title"))
             .unwrap_or_default();
+
         check(
             overlaps.is_none(),
             format!("{} overlaps {other}", text(panel, "/title")),
         );
     }
+
     problems
 }
 
@@ -172,10 +197,12 @@ fn dashboards_are_valid_for_grafana() {
     let dashboards = dashboards().unwrap();
     let found: Vec<String> = dashboards.iter().flat_map(problems).collect();
     assert!(found.is_empty(), "{found:#?}");
+
     let uids: BTreeSet<&str> = dashboards
         .iter()
         .map(|dashboard| text(&dashboard.json, "/uid"))
         .collect();
+
     let titles: BTreeSet<&str> = dashboards
         .iter()
         .map(|dashboard| text(&dashboard.json, "/title"))
@@ -193,6 +220,7 @@ fn invalid_dashboards_are_detected() {
         .iter()
         .position(|panel| text(panel, "/type") != "row")
         .unwrap();
+
     for (pointer, wrong) in [
         ("/uid", json!("x")),
         ("/schemaVersion", json!(1)),

@@ -1,4 +1,5 @@
-//! Reads dashboards and other files of the repository, and fills in the queries of dashboards as Grafana does.
+//! Reads dashboards and other files of the repository, and fills in the queries of dashboards as
+//! Grafana does.
 
 use std::path::{Path, PathBuf};
 
@@ -48,6 +49,7 @@ pub(crate) fn dashboards() -> anyhow::Result<Vec<Dashboard>> {
             serde_json::from_str(&std::fs::read_to_string(&path)?).with_context(|| name.clone())?;
         Ok(Dashboard { name, json })
     };
+
     list("deploy/dashboards", "json")?
         .into_iter()
         .map(read)
@@ -104,12 +106,14 @@ impl Dashboard {
                     text(panel, "/title"),
                     text(target, "/refId")
                 );
+
                 let text = self
                     .fill_variables(text(target, "/expr"))
                     .with_context(|| origin.clone())?;
                 queries.push(Query { origin, text });
             }
         }
+
         Ok(queries)
     }
 
@@ -119,6 +123,7 @@ impl Dashboard {
             .variables()
             .iter()
             .filter(|variable| text(variable, "/type") == "query");
+
         let parse = |variable: &Value| {
             let query = self.fill_variables(text(variable, "/query/query"))?;
             let inner = query
@@ -129,6 +134,7 @@ impl Dashboard {
                 .context("no label_values")?;
             Ok((series.to_owned(), label.to_owned()))
         };
+
         variables.map(parse).collect()
     }
 
@@ -142,9 +148,11 @@ impl Dashboard {
             };
             filled = filled.replace(&format!("${}", text(variable, "/name")), value);
         }
+
         if filled.contains('$') {
             bail!("unknown variable in {filled}");
         }
+
         Ok(filled)
     }
 }

@@ -1,5 +1,5 @@
-//! Stops each component of a lab in turn. `isthmus status`, `isthmus explain`, the dashboard, the metrics and the alerts show
-//! the same problem.
+//! Stops each component of a lab in turn. `isthmus status`, `isthmus explain`, the dashboard, the
+//! metrics and the alerts show the same problem.
 
 use std::fmt::Write;
 use std::time::Instant;
@@ -20,7 +20,8 @@ use super::prometheus::Prometheus;
 enum Component {
     /// Processes, which are killed.
     Processes(&'static [&'static str]),
-    /// Connections from the first cluster to the second. They are held, as if all packets were lost.
+    /// Connections from the first cluster to the second. They are held, as if all packets were
+    /// lost.
     Link([&'static str; 2]),
 }
 
@@ -59,7 +60,6 @@ struct Fault {
     stopped: Component,
     /// The problem, by its possible names in JSON and metrics.
     problems: &'static [&'static str],
-    /// Its alert.
     alert: &'static str,
     /// The calling cluster and service to explain, and the health of these calls.
     calls: (&'static str, &'static str, &'static str),
@@ -153,6 +153,7 @@ impl View {
                 .filter_map(Value::as_str)
                 .any(|code| fault.problems.contains(&code))
         };
+
         Ok(match self {
             Self::Status => {
                 let status = run_isthmus(lab, &["status", "-o", "json"]).await?;
@@ -206,9 +207,11 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
         ports: PortChoice::Random,
         ..LabSpec::default()
     };
+
     let lab = Lab::temporary(spec).await?;
     let prometheus = Prometheus::start(&lab).await?;
     let mut table = String::from("seconds until each view showed the fault\n");
+
     for fault in &FAULTS {
         wait_healthy(&lab).await?;
         let alert_cleared = || async {
@@ -219,28 +222,34 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
                 Condition::Met(())
             })
         };
+
         wait_until(
             "the alert of an earlier fault to clear",
             TIMEOUT,
             alert_cleared,
         )
         .await?;
+
         let started = Instant::now();
         fault.stopped.stop(&lab).await.with_context(|| fault.name)?;
         write!(table, "{:<24}", fault.name)?;
+
         let mut open = VIEWS.to_vec();
+
         let mut seconds = VIEWS.map(|_| 0.0);
         while !open.is_empty() {
             // Calls reveal a failed endpoint, and show that earlier failures are over.
             let _answered = lab
                 .curl("east", "http://echo.demo.svc.clusterset.local:8080/")
                 .await;
+
             for (view, seconds) in VIEWS.iter().zip(&mut seconds) {
                 if open.contains(view) && view.shows(fault, &lab, &prometheus).await? {
                     open.retain(|other| other != view);
                     *seconds = started.elapsed().as_secs_f64();
                 }
             }
+
             if started.elapsed() > TIMEOUT {
                 let (from, service, _) = fault.calls;
                 let explained = run_isthmus(&lab, &["explain", service, "--from", from]).await?;
@@ -251,9 +260,11 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
                 );
             }
         }
+
         for (view, seconds) in VIEWS.iter().zip(seconds) {
             write!(table, "  {view:?} {seconds:.1}")?;
         }
+
         table.push('\n');
         fault
             .stopped
@@ -261,6 +272,7 @@ async fn all_views_show_the_same_problem() -> anyhow::Result<()> {
             .await
             .with_context(|| fault.name)?;
     }
+
     println!("{table}");
     lab.down().await
 }
@@ -278,6 +290,7 @@ async fn wait_healthy(lab: &Lab) -> anyhow::Result<()> {
             Condition::NotMet(output.to_string())
         })
     };
+
     wait_until("isthmus check to find no problem", 3 * TIMEOUT, check)
         .await
         .map(drop)

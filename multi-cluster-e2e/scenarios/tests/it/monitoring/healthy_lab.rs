@@ -1,4 +1,5 @@
-//! Prometheus scrapes a lab with traffic: all panels have data, all rules can be evaluated, and no alert fires.
+//! Prometheus scrapes a lab with traffic: all panels have data, all rules can be evaluated, and no
+//! alert fires.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -15,7 +16,8 @@ use super::files::{Query, array, dashboards, text};
 use super::prometheus::Prometheus;
 
 const HOST: &str = "echo.demo.svc.clusterset.local:8080";
-/// Maximum time to wait for data. Gateways probe each other every 10 seconds, and a rate needs two samples.
+/// Maximum time to wait for data. Gateways probe each other every 10 seconds, and a rate needs two
+/// samples.
 const DATA_TIMEOUT: Duration = Duration::from_secs(60);
 /// Labels whose names look like those of metrics.
 const LABELS: [&str; 2] = ["envoy_cluster_name", "envoy_response_code_class"];
@@ -40,8 +42,10 @@ async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()>
     let load = start_traffic(&lab).await?;
 
     let end = Instant::now() + DATA_TIMEOUT;
-    let (mut panels, mut empty) = (0, Vec::new());
-    // This lab has no sidecars. `multi-cluster-e2e/pods/soak/test_alerts.py` tests the dashboards and rules of the mesh.
+    let mut panels = 0;
+    let mut empty = Vec::new();
+    // This lab has no sidecars. `multi-cluster-e2e/pods/soak/test_alerts.py` tests the dashboards
+    // and rules of the mesh.
     for dashboard in dashboards()?
         .into_iter()
         .filter(|dashboard| !dashboard.name.starts_with("mesh-"))
@@ -51,6 +55,7 @@ async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()>
             let left = end
                 .saturating_duration_since(Instant::now())
                 .max(Duration::from_secs(1));
+
             empty.extend(
                 prometheus
                     .wait_data(&query, left)
@@ -60,6 +65,7 @@ async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()>
             );
             panels += 1;
         }
+
         for (series, label) in dashboard.variable_sources()? {
             let values = prometheus
                 .get(&format!("label/{label}/values"), &[("match[]", &series)])
@@ -87,7 +93,8 @@ async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()>
     lab.down().await
 }
 
-/// Starts requests through an Envoy, sends one through a gateway, and changes the configuration of the Envoys.
+/// Starts requests through an Envoy, sends one through a gateway, and changes the configuration of
+/// the Envoys.
 async fn start_traffic(lab: &Lab) -> anyhow::Result<Load> {
     let envoy = lab.cluster("east")?.envoy.as_ref().context("no Envoy")?;
     let spec = LoadSpec {
@@ -96,8 +103,10 @@ async fn start_traffic(lab: &Lab) -> anyhow::Result<Load> {
         connections: 4,
         rate: 40,
     };
+
     let load = Load::start(spec).await?;
     lab.curl("east", &format!("http://{HOST}/")).await?;
+
     let west = lab.cluster("west")?;
     let pod = west.backends_of("echo").next().context("no backend")?;
     let pod = PodEntry {
@@ -105,11 +114,13 @@ async fn start_traffic(lab: &Lab) -> anyhow::Result<Load> {
         address: pod.address,
         ready: true,
     };
+
     lab.save_manifest("west", &ServiceManifest::exported(west, "late", pod))?;
     Ok(load)
 }
 
-/// Checks that all metrics in rules exist, that all rules are evaluated without errors, and that no alert is pending.
+/// Checks that all metrics in rules exist, that all rules are evaluated without errors, and that no
+/// alert is pending.
 async fn check_rules(prometheus: &Prometheus<'_>) -> anyhow::Result<()> {
     let rules = rules()?;
     let in_name = |c: char| c.is_ascii_alphanumeric() || "_:".contains(c);
@@ -124,6 +135,7 @@ async fn check_rules(prometheus: &Prometheus<'_>) -> anyhow::Result<()> {
         })
         .filter(|name| !LABELS.contains(name))
         .collect();
+
     for name in metrics {
         let query = Query {
             origin: "a rule".to_owned(),
@@ -131,17 +143,20 @@ async fn check_rules(prometheus: &Prometheus<'_>) -> anyhow::Result<()> {
         };
         prometheus.wait_data(&query, DATA_TIMEOUT).await?;
     }
+
     let loaded = prometheus.get("rules", &[]).await?;
     let loaded: Vec<_> = array(&loaded, "/groups")
         .iter()
         .flat_map(|group| array(group, "/rules"))
         .collect();
+
     ensure!(
         loaded.len() == rules.len(),
         "{} of {} rules are loaded",
         loaded.len(),
         rules.len()
     );
+
     for rule in loaded {
         ensure!(text(rule, "/health") == "ok", "{rule}");
         ensure!(
@@ -149,5 +164,6 @@ async fn check_rules(prometheus: &Prometheus<'_>) -> anyhow::Result<()> {
             "an alert in a healthy lab: {rule}"
         );
     }
+
     Ok(())
 }

@@ -33,6 +33,7 @@ impl<'a> Prometheus<'a> {
         for path in list("deploy/alerts", "yaml")? {
             std::fs::copy(&path, rules.join(path.file_name().context("no name")?))?;
         }
+
         let ip = lab
             .topology()
             .servers
@@ -40,23 +41,28 @@ impl<'a> Prometheus<'a> {
             .context("a lab without servers")?
             .http
             .ip();
+
         let address = Ports::new(PortChoice::Random).pick(ip, 9090)?;
         let data = config.with_file_name("prometheus");
+
         let args = [
             format!("--config.file={}", config.display()),
             format!("--storage.tsdb.path={}", data.display()),
             format!("--web.listen-address={address}"),
         ];
+
         lab.launch(
             NAME,
             Binaries::prometheus(NAME)?,
             args.map(Into::into).into(),
         )?;
+
         let check = || async {
             Ok(Condition::from_result(
                 lab.observer().get(address, "/-/ready").await,
             ))
         };
+
         wait_until("Prometheus to be ready", TIMEOUT, check)
             .await
             .with_context(|| lab.log_tail(NAME))?;
@@ -72,11 +78,13 @@ impl<'a> Prometheus<'a> {
         let parameters = Serializer::new(String::new())
             .extend_pairs(parameters)
             .finish();
+
         let response = self
             .lab
             .observer()
             .get(self.address, &format!("/api/v1/{path}?{parameters}"))
             .await?;
+
         let mut response: Value = serde_json::from_str(&response)?;
         ensure!(response["status"] == "success", "{response}");
         Ok(response["data"].take())
@@ -91,6 +99,7 @@ impl<'a> Prometheus<'a> {
                     .parse::<f64>()
                     .is_ok_and(f64::is_finite)
             };
+
             let has_number = array(&data, "/result").iter().any(number);
             Ok(if has_number {
                 Condition::Met(())
@@ -98,6 +107,7 @@ impl<'a> Prometheus<'a> {
                 Condition::NotMet(data.to_string())
             })
         };
+
         wait_until(
             &format!("data for {}: {}", query.origin, query.text),
             timeout,

@@ -1,4 +1,5 @@
-//! The pages of the dashboard and the CLI agree about traffic, and about a cluster whose only gateway is killed.
+//! The pages of the dashboard and the CLI agree about traffic, and about a cluster whose only
+//! gateway is killed.
 
 use anyhow::Context;
 use multi_cluster_e2e_lab::client::connection::Connection;
@@ -80,6 +81,7 @@ async fn pages_and_cli_show_the_same_numbers() -> anyhow::Result<()> {
         async || {
             let top = cli(&lab, &["top", "services", "--cluster", "east"]).await?;
             let echo = &find(&top, "/rows", "name", "echo")["inbound"];
+
             let rates = json!([
                 echo["per_minute"],
                 find(
@@ -103,10 +105,12 @@ async fn pages_and_cli_show_the_same_numbers() -> anyhow::Result<()> {
                 find(&page(&lab, "map").await?, "/flows", "from", "east")["calls"],
                 page(&lab, "latency").await?["calls"][0][1]["per_minute"],
             ]);
+
             let rounded = |rate: &Value| rate.as_f64().map(f64::round);
             let agree = array(&rates, "")
                 .iter()
                 .all(|rate| rounded(rate) == rounded(&rates[0]));
+
             // The lab makes calls too while it starts.
             Ok((
                 agree && echo["total"].as_u64() >= Some(170),

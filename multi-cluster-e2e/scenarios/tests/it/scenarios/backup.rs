@@ -1,5 +1,5 @@
-//! All servers are lost. New ones at other addresses start from a backup and have all changes that were acknowledged
-//! before it. No watcher receives an older state.
+//! All servers are lost. New ones at other addresses start from a backup and have all changes that
+//! were acknowledged before it. No watcher receives an older state.
 
 use multi_cluster_e2e_history::check;
 use multi_cluster_e2e_torture::federation::{Federation, FederationSpec};
@@ -28,12 +28,14 @@ async fn replace_servers(federation: &mut Federation) -> anyhow::Result<(u64, u6
     let start = federation.recorder.acknowledged_revision();
     federation.wait_for_write_after(start).await?;
     federation.settle().await?;
+
     let backup = federation.servers.directory().join("catalog.backup");
     federation
         .servers
         .run_isthmus(&["snapshot", "save", &backup.display().to_string()])
         .await?;
     federation.replace_servers(&backup, &[4, 5, 6]).await?;
+
     let before = federation.recorder.acknowledged_revision();
     federation.resume_writes();
     federation.wait_for_write_after(before).await?;

@@ -1,4 +1,5 @@
-//! The CA of a cluster is replaced without a rotation: its open connections are closed, and new ones use the new CA.
+//! The CA of a cluster is replaced without a rotation: its open connections are closed, and new
+//! ones use the new CA.
 
 use std::time::Instant;
 
@@ -29,6 +30,7 @@ async fn wait_connections(lab: &Lab, expected: u64) -> anyhow::Result<()> {
             Condition::NotMet(format!("{count} connections"))
         })
     };
+
     wait_until(
         &format!("{expected} connections at the gateway of west"),
         TIMEOUT,

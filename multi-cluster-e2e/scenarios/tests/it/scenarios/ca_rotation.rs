@@ -38,12 +38,14 @@ async fn start_load(lab: &Lab) -> anyhow::Result<[Load; 2]> {
         .envoy
         .as_ref()
         .context("east has no Envoy")?;
+
     let spec = |dial| LoadSpec {
         dial,
         host: format!("{HOST}:8080"),
         connections: 100,
         rate: 250,
     };
+
     Ok([
         Load::start(spec((vips[0], 8080).into())).await?,
         Load::start(spec(envoy.outbound)).await?,
@@ -70,6 +72,7 @@ async fn wait_rotated(lab: &Lab) -> anyhow::Result<Duration> {
             Condition::NotMet(format!("{rotations:?}"))
         })
     };
+
     Ok(
         wait_until("the rotation to finish", ROTATION_TIMEOUT, check)
             .await?
@@ -79,10 +82,12 @@ async fn wait_rotated(lab: &Lab) -> anyhow::Result<Duration> {
 
 /// Starts a rotation and aborts it when the new CA already signs. Returns the old CA.
 ///
-/// The old CA is removed a few seconds later. If the abort is too late, this tries again with the next rotation.
+/// The old CA is removed a few seconds later. If the abort is too late, this tries again with the
+/// next rotation.
 async fn abort_rotation(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
     let operator = lab.operator()?;
     let agent = lab.cluster(cluster)?.agent_http;
+
     for _ in 0..5 {
         let before = signing_ca(lab, cluster).await?;
         operator
@@ -91,6 +96,7 @@ async fn abort_rotation(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
                 without: vec![],
             })
             .await?;
+
         wait_status(lab, agent, "the new CA to sign", |status| {
             status["trust"]["signs"]
                 .as_str()
@@ -98,6 +104,7 @@ async fn abort_rotation(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
                 .map(drop)
         })
         .await?;
+
         match operator
             .abort_rotation(&AbortRotationRequest {
                 cluster: cluster.to_owned(),
@@ -111,6 +118,7 @@ async fn abort_rotation(lab: &Lab, cluster: &str) -> anyhow::Result<String> {
             Err(error) => return Err(error.into()),
         };
     }
+
     anyhow::bail!("five rotations of {cluster} were too late to abort")
 }
 
@@ -125,8 +133,10 @@ async fn assert_none_failed(loads: [Load; 2]) {
             ..
         } = load.stop().await;
         assert_eq!((failed, dropped), (0, 0), "{errors:?}");
+
         total += answered;
     }
+
     println!("{total} requests over 200 connections, none failed");
     assert!(total > 0);
 }
@@ -136,12 +146,14 @@ async fn rotating_cluster_cas_fails_no_request() -> anyhow::Result<()> {
     let lab = start_lab_with(Trust::Separate).await?;
     let loads = start_load(&lab).await?;
     let operator = lab.operator()?;
+
     for cluster in ["west", "east"] {
         let before = signing_ca(&lab, cluster).await?;
         let request = RotateRequest {
             cluster: cluster.to_owned(),
             without: vec![],
         };
+
         operator.rotate(&request).await?;
         println!(
             "the CA of {cluster} was rotated after {:?}",
@@ -149,6 +161,7 @@ async fn rotating_cluster_cas_fails_no_request() -> anyhow::Result<()> {
         );
         assert_ne!(signing_ca(&lab, cluster).await?, before);
     }
+
     let before = abort_rotation(&lab, "west").await?;
     println!(
         "west uses its old CA again after {:?}",
@@ -156,6 +169,7 @@ async fn rotating_cluster_cas_fails_no_request() -> anyhow::Result<()> {
     );
     assert_eq!(signing_ca(&lab, "west").await?, before);
     assert_none_failed(loads).await;
+
     lab.down().await
 }
 
@@ -165,10 +179,13 @@ async fn replacing_the_shared_root_fails_no_request() -> anyhow::Result<()> {
     let loads = start_load(&lab).await?;
     let root = ca::new_root_ca()?;
     let start = Instant::now();
+
     for cluster in ["west", "east"] {
         let before = signing_ca(&lab, cluster).await?;
+
         // The agent detects the new files.
         ca::issue_cluster_ca(lab.layout(), lab.topology(), cluster, &root)?;
+
         let agent = lab.cluster(cluster)?.agent_http;
         wait_status(&lab, agent, "the new CA to sign", |status| {
             status["trust"]["signs"]
@@ -179,7 +196,9 @@ async fn replacing_the_shared_root_fails_no_request() -> anyhow::Result<()> {
         .await?;
         wait_rotated(&lab).await?;
     }
+
     println!("both clusters use the new root after {:?}", start.elapsed());
     assert_none_failed(loads).await;
+
     lab.down().await
 }

@@ -125,7 +125,8 @@ async fn operator_of_another_clusterset_is_rejected_with_exit_code_4() -> anyhow
     .await?;
     assert_eq!(ended.code, Some(4), "{ended}");
 
-    // The same with the right CA certificate: the operator trusts the servers, but they do not trust the operator.
+    // The same with the right CA certificate: the operator trusts the servers, but they do not
+    // trust the operator.
     std::fs::copy(
         lab.layout().admin().join("ca.pem"),
         layout.admin().join("ca.pem"),

@@ -1,10 +1,12 @@
-//! Agents need no new token after a long time without power, or after a rotation of the clusterset's CA.
+//! Agents need no new token after a long time without power, or after a rotation of the
+//! clusterset's CA.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use federation_trust::infra::{admin_id, agent_id};
+use federation_trust::owner::read_owner;
 use federation_trust::{DomainCa, Identity, Lifetime, PrivateKey, csr};
 use multi_cluster_e2e_lab::ca::{issue, write_secret};
 use multi_cluster_e2e_lab::lab::Lab;
@@ -26,11 +28,13 @@ fn membership(lab: &Lab, cluster: &str) -> anyhow::Result<Value> {
 
 /// Restarts the server with a CA that signs, and with one that is only trusted.
 async fn restart_server(lab: &Lab, signing: &DomainCa, trusted: &DomainCa) -> anyhow::Result<()> {
-    let (directory, server) = (lab.layout().ca(), &lab.topology().servers[0]);
+    let directory = lab.layout().ca();
+    let server = &lab.topology().servers[0];
     lab.stop(&server.name(), false).await?;
     write_secret(&directory.join("cert.pem"), &signing.cert_pem())?;
     write_secret(&directory.join("key.pem"), &signing.key_pem())?;
     write_secret(&directory.join("trusted.pem"), &trusted.cert_pem())?;
+
     let file = lab.layout().server(server.id).join("server.toml");
     let mut config: toml::Table = std::fs::read_to_string(&file)?.parse()?;
     let ca = config["ca"].as_table_mut().context("no table [ca]")?;
@@ -38,6 +42,7 @@ async fn restart_server(lab: &Lab, signing: &DomainCa, trusted: &DomainCa) -> an
         "trusted".to_owned(),
         directory.join("trusted.pem").display().to_string().into(),
     );
+
     write_secret(&file, &toml::to_string(&config)?)?;
     lab.start(&server.name()).await?;
     lab.wait_ready(&server.name(), server.http).await.map(drop)
@@ -55,6 +60,7 @@ async fn wait_renewed(lab: &Lab, cas: &[&DomainCa]) -> anyhow::Result<()> {
             Condition::NotMet("other CAs".to_owned())
         })
     };
+
     wait_until("the agents to renew their certificates", TIMEOUT, check)
         .await
         .map(drop)
@@ -78,16 +84,20 @@ async fn return_after(lab: &Lab, ca: &DomainCa, ago: Duration) -> anyhow::Result
     lab.stop(&west.agent_name(), true).await?;
     let key = PrivateKey::generate()?;
     let lifetime = Lifetime::starting_at(SystemTime::now() - ago - DAY, DAY);
-    let chain = ca.issue(
+    let mut stored = membership(lab, "west")?;
+    let text = |field: &str| stored[field].as_str().unwrap_or_default();
+    let present = Identity::from_pem(text("certificate"), text("key"))?;
+    let owner = read_owner(present.chain().first().context("the chain is empty")?)?.to_string();
+
+    let chain = ca.issue_described(
         &csr::verify_csr(&key.csr()?.0)?,
-        &agent_id(ca.domain(), &west.id),
+        present.id(),
+        Some(&owner),
         lifetime,
     )?;
-    let (mut stored, (certificate, key)) = (
-        membership(lab, "west")?,
-        Identity::new(chain, &key)?.to_pem(),
-    );
-    (stored["certificate"], stored["key"]) = (certificate.into(), key.as_str().into());
+    let (certificate, key) = Identity::new(chain, &key)?.to_pem();
+    stored["certificate"] = certificate.into();
+    stored["key"] = key.as_str().into();
     write_secret(&membership_file(lab, "west"), &stored.to_string())?;
     lab.start(&west.agent_name()).await.map(drop)
 }
@@ -96,7 +106,8 @@ async fn return_after(lab: &Lab, ca: &DomainCa, ago: Duration) -> anyhow::Result
 async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_revoked()
 -> anyhow::Result<()> {
     let lab = start_small_lab().await?;
-    let (clusterset, west) = (&lab.topology().clusterset, lab.cluster("west")?);
+    let clusterset = &lab.topology().clusterset;
+    let west = lab.cluster("west")?;
     let ca = DomainCa::create(
         clusterset,
         Lifetime::starting_at(SystemTime::now() - 200 * DAY, 400 * DAY),
@@ -134,6 +145,18 @@ async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_
         needs_token,
     )
     .await?;
+    let token = run_isthmus(&lab, &["token", "create", "--cluster", "west"]).await?;
+    write_secret(
+        &lab.layout().cluster("west").join("join-token"),
+        &token.stdout,
+    )?;
+    wait_status_matches(
+        &lab,
+        west.agent_http,
+        "the agent to return with the token",
+        is_registered,
+    )
+    .await?;
 
     let revoked = run_isthmus(
         &lab,
@@ -151,6 +174,7 @@ async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_
         let is_denied = log
             .lines()
             .any(|line| line.contains("cannot renew") && line.contains("is revoked"));
+
         Ok(if is_denied {
             Condition::Met(())
         } else {

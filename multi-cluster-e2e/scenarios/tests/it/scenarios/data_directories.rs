@@ -1,4 +1,5 @@
-//! A data directory of another cluster, server or newer version: the daemon exits with code 74 and changes nothing.
+//! A data directory of another cluster, server or newer version: the daemon exits with code 74 and
+//! changes nothing.
 
 use multi_cluster_e2e_scenarios::{answering_cluster, run_daemon, start_small_lab};
 
@@ -45,6 +46,7 @@ async fn daemons_reject_data_of_other_instances_and_newer_versions() -> anyhow::
         let marker = dir.join(marker);
         let before = std::fs::read(&marker)?;
         std::fs::write(&marker, text)?;
+
         let ended = run_daemon(daemon, &dir.join(config)).await?;
         assert_eq!(ended.code, Some(74), "{ended}");
         assert!(ended.to_string().contains("99"), "{ended}");
@@ -53,6 +55,7 @@ async fn daemons_reject_data_of_other_instances_and_newer_versions() -> anyhow::
             text,
             "{daemon} changed data of a newer version"
         );
+
         std::fs::write(&marker, before)?;
     }
 

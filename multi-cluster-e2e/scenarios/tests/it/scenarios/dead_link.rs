@@ -1,5 +1,5 @@
-//! A link drops all packets without an error. Gateways and Envoys use another cluster, clients that wait can retry, and
-//! traffic returns when the link works again.
+//! A link drops all packets without an error. Gateways and Envoys use another cluster, clients that
+//! wait can retry, and traffic returns when the link works again.
 
 use multi_cluster_e2e_lab::binaries::Binaries;
 use multi_cluster_e2e_lab::wan::LinkStatus;
@@ -14,15 +14,18 @@ async fn requests_avoid_a_dead_link_until_it_recovers() -> anyhow::Result<()> {
     let envoy = Binaries::envoy().is_ok();
     let lab = start_two_exporters("east-west=20ms,east-south=20ms", envoy).await?;
     let through_gateway = start_clients(&lab, Proxy::Gateway, 5).await?;
+
     let through_envoy = if envoy {
         Some(start_clients(&lab, Proxy::Envoy, 5).await?)
     } else {
         None
     };
+
     set_link(&lab, ["east", "west"], LinkStatus::Down)?;
     for journal in through_envoy.iter().chain([&through_gateway]) {
         wait_all_answered_by(journal, "south").await?;
     }
+
     let gateway = lab.cluster("east")?.gateway_http;
     wait_status_matches(
         &lab,
@@ -36,8 +39,10 @@ async fn requests_avoid_a_dead_link_until_it_recovers() -> anyhow::Result<()> {
         },
     )
     .await?;
+
     set_link(&lab, ["east", "west"], LinkStatus::Up)?;
     wait_answered_by(&lab, "west").await?;
+
     for journal in through_envoy.into_iter().chain([through_gateway]) {
         let records = journal.stop().await;
         assert!(
@@ -46,5 +51,6 @@ async fn requests_avoid_a_dead_link_until_it_recovers() -> anyhow::Result<()> {
             unanswered(&records)
         );
     }
+
     lab.down().await
 }

@@ -1,4 +1,5 @@
-//! An Envoy in `east` uses a service in `west`, which is half a second away, until the identity of its gateway is revoked.
+//! An Envoy in `east` uses a service in `west`, which is half a second away, until the identity of
+//! its gateway is revoked.
 
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ async fn wait_reachable(lab: &Lab, expected: bool) -> anyhow::Result<Duration> {
             Condition::NotMet(format!("{is_reachable}"))
         })
     };
+
     let what = format!("the service to be reachable through Envoy: {expected}");
     Ok(wait_until(&what, TIMEOUT, check).await?.1)
 }
@@ -34,8 +36,10 @@ async fn wait_envoy_shows(lab: &Lab, path: &str, text: &str) -> anyhow::Result<(
         .as_ref()
         .context("east has no Envoy")?
         .admin;
+
     let check = || async {
-        // Envoy creates the counters of a handshake on demand, and loses them when the agent replaces the cluster.
+        // Envoy creates the counters of a handshake on demand, and loses them when the agent
+        // replaces the cluster.
         let _ = get_through_envoy(lab.cluster("east")?, URL).await;
         let page = lab.observer().get(admin, path).await?;
         Ok(if page.contains(text) {
@@ -44,6 +48,7 @@ async fn wait_envoy_shows(lab: &Lab, path: &str, text: &str) -> anyhow::Result<(
             Condition::NotMet(page)
         })
     };
+
     wait_until(&format!("Envoy to show {text}"), TIMEOUT, check)
         .await
         .map(drop)
@@ -61,7 +66,9 @@ async fn envoy_reaches_a_distant_cluster_until_its_gateway_is_revoked() -> anyho
         },
     )
     .await?;
+
     wait_reachable(&lab, true).await?;
+
     // The gateway of `west` keeps idle connections, which its agent has published.
     wait_envoy_shows(
         &lab,
@@ -69,23 +76,28 @@ async fn envoy_reaches_a_distant_cluster_until_its_gateway_is_revoked() -> anyho
         r#""idle_timeout": "20s""#,
     )
     .await?;
+
     wait_envoy_shows(&lab, "/stats?filter=ssl.curves", "X25519MLKEM768").await?;
+
     let operator = lab.operator()?;
     let revoke = RevokeRequest {
         identity: "spiffe://west.lab/isthmus/gateway".to_owned(),
         ..RevokeRequest::default()
     };
+
     operator.revoke(&revoke).await?;
     println!(
         "refused {:?} after the revocation",
         wait_reachable(&lab, false).await?
     );
+
     operator
         .revoke(&RevokeRequest {
             lift: true,
             ..revoke
         })
         .await?;
+
     wait_reachable(&lab, true).await?;
     lab.down().await
 }

@@ -19,7 +19,9 @@ const SERVICE: &str = "whoami";
 const HOST: &str = "whoami.demo.svc.clusterset.local";
 
 async fn drain(lab: &Lab, cluster: &str, percent: u32, over_seconds: u64) -> anyhow::Result<()> {
-    let (cluster, gateway) = (cluster.to_owned(), String::new());
+    let cluster = cluster.to_owned();
+    let gateway = String::new();
+
     // Some sample services have no other exporter, but the test does not call them.
     let request = DrainRequest {
         cluster,
@@ -28,6 +30,7 @@ async fn drain(lab: &Lab, cluster: &str, percent: u32, over_seconds: u64) -> any
         force: true,
         gateway,
     };
+
     lab.operator()?.drain(&request).await?;
     Ok(())
 }
@@ -99,6 +102,7 @@ async fn draining_and_undraining_a_cluster_fails_no_request() -> anyhow::Result<
             errors,
             ..
         } = load.stop().await;
+
         println!("{answered} requests answered, {failed} failed, {dropped} connections dropped");
         assert_eq!((failed, dropped), (0, 0), "{errors:?}");
         assert!(answered > 0);
@@ -115,6 +119,7 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
     let lab = start_two_exporters("", envoy).await?;
     drain(&lab, "west", 0, 0).await?;
     wait_west_count(&lab, "echo", 0..=0).await?;
+
     let mut journals = Vec::new();
     for proxy in if envoy {
         &[Proxy::Gateway, Proxy::Envoy][..]
@@ -128,9 +133,11 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
         };
         journals.push((*proxy, RequestJournal::start(spec).await?));
     }
+
     drain(&lab, "west", 100, RAMP_UP.as_secs()).await?;
     let start = Instant::now();
     wait_west_count(&lab, "echo", 140..=260).await?;
+
     for (_, journal) in &journals {
         let check = || async {
             let last = journal.since(journal.len().saturating_sub(1)).pop();
@@ -141,25 +148,28 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
                 Condition::NotMet(format!("{:?}", start.elapsed()))
             })
         };
+
         wait_until("the undrain to finish", TIMEOUT, check).await?;
     }
+
     for (proxy, journal) in journals {
         let records = journal.stop().await;
+
         let mut exceeded = 0;
         for second in 0..10_u32 {
             let end = start + Duration::from_secs(1) * (second + 1);
             let within = |record: &&RequestRecord| {
                 record.started < end && record.started + Duration::from_secs(1) >= end
             };
+
             let requests: Vec<&RequestRecord> = records.iter().filter(within).collect();
             let west = requests
                 .iter()
                 .filter(|entry| entry.answered_by.as_deref() == Some("west"))
                 .count();
-            let (all, west) = (
-                f64::from(u32::try_from(requests.len())?),
-                f64::from(u32::try_from(west)?),
-            );
+            let all = f64::from(u32::try_from(requests.len())?);
+            let west = f64::from(u32::try_from(west)?);
+
             // The share grows to one half. The limit adds four standard deviations.
             let share = f64::from(second + 1) / 20.0;
             let max = all * share + 4.0 * (all * share * (1.0 - share)).sqrt();
@@ -167,17 +177,22 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
                 "{proxy:?}, second {second}: west responded to {west} of {all}, maximum {max:.0}"
             );
             assert!(all > 0.0, "{proxy:?}: no request in second {second}");
+
             exceeded += u32::from(west > max);
         }
-        // On a busy machine, the other gateway may not respond for a moment, and its requests then go to west.
+
+        // On a busy machine, the other gateway may not respond for a moment, and its requests then
+        // go to west.
         assert!(
             exceeded <= 2,
             "{proxy:?}: the share was exceeded in {exceeded} of 10 seconds"
         );
+
         assert!(
             records.iter().all(|entry| entry.failures == 0),
             "a request failed"
         );
     }
+
     lab.down().await
 }

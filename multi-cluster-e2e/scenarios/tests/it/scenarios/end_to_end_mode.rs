@@ -1,4 +1,5 @@
-//! `EndToEnd` mode: the Envoy of the pod terminates mTLS, and both sides verify each other's identity.
+//! `EndToEnd` mode: the Envoy of the pod terminates mTLS, and both sides verify each other's
+//! identity.
 
 use std::net::SocketAddr;
 
@@ -19,7 +20,8 @@ use multi_cluster_e2e_scenarios::{TIMEOUT, answering_cluster, start_lab};
 /// Service account of the pods.
 const ACCOUNT: &str = "secure";
 
-/// Starts a pod of `service` with an Envoy in `west`, and exports it with `account` as the expected service account.
+/// Starts a pod of `service` with an Envoy in `west`, and exports it with `account` as the expected
+/// service account.
 async fn export(
     lab: &Lab,
     number: u8,
@@ -104,6 +106,7 @@ async fn proxies_verify_identities_on_both_sides() -> anyhow::Result<()> {
                 "unreachable",
             )
             .await?;
+
         let response = lab
             .curl("east", "http://swapped.demo.svc.clusterset.local:8080/")
             .await;
@@ -111,6 +114,7 @@ async fn proxies_verify_identities_on_both_sides() -> anyhow::Result<()> {
             response.is_err(),
             "a pod with another identity was accepted: {response:?}"
         );
+
         Ok(if status > 0.0 {
             Condition::Met(())
         } else {
@@ -124,7 +128,8 @@ async fn proxies_verify_identities_on_both_sides() -> anyhow::Result<()> {
     )
     .await?;
 
-    // Exported to south only. The gateway of west cannot see the client's identity, but the pod's Envoy rejects east.
+    // Exported to south only. The gateway of west cannot see the client's identity, but the pod's
+    // Envoy rejects east.
     export(
         &lab,
         70,

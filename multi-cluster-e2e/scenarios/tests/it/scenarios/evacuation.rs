@@ -1,4 +1,5 @@
-//! Safe evacuation with `isthmus drain`: its guard, scopes and expiry, and the way out without a quorum.
+//! Safe evacuation with `isthmus drain`: its guard, scopes and expiry, and the way out without a
+//! quorum.
 
 mod options;
 
@@ -55,10 +56,8 @@ async fn drain_is_guarded_covers_a_service_or_zone_and_expires() -> anyhow::Resu
         lab.save_failover_policy("east", service, WEST_FIRST)?;
     }
     lab.save_failover_policy("west", "shop", "threshold: 50")?;
-    let (shop, cart) = (
-        clients(&lab, "east", "shop").await?,
-        clients(&lab, "east", "cart").await?,
-    );
+    let shop = clients(&lab, "east", "shop").await?;
+    let cart = clients(&lab, "east", "cart").await?;
     wait_pods(&shop, &WEST_PODS).await?;
 
     guard_rejects_outages(&lab, &mut south).await?;
@@ -90,6 +89,7 @@ async fn drain_is_guarded_covers_a_service_or_zone_and_expires() -> anyhow::Resu
             .iter()
             .any(|record| record.answered_by.as_deref() == Some("south"));
         ensure!(has_left, "no request left west before the drain expired");
+
         ensure!(
             unanswered(&records).is_empty(),
             "{:?}",
@@ -134,6 +134,7 @@ async fn wait_preview(lab: &Lab, stranded: &Value) -> anyhow::Result<()> {
         ensure!(output.code == Some((!is_accepted).into()), "{output}");
         Ok(())
     };
+
     retry(&format!("the preview to list {stranded}"), check).await
 }
 
@@ -145,6 +146,7 @@ async fn expect_rejection(lab: &Lab) -> anyhow::Result<()> {
         let names_client = output.stderr.contains("demo/shop") && output.stderr.contains("east");
         ensure!(output.code == Some(1) && names_client, "{output}");
     }
+
     ensure!(isthmus(lab, "drains").await?["drains"] == json!([]));
     Ok(())
 }

@@ -33,6 +33,7 @@ async fn wait_explanation(lab: &Lab, service: &str, text: &str) -> anyhow::Resul
             Condition::NotMet(port.to_string())
         })
     };
+
     Ok(wait_until(
         &format!("the explanation to contain {text:?}"),
         TIMEOUT,
@@ -90,6 +91,7 @@ async fn failover_policy_applies_to_its_own_cluster() -> anyhow::Result<()> {
                 .await?;
             west += usize::from(response.backend()?.cluster == "west");
         }
+
         Ok(if (5..=35).contains(&west) {
             Condition::Met(west)
         } else {

@@ -1,4 +1,5 @@
-//! One of a cluster's two gateways is drained and stopped: no request fails. The last gateway cannot be drained.
+//! One of a cluster's two gateways is drained and stopped: no request fails. The last gateway
+//! cannot be drained.
 
 use std::ffi::OsString;
 use std::fs::{read_to_string, write};
@@ -14,17 +15,17 @@ use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_scenarios::failover::{Proxy, request_spec};
 use multi_cluster_e2e_scenarios::{TIMEOUT, start_small_lab};
 
-/// Starts a second gateway and adds it to the agent's configuration. Returns its listener and HTTP addresses.
+/// Starts a second gateway and adds it to the agent's configuration. Returns its listener and HTTP
+/// addresses.
 pub(super) async fn start_second_gateway(
     lab: &Lab,
     west: &LabCluster,
 ) -> anyhow::Result<(SocketAddr, SocketAddr)> {
     let mut ports = Ports::new(PortChoice::Random);
-    let (listen, http) = (
-        ports.pick(west.gateway.ip(), 0)?,
-        ports.pick(west.gateway_http.ip(), 0)?,
-    );
-    let (dir, name) = (lab.layout().cluster("west"), "west-gateway-2");
+    let listen = ports.pick(west.gateway.ip(), 0)?;
+    let http = ports.pick(west.gateway_http.ip(), 0)?;
+    let dir = lab.layout().cluster("west");
+    let name = "west-gateway-2";
     // Like the first one, with its own addresses and data directory.
     let config = read_to_string(dir.join("gateway.toml"))?
         .replace(&west.gateway.to_string(), &listen.to_string())
@@ -71,6 +72,7 @@ async fn wait_requests(journal: &RequestJournal, requests: usize) -> anyhow::Res
             Condition::NotMet(format!("{finished} of {expected}"))
         })
     };
+
     wait_until("more requests to finish", TIMEOUT, check)
         .await
         .map(drop)

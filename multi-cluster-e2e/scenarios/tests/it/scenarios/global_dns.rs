@@ -1,4 +1,5 @@
-//! A real unbound resolves a global host while clusters are drained, killed and partitioned. No answer is ever empty.
+//! A real unbound resolves a global host while clusters are drained, killed and partitioned. No
+//! answer is ever empty.
 
 use std::net::SocketAddr;
 
@@ -12,7 +13,7 @@ use multi_cluster_e2e_lab::topology::GLOBAL_ZONE;
 use multi_cluster_e2e_lab::unbound;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_lab::wan::LinkStatus;
-use multi_cluster_e2e_scenarios::{TIMEOUT, isthmus_json, retry, skip, start_lab, stop_lab};
+use multi_cluster_e2e_scenarios::{TIMEOUT, isthmus_json, retry, start_lab, stop_lab};
 
 const ALL: [&str; 3] = ["east", "west", "south"];
 /// `west` is nearer to `east` than `south` is, by more than a busy machine adds.
@@ -27,21 +28,26 @@ struct Internet<'a> {
 #[tokio::test(flavor = "multi_thread")]
 async fn unbound_follows_grants_drains_and_failures_of_a_global_host() -> anyhow::Result<()> {
     let Some(program) = unbound::locate() else {
-        return skip::<()>("unbound is not installed; run `make network-tools`").map(drop);
+        federation_testkit::skip("it needs Unbound: run `make network-tools`");
+        return Ok(());
     };
+
     let spec = LabSpec {
         samples: false,
         global_dns: true,
         wan: WAN.parse()?,
         ..LabSpec::default()
     };
+
     let lab = start_lab(&ALL, spec).await?;
     let ingress = GlobalIngress::start(&lab).await?;
+
     let mut internet = Internet {
         lab: &lab,
         ingress,
         resolver: unbound::start(&lab, program).await?,
     };
+
     internet.host_needs_a_grant().await?;
     internet.answers_follow_distance_weights_and_order().await?;
     internet.answers_follow_drains_and_health().await?;
@@ -105,6 +111,7 @@ impl Internet<'_> {
                 ensure!(cluster != "west", "west has no grant");
                 south += u32::from(cluster == "south");
             }
+
             ensure!(
                 (30..=70).contains(&south),
                 "south is in {south} of 200 answers"
@@ -191,13 +198,15 @@ impl Internet<'_> {
         .await
     }
 
-    /// Waits until these name servers and unbound answer with `cluster`, and its backend responds at that address.
+    /// Waits until these name servers and unbound answer with `cluster`, and its backend responds
+    /// at that address.
     async fn wait_served_by(&self, cluster: &str, name_servers: &[&str]) -> anyhow::Result<()> {
         self.ingress
             .wait_answers(&Vec::from_iter(
                 name_servers.iter().map(|id| (*id, cluster)),
             ))
             .await?;
+
         let poll = || async {
             let answer = self.resolve().await?;
             // An answer without an address ends the test.
@@ -207,6 +216,7 @@ impl Internet<'_> {
                 other => Condition::NotMet(format!("{found}: {other:?}")),
             })
         };
+
         wait_until(
             &format!("{cluster} to serve the clients of unbound"),
             TIMEOUT,

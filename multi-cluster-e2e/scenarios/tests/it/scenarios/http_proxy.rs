@@ -1,5 +1,5 @@
-//! West has no inbound address, and dials out through a real Squid: it joins, calls other clusters, and exports.
-//! As root, Squid allows only port 443.
+//! West has no inbound address, and dials out through a real Squid: it joins, calls other clusters,
+//! and exports. As root, Squid allows only port 443.
 
 mod half_close;
 mod squid;
@@ -15,7 +15,7 @@ use multi_cluster_e2e_lab::launch::add_exporter;
 use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_scenarios::{
-    TIMEOUT, answering_cluster, skip, start_lab, stop_lab, wait_status_matches,
+    TIMEOUT, answering_cluster, start_lab, stop_lab, wait_status_matches,
 };
 
 use self::squid::{PASSWORD, Squid};
@@ -26,26 +26,30 @@ const PAYLOAD_BYTES: usize = 300_000;
 const URL_BYTES: usize = 30_000;
 const HTTPS_PORT: u16 = 443;
 
-/// Starts `east`, `west` and `south`, of which only `west` uses Squid. `None` if the test is skipped.
+/// Starts `east`, `west` and `south`, of which only `west` uses Squid. `None` if the test is
+/// skipped.
 async fn start_with_squid(
     nat: &[&str],
     relays: &[&str],
 ) -> anyhow::Result<Option<(Arc<Lab>, Squid)>> {
     let published_port = match TcpListener::bind((Ipv4Addr::LOCALHOST, HTTPS_PORT)) {
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
-            skip("port 443 needs root")?
+            federation_testkit::skip("it ran on a random port, because port 443 needs root");
+            None
         }
         _ => Some(HTTPS_PORT),
     };
     let Some(squid) = Squid::start(published_port).await? else {
         return Ok(None);
     };
+
     let ids = |names: &[&str]| {
         names
             .iter()
             .map(|id| id.parse())
             .collect::<Result<Vec<_>, _>>()
     };
+
     let spec = LabSpec {
         envoy: Binaries::envoy().is_ok(),
         nat: ids(nat)?,
@@ -58,25 +62,29 @@ async fn start_with_squid(
         published_port,
         ..LabSpec::default()
     };
+
     Ok(Some((
         start_lab(&["east", "west", "south"], spec).await?,
         squid,
     )))
 }
 
-/// Sends a payload to `service` without a proxy, and another through the Envoy, if there is one. Returns the bytes.
+/// Sends a payload to `service` without a proxy, and another through the Envoy, if there is one.
+/// Returns the bytes.
 async fn upload(lab: &Lab, from: &str, service: &str, exporter: &str) -> anyhow::Result<usize> {
     // HPACK does not compress this letter.
     let url = format!(
         "http://{service}.demo.svc.clusterset.local:8080/?{}",
         "X".repeat(URL_BYTES)
     );
+
     let cluster = lab.cluster(from)?;
     let clients: &[bool] = if cluster.envoy.is_some() {
         &[false, true]
     } else {
         &[false]
     };
+
     for &envoy in clients {
         let call = || async {
             let response = if envoy {
@@ -88,11 +96,13 @@ async fn upload(lab: &Lab, from: &str, service: &str, exporter: &str) -> anyhow:
                 response.and_then(|response| response.backend()),
             ))
         };
+
         let what = format!("{service} to respond to {from} (Envoy: {envoy})");
         for _ in 0..PAYLOAD_BYTES / URL_BYTES {
             assert_eq!(wait_until(&what, TIMEOUT, call).await?.0.cluster, exporter);
         }
     }
+
     Ok(clients.len() * PAYLOAD_BYTES)
 }
 
@@ -119,24 +129,28 @@ async fn run_agent(
         format!("HTTPS_PROXY={url}").into(),
         lab.binaries().program("isthmus-agent")?.into(),
     ];
+
     args.extend(verb.iter().map(Into::into));
     args.extend([
         "--config".into(),
         lab.layout().cluster("west").join("agent.toml").into(),
     ]);
     lab.launch(name, "env".into(), args)?;
+
     let logged = || async {
         let log = std::fs::read_to_string(lab.layout().log(name))?;
         ensure!(
             !log.contains("sesame"),
             "the output contains the password: {log}"
         );
+
         Ok(if log.contains(expected) {
             Condition::Met(())
         } else {
             Condition::NotMet(log)
         })
     };
+
     wait_until(&format!("{name} to report {expected:?}"), TIMEOUT, logged)
         .await
         .map(drop)
@@ -147,11 +161,9 @@ async fn cluster_behind_squid_joins_calls_and_exports() -> anyhow::Result<()> {
     let Some((lab, squid)) = start_with_squid(&["west"], &[]).await? else {
         return Ok(());
     };
-    let (east, west, south) = (
-        lab.cluster("east")?,
-        lab.cluster("west")?,
-        lab.cluster("south")?,
-    );
+    let east = lab.cluster("east")?;
+    let west = lab.cluster("west")?;
+    let south = lab.cluster("south")?;
     wait_reverse_session(&lab, true).await?;
     let outbound = upload(&lab, "west", "counter", "south").await?;
     let inbound = upload(&lab, "east", "echo", "west").await?;
@@ -164,10 +176,8 @@ async fn cluster_behind_squid_joins_calls_and_exports() -> anyhow::Result<()> {
     wait_reverse_session(&lab, false).await?;
     let to_server = squid.traffic_to(lab.topology().servers.first().context("no server")?.api)?;
     assert!(to_server.sent > 0, "the agent bypassed the proxy");
-    let (to_east, to_south) = (
-        squid.traffic_to(east.gateway)?,
-        squid.traffic_to(south.gateway)?,
-    );
+    let to_east = squid.traffic_to(east.gateway)?;
+    let to_south = squid.traffic_to(south.gateway)?;
     assert!(
         to_south.sent > outbound,
         "outbound connections bypassed the proxy: {to_south:?}"
@@ -186,10 +196,9 @@ async fn cluster_behind_squid_joins_calls_and_exports() -> anyhow::Result<()> {
         (west.gateway_name(), west.gateway_http),
     ] {
         let log = std::fs::read_to_string(lab.layout().log(&name))?;
-        let (status, config) = (
-            lab.observer().get(http, "/status"),
-            lab.observer().get(http, "/config"),
-        );
+        let status = lab.observer().get(http, "/status");
+        let config = lab.observer().get(http, "/config");
+
         for text in [log, status.await?, config.await?] {
             assert!(
                 !text.contains("sesame"),

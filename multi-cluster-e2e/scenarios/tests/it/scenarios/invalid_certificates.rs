@@ -1,5 +1,5 @@
-//! A gateway refuses clients with invalid certificates, and counts them by reason. Most certificates are signed by the
-//! CA of a member cluster, as if its operator were the attacker.
+//! A gateway refuses clients with invalid certificates, and counts them by reason. Most
+//! certificates are signed by the CA of a member cluster, as if its operator were the attacker.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -59,15 +59,18 @@ impl Forger {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::default();
         let now = SystemTime::now();
-        (params.not_before, params.not_after) = ((now - HOUR).into(), (now + HOUR).into());
+        params.not_before = (now - HOUR).into();
+        params.not_after = (now + HOUR).into();
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = vec![uri(ID)];
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
         modify(&mut params);
+
         let signer = KeyPair::from_pem(&self.key.serialize_pem())?;
         let issuer = Issuer::from_ca_cert_der(&self.certificate, signer)?;
         let leaf = params.signed_by(&key, &issuer)?.der().clone();
@@ -113,6 +116,7 @@ fn client(
         &std::fs::read_to_string(lab.layout().cluster("west").join("data/ca.pem"))?,
         &std::fs::read_to_string(lab.layout().cluster("west").join("data/ca.key"))?,
     )?;
+
     let bundle =
         federation_model::Bundle::new("west.lab".parse()?, vec![west.ca_certificate()], 1, 1);
     let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
@@ -121,12 +125,14 @@ fn client(
         authorize: Arc::new(AllowAll),
     };
     let alpn = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
+
     let mut config = (*client_config(ClientTls {
         identity: None,
         server,
         alpn,
     })?)
     .clone();
+
     if let Some(Credentials { chain, key }) = credentials {
         let key = rustls::pki_types::PrivateKeyDer::try_from(key.serialize_der())
             .map_err(anyhow::Error::msg)?;
@@ -135,6 +141,7 @@ fn client(
             rustls::sign::CertifiedKey::new(chain, key),
         ));
     }
+
     Ok(Arc::new(config))
 }
 
@@ -146,6 +153,7 @@ fn cases(east: &Forger, west: &Forger) -> anyhow::Result<Vec<Case>> {
         east.sign(move |params| params.subject_alt_names = vec![uri(&text)])
             .map(Some)
     };
+
     let unknown_ca = DomainCa::create(
         &"east.lab".parse()?,
         federation_trust::Lifetime::starting_at(SystemTime::now(), HOUR),
@@ -154,15 +162,18 @@ fn cases(east: &Forger, west: &Forger) -> anyhow::Result<Vec<Case>> {
     let leaf = east.intermediate(gateway_id)?;
     let mut signed_by_leaf = leaf.sign(gateway_id)?;
     signed_by_leaf.chain.push(east.certificate.clone());
+
     let intermediate = east.intermediate(make_ca)?;
     let mut excess_path_length = intermediate.sign(gateway_id)?;
     excess_path_length.chain.push(east.certificate.clone());
+
     let critical_extension = |params: &mut CertificateParams| {
         let mut extension =
             CustomExtension::from_oid_content(&[1, 3, 6, 1, 4, 1, 99_999, 1], vec![0x05, 0x00]);
         extension.set_criticality(true);
         params.custom_extensions.push(extension);
     };
+
     let now = SystemTime::now();
     Ok(vec![
         ("no certificate", None, "no_certificate"),
@@ -269,10 +280,8 @@ fn cases(east: &Forger, west: &Forger) -> anyhow::Result<Vec<Case>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_certificates_are_refused_and_counted() -> anyhow::Result<()> {
     let lab = start_small_lab().await?;
-    let (east, west) = (
-        Forger::from_cluster(&lab, "east")?,
-        Forger::from_cluster(&lab, "west")?,
-    );
+    let east = Forger::from_cluster(&lab, "east")?;
+    let west = Forger::from_cluster(&lab, "west")?;
     let west_gateway = lab.cluster("west")?;
     let sni =
         |service: &str| format!("outbound_.{SERVICE_PORT}_._.{service}.demo.svc.clusterset.local");
@@ -293,6 +302,7 @@ async fn invalid_certificates_are_refused_and_counted() -> anyhow::Result<()> {
             Err(Refusal::Alert(alert)) => alert,
             other => anyhow::bail!("{what}: {other:?} instead of a TLS alert"),
         };
+
         // The gateway counts the refusal after it has sent the alert.
         let counted = || async {
             let more = refusals(reason).await? - before;
@@ -302,12 +312,14 @@ async fn invalid_certificates_are_refused_and_counted() -> anyhow::Result<()> {
                 Condition::NotMet("not counted".to_owned())
             })
         };
+
         let (counted, _) = wait_until(
             &format!("{what} to be counted as {reason}"),
             TIMEOUT,
             counted,
         )
         .await?;
+
         ensure!(counted < 1.5, "{what}: counted {counted} times as {reason}");
         println!("{what}: {alert}, counted as {reason}");
         Ok(())

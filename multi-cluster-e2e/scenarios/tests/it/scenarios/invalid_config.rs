@@ -1,4 +1,5 @@
-//! An unknown configuration key or a port in use: each daemon names it, and exits with the documented code.
+//! An unknown configuration key or a port in use: each daemon names it, and exits with the
+//! documented code.
 
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -26,19 +27,23 @@ impl LabFiles {
     fn new() -> anyhow::Result<Self> {
         let dir = tempfile::tempdir()?;
         let layout = Layout::create(&dir.path().join("lab"), Keep::Yes)?;
+
         let spec = LabSpec {
             servers: 1,
             ports: PortChoice::Random,
             ..LabSpec::default()
         };
+
         let (topology, blocks) = plan(&spec, &layout, None)?;
         ca::create(&layout, &topology.clusterset)?;
         create_private_dir(&layout.manifests("east"))?;
+
         // Valid syntax, but no server runs to accept it.
         std::fs::write(
             layout.cluster("east").join("join-token"),
             "isthmus1.east.nonsense.nonsense",
         )?;
+
         Ok(Self {
             _dir: dir,
             layout,
@@ -78,12 +83,14 @@ async fn unknown_config_key_exits_64_with_its_line() -> anyhow::Result<()> {
         let path = files.save(&format!("dta_dir = \"/nowhere\"\n{config}"))?;
         let ended = run_daemon(daemon, &path).await?;
         assert_eq!(ended.code, Some(64), "{daemon}: {ended}");
+
         for text in ["dta_dir", "config.toml:1"] {
             assert!(
                 ended.to_string().contains(text),
                 "{daemon} does not report {text}: {ended}"
             );
         }
+
         let checked = run(
             daemon,
             &["--check-config", "--config", &path.display().to_string()],
@@ -91,6 +98,7 @@ async fn unknown_config_key_exits_64_with_its_line() -> anyhow::Result<()> {
         .await?;
         assert_eq!(checked.code, Some(64), "{daemon} --check-config: {checked}");
     }
+
     Ok(())
 }
 
@@ -106,6 +114,7 @@ async fn valid_config_passes_the_check() -> anyhow::Result<()> {
         .await?;
         assert_eq!(ended.code, Some(0), "{daemon}: {ended}");
     }
+
     Ok(())
 }
 
@@ -118,6 +127,7 @@ async fn port_in_use_exits_69_with_its_address() -> anyhow::Result<()> {
         east.agent_http,
         east.gateway_http,
     ];
+
     for ((daemon, config), taken) in files.daemons()?.into_iter().zip(http) {
         let _holder = TcpListener::bind(taken)?;
         let path = files.save(&config)?;
@@ -128,5 +138,6 @@ async fn port_in_use_exits_69_with_its_address() -> anyhow::Result<()> {
             "{daemon} does not report {taken}: {ended}"
         );
     }
+
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Join tokens that were used, have expired, or belong to another cluster or clusterset: the agent does not join, and
-//! logs the reason.
+//! Join tokens that were used, have expired, or belong to another cluster or clusterset: the agent
+//! does not join, and logs the reason.
 
 use std::ffi::OsString;
 
@@ -12,7 +12,8 @@ use multi_cluster_e2e_lab::topology::LabCluster;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_scenarios::{TIMEOUT, answering_cluster, start_small_lab};
 
-/// Starts an agent of cluster `north` with a token, and waits until its log contains one of `texts`.
+/// Starts an agent of cluster `north` with a token, and waits until its log contains one of
+/// `texts`.
 async fn join(lab: &Lab, name: &str, token: &str, texts: &[&str]) -> anyhow::Result<()> {
     let local = lab.cluster("east")?.dns.ip();
     let mut ports = Ports::new(PortChoice::Random);
@@ -25,16 +26,20 @@ async fn join(lab: &Lab, name: &str, token: &str, texts: &[&str]) -> anyhow::Res
         gateway: ports.pick(local, 0)?,
         ..lab.cluster("east")?.clone()
     };
+
     create_private_dir(&north.manifests)?;
     let dir = lab.layout().cluster(name);
+
     // Each attempt has its own data directory, and so a new key.
     let config = agent_toml(lab.layout(), lab.topology(), &north, Vec::new())?;
     let shared = lab.layout().cluster("north").display().to_string();
     let config = config.replace(&shared, &dir.display().to_string());
     std::fs::write(dir.join("agent.toml"), config)?;
     std::fs::write(dir.join("join-token"), token)?;
+
     let args = vec![OsString::from("--config"), dir.join("agent.toml").into()];
     lab.launch(name, lab.binaries().program("isthmus-agent")?, args)?;
+
     let check = || async {
         let log = std::fs::read_to_string(lab.layout().log(name)).unwrap_or_default();
         let found = texts.iter().any(|text| log.contains(text));
@@ -44,6 +49,7 @@ async fn join(lab: &Lab, name: &str, token: &str, texts: &[&str]) -> anyhow::Res
             Condition::NotMet(log)
         })
     };
+
     wait_until(&format!("{name} to log one of {texts:?}"), TIMEOUT, check)
         .await
         .map(drop)
@@ -75,7 +81,8 @@ async fn join_token_is_valid_once_for_its_cluster_until_it_expires() -> anyhow::
     let other = operator.create_token(&"south".parse()?, 600).await?.token;
     join(&lab, "impostor", &other, &["south"]).await?;
 
-    // A token of another clusterset has the fingerprint of another CA, so the agent does not send it to these servers.
+    // A token of another clusterset has the fingerprint of another CA, so the agent does not send
+    // it to these servers.
     let (begin, _) = valid.rsplit_once('.').unwrap_or_default();
     let foreign = ca::new_ca(&lab.topology().clusterset)?.fingerprint_hex();
     join(

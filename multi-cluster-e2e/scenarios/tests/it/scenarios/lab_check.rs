@@ -9,6 +9,7 @@ async fn lab_check_passes_with_a_shared_root() -> anyhow::Result<()> {
         println!("{result}");
         Ok(())
     };
+
     let passed = run(
         &CheckOptions {
             require_envoy: true,
@@ -18,6 +19,8 @@ async fn lab_check_passes_with_a_shared_root() -> anyhow::Result<()> {
         print,
     )
     .await?;
+
     assert!(passed, "the last step above failed");
+
     Ok(())
 }

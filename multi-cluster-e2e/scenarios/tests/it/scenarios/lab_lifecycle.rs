@@ -1,4 +1,5 @@
-//! `isthmus-lab` in the background: its commands work, and no process remains after `down` or a crash.
+//! `isthmus-lab` in the background: its commands work, and no process remains after `down` or a
+//! crash.
 
 use std::path::Path;
 
@@ -6,7 +7,7 @@ use multi_cluster_e2e_lab::process::Status;
 use multi_cluster_e2e_lab::process::proc_stat::is_alive;
 use multi_cluster_e2e_lab::state::LabState;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
-use multi_cluster_e2e_scenarios::{DEFAULT_PORTS, ProgramOutput, TIMEOUT, run};
+use multi_cluster_e2e_scenarios::{ProgramOutput, TIMEOUT, run};
 
 async fn lab(dir: &Path, args: &[&str]) -> anyhow::Result<ProgramOutput> {
     let dir = dir.display().to_string();
@@ -31,12 +32,14 @@ async fn wait_exited(processes: &[(String, u32, u64)]) -> anyhow::Result<()> {
             .filter(|(_, pid, at)| is_alive(*pid, *at))
             .map(|(n, ..)| n)
             .collect();
+
         Ok(if remaining.is_empty() {
             Condition::Met(())
         } else {
             Condition::NotMet(format!("{remaining:?} still run"))
         })
     };
+
     wait_until("all processes to exit", TIMEOUT, check)
         .await
         .map(drop)
@@ -44,12 +47,12 @@ async fn wait_exited(processes: &[(String, u32, u64)]) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn detached_lab_accepts_commands_until_it_is_stopped() -> anyhow::Result<()> {
-    let _ports = DEFAULT_PORTS.lock().await;
     let parent = tempfile::tempdir()?;
     let dir = parent.path().join("lab");
     let args = [
         "up",
         "--detach",
+        "--random-ports",
         "--servers",
         "1",
         "--clusters",
@@ -105,6 +108,7 @@ async fn detached_lab_accepts_commands_until_it_is_stopped() -> anyhow::Result<(
             link.code == Some(0) && link.stdout.contains(shown),
             "{change}: {link}"
         );
+
         let curl = lab(&dir, &["curl", "east", url]).await?;
         assert_eq!(
             curl.code,
@@ -164,14 +168,15 @@ async fn detached_lab_accepts_commands_until_it_is_stopped() -> anyhow::Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_lab_leaves_no_processes() -> anyhow::Result<()> {
-    let _ports = DEFAULT_PORTS.lock().await;
     let parent = tempfile::tempdir()?;
     let dir = parent.path().join("lab");
+
     let up = lab(
         &dir,
         &[
             "up",
             "--detach",
+            "--random-ports",
             "--servers",
             "1",
             "--clusters",
@@ -181,7 +186,9 @@ async fn killed_lab_leaves_no_processes() -> anyhow::Result<()> {
         ],
     )
     .await?;
+
     assert_eq!(up.code, Some(0), "{up}");
+
     let state: LabState = serde_json::from_str(&up.stdout)?;
     let processes = running(&state);
     let killed = tokio::process::Command::new("kill")
@@ -189,5 +196,6 @@ async fn killed_lab_leaves_no_processes() -> anyhow::Result<()> {
         .status()
         .await?;
     assert!(killed.success());
+
     wait_exited(&processes).await
 }

@@ -1,4 +1,5 @@
-//! The latency to the nearest cluster increases: requests move to the one that is nearer now, and none fails.
+//! The latency to the nearest cluster increases: requests move to the one that is nearer now, and
+//! none fails.
 
 use std::fs;
 use std::time::Duration;

@@ -7,7 +7,8 @@ use multi_cluster_e2e_scenarios::{answering_cluster, start_lab, wait_status};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateways_measure_round_trip_times() -> anyhow::Result<()> {
-    let (wan, envoy) = ("east-west=80ms,+2ms".parse()?, Binaries::envoy().is_ok());
+    let wan = "east-west=80ms,+2ms".parse()?;
+    let envoy = Binaries::envoy().is_ok();
     let lab = start_lab(
         &["east", "west"],
         LabSpec {
@@ -17,7 +18,9 @@ async fn gateways_measure_round_trip_times() -> anyhow::Result<()> {
         },
     )
     .await?;
+
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west");
+
     let east = lab.cluster("east")?;
     if envoy {
         let url = "http://echo.demo.svc.clusterset.local:8080/";
@@ -26,6 +29,7 @@ async fn gateways_measure_round_trip_times() -> anyhow::Result<()> {
             "west"
         );
     }
+
     for cluster in &lab.topology().clusters {
         let link = wait_status(
             &lab,
@@ -39,16 +43,19 @@ async fn gateways_measure_round_trip_times() -> anyhow::Result<()> {
                 ))
             },
         );
+
         let (round_trip, connect) = link.await?;
         println!(
             "{}: round trip {round_trip} ms, connected after {connect} ms",
             cluster.id
         );
+
         // Connecting takes one round trip for TCP and one for TLS.
         assert!(
             round_trip >= 80.0 && connect >= 160.0,
             "{round_trip} ms, {connect} ms"
         );
     }
+
     lab.down().await
 }

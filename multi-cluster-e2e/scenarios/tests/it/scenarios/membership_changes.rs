@@ -1,5 +1,5 @@
-//! A federation grows from one to five servers and shrinks to three while clusters publish and watch, with the commands
-//! in docs/runbooks/servers.md.
+//! A federation grows from one to five servers and shrinks to three while clusters publish and
+//! watch, with the commands in docs/runbooks/servers.md.
 
 use multi_cluster_e2e_history::check;
 use multi_cluster_e2e_torture::federation::{Federation, FederationSpec};
@@ -33,14 +33,18 @@ async fn change_members(federation: &mut Federation) -> anyhow::Result<()> {
         federation.add_server(server).await?;
         federation.wait_for_write_after(revision).await?;
     }
+
     assert_voters(federation, &[1, 2, 3, 4, 5]).await?;
+
     // The first server is probably the leader.
     for server in [1, 5] {
         let revision = federation.recorder.acknowledged_revision();
         federation.remove_server(server).await?;
         federation.wait_for_write_after(revision).await?;
     }
+
     assert_voters(federation, &[2, 3, 4]).await?;
+
     federation.settle().await
 }
 
@@ -49,6 +53,7 @@ async fn assert_voters(federation: &Federation, expected: &[u64]) -> anyhow::Res
         .servers
         .run_isthmus(&["members", "list", "-o", "json"])
         .await?;
+
     let listed: serde_json::Value = serde_json::from_str(&listed)?;
     let mut voters: Vec<u64> = listed["members"]
         .as_array()
@@ -57,7 +62,9 @@ async fn assert_voters(federation: &Federation, expected: &[u64]) -> anyhow::Res
         .filter(|member| member["role"] != "learner")
         .filter_map(|member| member["id"].as_u64())
         .collect();
+
     voters.sort_unstable();
     assert_eq!(voters, expected, "{listed}");
+
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! A cluster without an inbound address exports its services, also after its NAT has lost its state.
+//! A cluster without an inbound address exports its services, also after its NAT has lost its
+//! state.
 
 use std::time::Duration;
 
@@ -7,18 +8,18 @@ use multi_cluster_e2e_lab::wan::check_nat_support;
 use multi_cluster_e2e_scenarios::paths::{
     check_datagrams, check_identities, start_with_paths, wait_reachable,
 };
-use multi_cluster_e2e_scenarios::{
-    DEFAULT_PORTS, TIMEOUT, answering_cluster, retry, run, skip, stop_lab,
-};
+use multi_cluster_e2e_scenarios::{TIMEOUT, answering_cluster, retry, run, stop_lab};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-fn has_real_nat() -> anyhow::Result<bool> {
-    let support = check_nat_support()
-        .map(Some)
-        .or_else(|error| skip(&format!("{error:#}")))?;
-    Ok(support.is_some())
+/// Whether this process can create a NAT. If not, the test is skipped.
+fn has_real_nat() -> bool {
+    let support = check_nat_support();
+    if let Err(error) = &support {
+        federation_testkit::skip(&format!("{error:#}"));
+    }
+    support.is_ok()
 }
 
 /// A slow machine cannot make this false.
@@ -31,11 +32,13 @@ async fn cluster_behind_nat_exports_with_identities_and_scopes() -> anyhow::Resu
     let lab = start_with_paths(&["west"], &[]).await?;
     wait_reachable(&lab, "echo").await?;
     assert_eq!(answering_cluster(&lab, "south", "reports").await?, "west");
+
     let east = lab
         .cluster("east")?
         .connectivity
         .as_ref()
         .context("east has no internal port")?;
+
     check_identities(&lab, east.internal).await?;
     check_datagrams(&lab).await?;
     stop_lab(&lab).await
@@ -43,25 +46,28 @@ async fn cluster_behind_nat_exports_with_identities_and_scopes() -> anyhow::Resu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_work_again_after_nat_loses_its_state() -> anyhow::Result<()> {
-    if !has_real_nat()? {
+    if !has_real_nat() {
         return Ok(());
     }
+
     let lab = start_with_paths(&["west"], &[]).await?;
     wait_reachable(&lab, "echo").await?;
     lab.wan()?.flush_nat("west")?;
     wait_reachable(&lab, "echo").await?;
     assert_eq!(answering_cluster(&lab, "west", "counter").await?, "south");
+
     stop_lab(&lab).await
 }
 
 /// The other tests assume this. The sockets of a test belong to the first cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn lab_nat_translates_addresses_and_drops_packets_without_state() -> anyhow::Result<()> {
-    if !has_real_nat()? {
+    if !has_real_nat() {
         return Ok(());
     }
     let lab = start_with_paths(&["east"], &[]).await?;
-    let (east, west) = (lab.cluster("east")?, lab.cluster("west")?);
+    let east = lab.cluster("east")?;
+    let west = lab.cluster("west")?;
     let listener = TcpListener::bind((west.gateway.ip(), 0)).await?;
     let address = (
         west.advertised_address().ip(),
@@ -86,22 +92,20 @@ async fn lab_nat_translates_addresses_and_drops_packets_without_state() -> anyho
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lab_command_reports_whether_nat_is_real() -> anyhow::Result<()> {
-    let _ports = DEFAULT_PORTS.lock().await;
     let parent = tempfile::tempdir()?;
     let dir = format!("--dir={}", parent.path().join("lab").display());
     let lab = async |args: &[&str]| run("isthmus-lab", &[args, &[&dir]].concat()).await;
     let up = lab(&[
         "up",
         "--detach",
+        "--random-ports",
         "--servers=1",
         "--nat=east,west",
         "--relay=south",
     ])
     .await?;
-    let (flushed, public) = (
-        lab(&["flush-nat", "west"]).await?,
-        lab(&["flush-nat", "south"]).await?,
-    );
+    let flushed = lab(&["flush-nat", "west"]).await?;
+    let public = lab(&["flush-nat", "south"]).await?;
     let call = async || {
         let curl = lab(&[
             "curl",

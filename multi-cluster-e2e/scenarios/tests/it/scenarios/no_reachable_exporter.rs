@@ -1,4 +1,5 @@
-//! All exporters are unreachable: requests fail immediately instead of waiting, and succeed when one exporter is back.
+//! All exporters are unreachable: requests fail immediately instead of waiting, and succeed when
+//! one exporter is back.
 
 use multi_cluster_e2e_lab::client::connection::Connection;
 use multi_cluster_e2e_lab::topology::SERVICE_PORT;
@@ -18,16 +19,19 @@ async fn requests_fail_immediately_without_reachable_exporter() -> anyhow::Resul
         connection.get(HOST, TIMEOUT).await
     };
     let gateway = lab.cluster("east")?.gateway_http;
+
     let refusals = async || {
         let unreachable = "reason=\"unreachable\"";
         lab.observer()
             .metric(gateway, "isthmus_gateway_refused_total", unreachable)
             .await
     };
+
     for status in [LinkStatus::Reset, LinkStatus::Down] {
         for cluster in ["west", "south"] {
             set_link(&lab, ["east", cluster], status)?;
         }
+
         let before = refusals().await?;
         let check = || async {
             let result = request()
@@ -39,13 +43,16 @@ async fn requests_fail_immediately_without_reachable_exporter() -> anyhow::Resul
                 Condition::NotMet(result)
             })
         };
+
         let (result, _) = wait_until("a request to be refused", TIMEOUT, check).await?;
         println!("{status:?}: {result}");
         assert!(!result.contains("timed out"), "{result}");
+
         set_link(&lab, ["east", "south"], LinkStatus::Up)?;
         wait_answered_by(&lab, "south").await?;
         set_link(&lab, ["east", "west"], LinkStatus::Up)?;
         wait_answered_by(&lab, "west").await?;
     }
+
     lab.down().await
 }

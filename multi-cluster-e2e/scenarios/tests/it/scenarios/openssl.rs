@@ -1,4 +1,5 @@
-//! `isthmus ca` and OpenSSL accept CAs and certificates of each other. Unusable CAs are rejected with the next step.
+//! `isthmus ca` and OpenSSL accept CAs and certificates of each other. Unusable CAs are rejected
+//! with the next step.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -23,8 +24,10 @@ pub(super) async fn sh(dir: &Path, line: &str) -> anyhow::Result<String> {
         .current_dir(dir)
         .output()
         .await?;
+
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (out, err) = (text(&ended.stdout), text(&ended.stderr));
+    let out = text(&ended.stdout);
+    let err = text(&ended.stderr);
     ensure!(ended.status.success(), "{line}: {out}{err}");
     Ok(out)
 }
@@ -62,6 +65,7 @@ async fn issue(root: &Path, out: &str) -> anyhow::Result<ProgramOutput> {
 async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let dir = dir.path();
+
     for (kind, out) in [("ecdsa-p256", "one"), ("rsa-3072", "other")] {
         ca_succeeds(&[
             "init",
@@ -74,13 +78,16 @@ async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
         ])
         .await?;
     }
+
     let east = issue(&dir.join("one"), &path(dir, "east")).await?;
     assert_eq!(east.code, Some(0), "{east}");
+
     sh(
         dir,
         "openssl verify -x509_strict -CAfile one/root-cert.pem east/ca-cert.pem",
     )
     .await?;
+
     for clusterset in ["one", "other"] {
         let strict = "openssl verify -x509_strict -purpose sslclient";
         let line = format!(
@@ -88,11 +95,13 @@ async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
         );
         sh(dir, &line).await?;
     }
+
     let other_root = "openssl verify -CAfile other/root-cert.pem east/ca-cert.pem";
     assert!(
         sh(dir, other_root).await.is_err(),
         "accepted with another root"
     );
+
     // The path length is zero, so a certificate from an intermediate CA is rejected.
     let key = "openssl req -new -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout";
     let commands = format!(
@@ -102,18 +111,21 @@ async fn openssl_verifies_certificates_from_isthmus_ca() -> anyhow::Result<()> {
          openssl x509 -req -in leaf.csr -CA below.pem -CAkey below.key -out leaf.pem && \
          cat below.pem east/ca-cert.pem > above.pem"
     );
+
     sh(dir, &commands).await?;
     let refused = sh(
         dir,
         "openssl verify -CAfile one/root-cert.pem -untrusted above.pem leaf.pem",
     )
     .await;
+
     assert!(
         refused
             .unwrap_err()
             .to_string()
             .contains("path length constraint exceeded")
     );
+
     Ok(())
 }
 
@@ -141,20 +153,24 @@ async fn cas_created_by_openssl_are_accepted() -> anyhow::Result<()> {
             "{CREATE} {EC} {KEY_USAGE} && cp ca-cert.pem ca.crt && mv ca-cert.pem tls.crt && mv ca-key.pem tls.key"
         ),
     ];
+
     for line in lines {
         let dir = tempfile::tempdir()?;
         let dir = dir.path();
         sh(dir, &line).await?;
         let inspected = ca(&["inspect", &path(dir, "")]).await?;
         assert_eq!(inspected.code, Some(0), "{line}: {inspected}");
+
         let east = issue(dir, &path(dir, "east")).await?;
         assert_eq!(east.code, Some(0), "{line}: {east}");
+
         sh(
             dir,
             "openssl verify -CAfile east/root-cert.pem east/ca-cert.pem",
         )
         .await?;
     }
+
     Ok(())
 }
 
@@ -164,16 +180,19 @@ async fn ca_with_the_name_of_a_company_is_accepted() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let dir = dir.path();
     let name = "/DC=com/DC=example/OU=Identität/OU=Server/CN=Issuing CA 1";
+
     let commands = format!(
         "{CREATE} {EC} {KEY_USAGE} -utf8 && printf 'basicConstraints=critical,CA:TRUE\\nkeyUsage=critical,keyCertSign\\n' > ca.ext && \
          openssl req -new -nodes -utf8 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj '{name}' -keyout key.pem -out ca.csr && \
          openssl x509 -req -days 30 -in ca.csr -CA ca-cert.pem -CAkey ca-key.pem -extfile ca.ext -out cert.pem"
     );
+
     sh(dir, &commands).await?;
     let text = |name: &str| std::fs::read_to_string(dir.join(name));
     let ca = DomainCa::load(&"east.lab".parse()?, &text("cert.pem")?, &text("key.pem")?)?;
     let anchor = ca.anchor(SystemTime::now())?;
     assert!(ca.matches_anchor(&anchor));
+
     let request = verify_csr(&PrivateKey::generate()?.csr()?.0)?;
     let id = "spiffe://east.lab/ns/demo/sa/echo".parse()?;
     let leaf = ca.issue(
@@ -181,8 +200,10 @@ async fn ca_with_the_name_of_a_company_is_accepted() -> anyhow::Result<()> {
         &id,
         Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600)),
     )?;
+
     std::fs::write(dir.join("anchor.pem"), write_certificates([&anchor]))?;
     std::fs::write(dir.join("leaf.pem"), write_certificates(leaf.first()))?;
+
     sh(
         dir,
         "openssl verify -x509_strict -CAfile anchor.pem leaf.pem",
@@ -246,10 +267,12 @@ async fn unusable_cas_are_rejected_with_the_next_step() -> anyhow::Result<()> {
             "no readable private key",
         ),
     ];
+
     for (line, message) in cases {
         let dir = tempfile::tempdir()?;
         let dir = dir.path();
         sh(dir, &line).await?;
+
         let secret = std::fs::read_to_string(dir.join("ca-key.pem"))?;
         let refused = issue(dir, &path(dir, "east")).await?;
         assert_eq!(refused.code, Some(1), "{line}: {refused}");
@@ -257,6 +280,7 @@ async fn unusable_cas_are_rejected_with_the_next_step() -> anyhow::Result<()> {
             refused.stderr.contains(message),
             "{line}: {message:?} is not in {refused}"
         );
+
         let output = refused.to_string();
         let lines = secret
             .lines()
@@ -267,5 +291,6 @@ async fn unusable_cas_are_rejected_with_the_next_step() -> anyhow::Result<()> {
         );
         assert!(!dir.join("east").exists(), "files were created");
     }
+
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! A cluster keeps its traffic while its link to the servers has a delay of 300 ms and loses 30 % of the packets.
+//! A cluster keeps its traffic while its link to the servers has a delay of 300 ms and loses 30 %
+//! of the packets.
 
 use multi_cluster_e2e_lab::wan::{LinkChange, QualityChange};
 use multi_cluster_e2e_scenarios::failover::start_two_exporters;
@@ -14,9 +15,11 @@ async fn packet_loss_to_the_servers_moves_no_traffic() -> anyhow::Result<()> {
         loss: Some("30%".parse()?),
         ..QualityChange::default()
     };
+
     lab.wan()?
         .change(["west", "servers"], &LinkChange::Quality(quality))?;
     let operator = lab.operator()?;
+
     // Without renewals, the lease of west would expire in this time.
     let start = operator.status().await?.leader_unix_millis;
     while operator.status().await?.leader_unix_millis < start + 15_000 {
@@ -29,5 +32,6 @@ async fn packet_loss_to_the_servers_moves_no_traffic() -> anyhow::Result<()> {
         }
         assert!(west > 0, "west responded to none of {REQUESTS} requests");
     }
+
     lab.down().await
 }

@@ -1,5 +1,5 @@
-//! A cluster is disconnected only from the servers, or only from its clients. It receives requests if clients can reach
-//! it.
+//! A cluster is disconnected only from the servers, or only from its clients. It receives requests
+//! if clients can reach it.
 
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
@@ -19,12 +19,14 @@ async fn wait_alive(lab: &Lab, alive: bool) -> anyhow::Result<()> {
         let met = clusters
             .filter(|cluster| cluster["id"] == "west")
             .any(|west| west["alive"] == alive);
+
         Ok(if met {
             Condition::Met(())
         } else {
             Condition::NotMet(status.to_string())
         })
     };
+
     wait_until(
         &format!("the servers to report west with alive = {alive}"),
         TIMEOUT,
@@ -39,15 +41,18 @@ async fn cluster_disconnected_from_the_servers_keeps_its_traffic() -> anyhow::Re
     let lab = start_two_exporters("west-servers=0ms", false).await?;
     set_link(&lab, ["west", "servers"], LinkStatus::Down)?;
     wait_alive(&lab, false).await?;
+
     // East can reach west, so west keeps its share of the traffic.
     wait_answered_by(&lab, "west").await?;
     wait_answered_by(&lab, "south").await?;
+
     let url = "http://whoami.demo.svc.clusterset.local:8080/";
     assert_eq!(
         lab.curl("west", url).await?.backend()?.cluster,
         "west",
         "clients in west left their own cluster"
     );
+
     set_link(&lab, ["west", "servers"], LinkStatus::Up)?;
     wait_alive(&lab, true).await?;
     lab.down().await
@@ -62,11 +67,13 @@ async fn cluster_reachable_only_by_the_servers_gets_no_requests() -> anyhow::Res
     wait_alive(&lab, true).await?;
     set_link(&lab, ["east", "west"], LinkStatus::Up)?;
     wait_answered_by(&lab, "west").await?;
+
     let records = journal.stop().await;
     assert!(
         unanswered(&records).is_empty(),
         "{:?}",
         unanswered(&records)
     );
+
     lab.down().await
 }

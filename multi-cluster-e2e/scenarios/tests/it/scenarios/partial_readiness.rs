@@ -1,5 +1,5 @@
-//! Endpoints in the local cluster become unready: a proportional share of the requests moves to the other cluster, and
-//! returns when they are ready again.
+//! Endpoints in the local cluster become unready: a proportional share of the requests moves to the
+//! other cluster, and returns when they are ready again.
 
 use anyhow::ensure;
 use multi_cluster_e2e_lab::lab::Lab;
@@ -22,6 +22,7 @@ fn set_pods(lab: &Lab, pods: u8) -> anyhow::Result<()> {
         pod.address.set_ip([127, 0, 0, number].into());
         pod
     };
+
     manifest.pods.extend((2..=pods).map(unready));
     lab.save_manifest("east", &manifest)
 }
@@ -30,19 +31,22 @@ fn set_pods(lab: &Lab, pods: u8) -> anyhow::Result<()> {
 async fn unready_endpoints_move_a_proportional_share_of_requests() -> anyhow::Result<()> {
     let lab = start_small_lab().await?;
     ensure!(count_west(&lab, SERVICE).await? == 0);
-    // 50 % are ready and the threshold is 70 %, so 5 of 7 requests stay. Of 400, 65 to 164 move, except once in a
-    // million runs.
+
+    // 50 % are ready and the threshold is 70 %, so 5 of 7 requests stay. Of 400, 65 to 164 move,
+    // except once in a million runs.
     set_pods(&lab, 2)?;
     println!(
         "2 of 7 requests moved after {:?}",
         wait_west_count(&lab, SERVICE, 65..=164).await?
     );
+
     // 25 % are ready, so 5 of 14 requests stay.
     set_pods(&lab, 4)?;
     println!(
         "9 of 14 requests moved after {:?}",
         wait_west_count(&lab, SERVICE, 209..=305).await?
     );
+
     set_pods(&lab, 1)?;
     println!(
         "all requests returned after {:?}",

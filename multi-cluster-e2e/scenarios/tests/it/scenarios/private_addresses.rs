@@ -1,6 +1,7 @@
 //! `east` is in the network of `west`, and uses its private address. `south` uses the public one.
 //!
-//! The public address of a gateway is behind the lab's links. The private one is its listener, which no cut affects.
+//! The public address of a gateway is behind the lab's links. The private one is its listener,
+//! which no cut affects.
 
 use anyhow::{Context, ensure};
 use multi_cluster_e2e_lab::binaries::Binaries;
@@ -16,15 +17,14 @@ const URL: &str = "http://echo.demo.svc.clusterset.local:8080/";
 
 /// Restarts the agent of a cluster with these top-level settings.
 async fn reconfigure(lab: &Lab, cluster: &str, settings: toml::Table) -> anyhow::Result<()> {
-    let (file, cluster) = (
-        lab.layout().cluster(cluster).join("agent.toml"),
-        lab.cluster(cluster)?,
-    );
+    let file = lab.layout().cluster(cluster).join("agent.toml");
+    let cluster = lab.cluster(cluster)?;
     let mut config: toml::Table = std::fs::read_to_string(&file)?.parse()?;
     config.extend(settings);
     std::fs::write(file, config.to_string())?;
     lab.stop(&cluster.agent_name(), false).await?;
     lab.start(&cluster.agent_name()).await?;
+
     lab.wait_ready(&cluster.agent_name(), cluster.agent_http)
         .await
         .map(drop)
@@ -43,6 +43,7 @@ async fn expect_reachable(lab: &Lab, from: &str, expected: bool) -> anyhow::Resu
             "the {proxy:?} of {from} got {backend:?}"
         );
     }
+
     Ok(())
 }
 

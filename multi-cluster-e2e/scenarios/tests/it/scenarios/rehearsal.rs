@@ -28,6 +28,7 @@ async fn wait_undrained(lab: &Lab) -> anyhow::Result<()> {
             Condition::NotMet(format!("{cluster} responded"))
         })
     };
+
     wait_until("west to be undrained", TIMEOUT, check)
         .await
         .map(drop)

@@ -1,4 +1,5 @@
-//! `south` relays the connections from `east` to `west`: if both are behind NAT, or while their link is cut.
+//! `south` relays the connections from `east` to `west`: if both are behind NAT, or while their
+//! link is cut.
 
 use anyhow::ensure;
 use multi_cluster_e2e_lab::lab::Lab;
@@ -17,20 +18,20 @@ const PATH_BYTES: u32 = 30_000;
 
 /// Waits until the relay carries all of several large responses from `west`, or none of them.
 async fn wait_relayed(lab: &Lab, proxy: Proxy, expected: bool) -> anyhow::Result<()> {
-    let (relay, path) = (
-        lab.cluster("south")?.gateway_http,
-        "/".to_owned() + &"x".repeat(PATH_BYTES as usize),
-    );
+    let relay = lab.cluster("south")?.gateway_http;
+    let path = "/".to_owned() + &"x".repeat(PATH_BYTES as usize);
     let labels = r#"peer="west",flow="to_client""#;
     let forwarded = || {
         lab.observer()
             .metric(relay, "isthmus_gateway_forwarded_bytes_total", labels)
     };
+
     let call_repeatedly = async || {
         let before = forwarded().await?;
         for _ in 0..5 {
             request(lab, proxy, "echo", &path).await?.backend()?;
         }
+
         let responses = (forwarded().await? - before) / f64::from(PATH_BYTES);
         ensure!(
             if expected {
@@ -40,8 +41,10 @@ async fn wait_relayed(lab: &Lab, proxy: Proxy, expected: bool) -> anyhow::Result
             },
             "the relay carried {responses:.1} responses"
         );
+
         Ok(())
     };
+
     let route = if expected {
         "the relay"
     } else {
@@ -58,6 +61,7 @@ async fn apply_policy(lab: &Lab, field: &str, value: Value) -> anyhow::Result<()
         "metadata": {"name": "echo", "namespace": "demo"},
         "spec": {"services": ["echo"], field: value, "return": {"afterSeconds": 1, "overSeconds": 1}},
     });
+
     lab.save_manifest_text("east", "policy.yaml", &policy.to_string())?;
     let is_applied = async || {
         let output = run_isthmus(lab, &["explain", "demo/echo", "--from", "east"]).await?;
@@ -92,6 +96,7 @@ async fn connections_work_again_after_relay_restarts() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn relay_takes_over_cut_link_until_it_heals() -> anyhow::Result<()> {
     let lab = start_with_paths(&[], &["south"]).await?;
+
     for (status, is_relayed) in [
         (LinkStatus::Up, false),
         (LinkStatus::Down, true),
@@ -102,6 +107,7 @@ async fn relay_takes_over_cut_link_until_it_heals() -> anyhow::Result<()> {
             wait_relayed(&lab, proxy, is_relayed).await?;
         }
     }
+
     stop_lab(&lab).await
 }
 
@@ -112,6 +118,7 @@ async fn relay_outside_allowed_regions_carries_nothing() -> anyhow::Result<()> {
     apply_policy(&lab, "allowedRegions", json!(["lab-east", "lab-west"])).await?;
     wait_reachable(&lab, "echo").await?;
     set_link(&lab, EAST_WEST, LinkStatus::Reset)?;
+
     let expect_failures = async || {
         for proxy in proxies() {
             let response = call(&lab, proxy, "echo").await;
@@ -122,6 +129,7 @@ async fn relay_outside_allowed_regions_carries_nothing() -> anyhow::Result<()> {
         }
         Ok(())
     };
+
     // Before and after the agent learns of the cut.
     expect_failures().await?;
     wait_reachable(&lab, "unrestricted").await?;
@@ -135,23 +143,27 @@ async fn relay_and_cluster_behind_it_share_requests() -> anyhow::Result<()> {
     let lab = start_with_paths(&EAST_WEST, &["south"]).await?;
     add_exporter(&lab, "south", "echo")?;
     apply_policy(&lab, "weights", json!({"west": 1, "south": 1})).await?;
+
     for proxy in proxies() {
         let call_repeatedly = async || {
             let mut west = 0;
             for _ in 0..20 {
                 west += u32::from(call(&lab, proxy, "echo").await?.cluster == "west");
             }
+
             ensure!(
                 (5..=15).contains(&west),
                 "west responded to {west} of 20 requests"
             );
             Ok(())
         };
+
         retry(
             &format!("the {proxy:?} to use both exporters"),
             call_repeatedly,
         )
         .await?;
     }
+
     stop_lab(&lab).await
 }

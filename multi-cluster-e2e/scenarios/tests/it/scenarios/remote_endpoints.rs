@@ -21,11 +21,9 @@ async fn envoy_balances_remote_pods_also_during_a_rollout_without_servers() -> a
         },
     )
     .await?;
-    let (a, b, mut c) = (
-        Pod::start("a", 1).await?,
-        Pod::start("b", 2).await?,
-        Pod::start("c", 3).await?,
-    );
+    let a = Pod::start("a", 1).await?;
+    let b = Pod::start("b", 2).await?;
+    let mut c = Pod::start("c", 3).await?;
     export(&lab, "west", &[&a, &b, &c])?;
     wait_answered_by(&lab, &[&a, &b, &c]).await?;
     let counts = answers(&lab).await?;
@@ -70,11 +68,9 @@ async fn errors_and_localities_move_requests_between_clusters() -> anyhow::Resul
         },
     )
     .await?;
-    let (a, mut b, south) = (
-        Pod::start("a", 1).await?,
-        Pod::start("b", 2).await?,
-        Pod::start("south", 1).await?,
-    );
+    let a = Pod::start("a", 1).await?;
+    let mut b = Pod::start("b", 2).await?;
+    let south = Pod::start("south", 1).await?;
     b.zone = "b";
     export(&lab, "west", &[&a, &b])?;
     export(&lab, "south", &[&south])?;
@@ -133,13 +129,16 @@ async fn envoy_reaches_remote_pods_through_the_remaining_gateway() -> anyhow::Re
         },
     )
     .await?;
+
     start_second_gateway(&lab, lab.cluster("west")?).await?;
-    let (a, b) = (Pod::start("a", 1).await?, Pod::start("b", 2).await?);
+    let a = Pod::start("a", 1).await?;
+    let b = Pod::start("b", 2).await?;
     export(&lab, "west", &[&a, &b])?;
     wait_answered_by(&lab, &[&a, &b]).await?;
     lab.pause("west-gateway").await?;
     wait_answered_by(&lab, &[&a, &b]).await?;
     lab.resume("west-gateway").await?;
+
     // Envoy also finds the other gateway without its agent.
     lab.stop("east-agent", true).await?;
     lab.stop("west-gateway-2", true).await?;

@@ -12,18 +12,21 @@ async fn wait_view_saved(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
             .windows(name.len())
             .any(|window| window == name.as_bytes())
     };
+
     let check = || async {
         let bytes = std::fs::read(&file).unwrap_or_default();
         let missing: Vec<&str> = ["echo", "whoami", "east.lab", "west.lab"]
             .into_iter()
             .filter(|name| !has(&bytes, name))
             .collect();
+
         Ok(if missing.is_empty() {
             Condition::Met(())
         } else {
             Condition::NotMet(format!("no {missing:?} in {}", file.display()))
         })
     };
+
     wait_until(
         &format!("the agent of {cluster} to save its view"),
         TIMEOUT,
@@ -53,7 +56,8 @@ async fn agents_and_gateways_restart_and_serve_without_servers() -> anyhow::Resu
     }
     // In east the agent starts first, in west the gateway: neither depends on the other.
     let [east, west] = ["east", "west"].map(|name| lab.cluster(name));
-    let (east, west) = (east?, west?);
+    let east = east?;
+    let west = west?;
     for name in [
         east.agent_name(),
         east.gateway_name(),
@@ -69,7 +73,8 @@ async fn agents_and_gateways_restart_and_serve_without_servers() -> anyhow::Resu
             .await?;
     }
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west");
-    // On a busy machine, a request may leave the cluster because the local endpoint responds too late.
+    // On a busy machine, a request may leave the cluster because the local endpoint responds too
+    // late.
     let answered_locally = || async {
         let cluster = answering_cluster(&lab, "east", "whoami").await?;
         Ok(if cluster == "east" {
@@ -108,5 +113,6 @@ async fn gateway_restarts_and_serves_without_its_agent() -> anyhow::Result<()> {
     lab.wait_ready(&west.gateway_name(), west.gateway_http)
         .await?;
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west");
+
     lab.down().await
 }

@@ -1,4 +1,5 @@
-//! An operator revokes an identity or removes a cluster: its connections are closed, and new ones are refused.
+//! An operator revokes an identity or removes a cluster: its connections are closed, and new ones
+//! are refused.
 
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,7 @@ const ROUNDS: usize = 10;
 /// Opens persistent connections from `east` to `west`.
 async fn open_connections(lab: &Lab) -> anyhow::Result<Load> {
     assert_eq!(answering_cluster(lab, "east", "echo").await?, "west");
+
     let vips = lab.dig("east", HOST, "A").await?.addresses();
     let dial = (vips[0], 8080).into();
     Load::start(LoadSpec {
@@ -37,6 +39,7 @@ async fn wait_closed(load: &Load, start: Instant) -> anyhow::Result<Duration> {
             _ => Condition::NotMet(format!("{} closed", result.dropped)),
         })
     };
+
     Ok(wait_until("all connections to be closed", TIMEOUT, check)
         .await?
         .0
@@ -45,13 +48,15 @@ async fn wait_closed(load: &Load, start: Instant) -> anyhow::Result<Duration> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn revoked_identity_is_refused_until_the_revocation_is_lifted() -> anyhow::Result<()> {
-    let (lab, mut durations_ms) = (start_small_lab().await?, Vec::new());
+    let lab = start_small_lab().await?;
+    let mut durations_ms = Vec::new();
     let operator = lab.operator()?;
     let identity = "spiffe://east.lab/isthmus/gateway".to_owned();
     let revoke = RevokeRequest {
         identity,
         ..RevokeRequest::default()
     };
+
     for _ in 0..ROUNDS {
         let load = open_connections(&lab).await?;
         operator.revoke(&revoke).await?;
@@ -62,6 +67,7 @@ async fn revoked_identity_is_refused_until_the_revocation_is_lifted() -> anyhow:
                 .await
                 .is_err()
         );
+
         operator
             .revoke(&RevokeRequest {
                 lift: true,
@@ -69,6 +75,7 @@ async fn revoked_identity_is_refused_until_the_revocation_is_lifted() -> anyhow:
             })
             .await?;
     }
+
     println!("{CONNECTIONS} connections were closed after these times in ms: {durations_ms:?}");
     let gateway = lab.cluster("west")?.gateway_http;
     assert!(
@@ -78,13 +85,15 @@ async fn revoked_identity_is_refused_until_the_revocation_is_lifted() -> anyhow:
             > 0.0
     );
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west");
+
     lab.down().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_cluster_is_refused_until_it_joins_again() -> anyhow::Result<()> {
     let lab = start_small_lab().await?;
-    let (load, operator) = (open_connections(&lab).await?, lab.operator()?);
+    let load = open_connections(&lab).await?;
+    let operator = lab.operator()?;
     operator
         .remove_cluster(&RemoveClusterRequest {
             cluster: "east".to_owned(),
@@ -110,6 +119,7 @@ async fn removed_cluster_is_refused_until_it_joins_again() -> anyhow::Result<()>
             .as_str()
             .unwrap_or_default()
             .to_owned();
+
         Ok(if problem.contains("is revoked") {
             Condition::Met(())
         } else {

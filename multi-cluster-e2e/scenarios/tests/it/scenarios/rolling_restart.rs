@@ -1,5 +1,5 @@
-//! All servers restart one by one while clusters publish and watch: no write fails, and no watch receives a second
-//! snapshot.
+//! All servers restart one by one while clusters publish and watch: no write fails, and no watch
+//! receives a second snapshot.
 
 use std::collections::BTreeMap;
 
@@ -40,6 +40,7 @@ async fn rolling_restart(federation: &mut Federation) -> anyhow::Result<(u64, u6
     federation.settle().await?;
     let before = federation.recorder.acknowledged_revision().0;
     federation.resume_writes();
+
     for server in federation.servers.ids() {
         federation.servers.stop(server).await?;
         let revision = federation.recorder.acknowledged_revision();
@@ -47,6 +48,7 @@ async fn rolling_restart(federation: &mut Federation) -> anyhow::Result<(u64, u6
         federation.servers.start(server)?;
         federation.servers.wait_ready(server).await?;
     }
+
     federation.settle().await?;
     Ok((before, federation.recorder.acknowledged_revision().0))
 }
@@ -61,5 +63,6 @@ fn snapshots(history: &History) -> BTreeMap<&WatcherName, usize> {
             *counts.entry(watcher).or_default() += 1;
         }
     }
+
     counts
 }

@@ -1,5 +1,5 @@
-//! A second agent starts for the same cluster. It is refused, also while the first one is stopped, until an operator
-//! removes the cluster.
+//! A second agent starts for the same cluster. It is refused until an operator allows it to replace
+//! the first one.
 
 use std::ffi::OsString;
 
@@ -7,13 +7,13 @@ use multi_cluster_e2e_lab::layout::create_private_dir;
 use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::render::agent::agent_toml;
 use multi_cluster_e2e_lab::topology::LabCluster;
-use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_scenarios::{
-    TIMEOUT, answering_cluster, run_isthmus, start_small_lab, wait_status_matches,
+    answering_cluster, run_daemon, run_isthmus, start_small_lab, wait_status_matches,
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Result<()> {
+async fn second_agent_is_refused_until_it_has_a_token_that_replaces_the_first() -> anyhow::Result<()>
+{
     let lab = start_small_lab().await?;
     let west = lab.cluster("west")?;
     let local = lab.cluster("east")?.dns.ip();
@@ -26,8 +26,12 @@ async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Resul
     };
     let dir = lab.layout().root().join("second");
     create_private_dir(&dir)?;
-    let token = lab.operator()?.create_token(&west.id, 60).await?.token;
-    std::fs::write(dir.join("join-token"), token)?;
+    let token = run_isthmus(&lab, &["token", "create", "--cluster", "west"]).await?;
+    assert!(
+        token.stderr.contains("cluster west already has an agent"),
+        "{token}"
+    );
+    std::fs::write(dir.join("join-token"), token.stdout)?;
     // Like the first agent, with its own addresses and data directory.
     let first_dir = lab.layout().cluster("west");
     let config = agent_toml(lab.layout(), lab.topology(), &second, Vec::new())?;
@@ -40,55 +44,35 @@ async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Resul
         &dir.join("join-token").display().to_string(),
     );
     std::fs::write(dir.join("agent.toml"), config)?;
+
+    let refused = run_daemon("isthmus-agent", &dir.join("agent.toml")).await?;
+    assert!(
+        refused
+            .stderr
+            .contains("isthmus token create --cluster west --replace"),
+        "{refused}"
+    );
+    assert_eq!(
+        answering_cluster(&lab, "east", "echo").await?,
+        "west",
+        "the first agent was affected"
+    );
+    let check = run_isthmus(&lab, &["check"]).await?;
+    assert!(
+        check
+            .stdout
+            .contains("was rejected: cluster west belongs to another agent"),
+        "{check}"
+    );
+
+    let token = run_isthmus(&lab, &["token", "create", "--cluster", "west", "--replace"]).await?;
+    std::fs::write(dir.join("join-token"), token.stdout)?;
     let args = vec![OsString::from("--config"), dir.join("agent.toml").into()];
     lab.launch(
         "west-agent-2",
         lab.binaries().program("isthmus-agent")?,
         args,
     )?;
-
-    let refused = |status: &serde_json::Value| status.to_string().contains("held by another agent");
-    wait_status_matches(
-        &lab,
-        second.agent_http,
-        "the second agent to report the refusal",
-        refused,
-    )
-    .await?;
-    assert_eq!(
-        answering_cluster(&lab, "east", "echo").await?,
-        "west",
-        "the first agent was affected"
-    );
-
-    lab.stop(&west.agent_name(), true).await?;
-    let status = || async {
-        let status = run_isthmus(&lab, &["status"]).await?.stdout;
-        let reported = status.contains("cluster west is disconnected")
-            && status.contains("was rejected: cluster west belongs to another agent");
-        Ok(if reported {
-            Condition::Met(())
-        } else {
-            Condition::NotMet(status)
-        })
-    };
-    wait_until(
-        "the conflict to be reported after the lease has expired",
-        TIMEOUT,
-        status,
-    )
-    .await?;
-
-    let token = run_isthmus(&lab, &["token", "create", "--cluster", "west"]).await?;
-    assert!(
-        token.stderr.contains("cluster west already has an agent"),
-        "{token}"
-    );
-    run_isthmus(&lab, &["clusters", "remove", "west"]).await?;
-    let token = run_isthmus(&lab, &["token", "create", "--cluster", "west"]).await?;
-    lab.stop("west-agent-2", false).await?;
-    std::fs::write(dir.join("join-token"), token.stdout.trim())?;
-    lab.start("west-agent-2").await?;
     let committed = |status: &serde_json::Value| {
         let Some(exports) = status["exports"].as_array() else {
             return false;
@@ -102,5 +86,31 @@ async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Resul
         committed,
     )
     .await?;
+    let is_refused =
+        |status: &serde_json::Value| status.to_string().contains("held by another agent");
+    wait_status_matches(
+        &lab,
+        west.agent_http,
+        "the first agent to report the refusal",
+        is_refused,
+    )
+    .await?;
+
+    let log = std::fs::read_to_string(lab.layout().log("server-1"))?;
+    let records: Vec<serde_json::Value> = log
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect();
+    for action in [
+        "token_created",
+        "replacement_allowed",
+        "owner_replaced",
+        "bundle_published",
+    ] {
+        assert!(
+            records.iter().any(|record| record["action"] == action),
+            "{action} is not in {log}"
+        );
+    }
     lab.down().await
 }

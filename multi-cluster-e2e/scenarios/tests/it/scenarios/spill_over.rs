@@ -1,4 +1,5 @@
-//! Requests above the declared capacity of a cluster go to another cluster, for clients with and without an Envoy.
+//! Requests above the declared capacity of a cluster go to another cluster, for clients with and
+//! without an Envoy.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ const SERVICE_TIME: Duration = Duration::from_millis(100);
 async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> anyhow::Result<()> {
     let lab = start_empty_lab(&["east", "west"]).await?;
     // Each proxy has its own service, so that neither hides a load that the other does not report.
-    let (mut clients, mut local) = (Vec::new(), Vec::new());
+    let mut clients = Vec::new();
+    let mut local = Vec::new();
     for proxy in Proxy::ALL {
         let service = format!("via-{proxy}");
         let mut east = Deployment::new(&lab, "east", &service)?
@@ -27,6 +29,7 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
         east.add_pod().await?;
         local.push(east);
         clients.push(proxy.client(&lab, "east", &service).await?);
+
         let west = Deployment::new(&lab, "west", &service)?.with_workers(5 * WORKERS, SERVICE_TIME);
         west.with_capacity(5 * CAPACITY).add_pod().await?;
     }
@@ -43,6 +46,7 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
             Ok(())
         };
         retry("requests at a low load", has_requests).await?;
+
         let records = load.stop().await;
         let other = records
             .iter()
@@ -77,7 +81,8 @@ async fn excess_load_spills_over_follows_endpoints_and_needs_no_servers() -> any
     stop_lab(&lab).await
 }
 
-/// Checks `isthmus explain`, and the metric for autoscalers, which includes the requests that leave.
+/// Checks `isthmus explain`, and the metric for autoscalers, which includes the requests that
+/// leave.
 async fn check_reports(lab: &Lab, service: &str) -> anyhow::Result<()> {
     let offered = 26.0..=34.0;
     let explained = isthmus_json(
@@ -108,10 +113,8 @@ async fn check_reports(lab: &Lab, service: &str) -> anyhow::Result<()> {
         "{explained}"
     );
 
-    let (agent, label) = (
-        lab.cluster("east")?.agent_http,
-        format!("service_name=\"{service}\""),
-    );
+    let agent = lab.cluster("east")?.agent_http;
+    let label = format!("service_name=\"{service}\"");
     let demand = lab
         .observer()
         .metric(agent, "isthmus_agent_service_demand", &label)

@@ -1,4 +1,5 @@
-//! West has two gateways behind one address: an HAProxy in TCP mode, with round robin and without health checks.
+//! West has two gateways behind one address: an HAProxy in TCP mode, with round robin and without
+//! health checks.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,11 +12,12 @@ use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::render::gateway::gateway_toml;
 
 use super::service::{BULK_BYTES, Client, Service};
-use super::{EAST_WEST, retry, skip, start_lab, stop_lab};
+use super::{EAST_WEST, retry, start_lab, stop_lab};
 
 const GATEWAYS: [&str; 2] = ["west-gateway-1", "west-gateway-2"];
 const CLIENTS: usize = 8;
-/// Less than a gateway needs to give up a session, so a connection that waits for the hung gateway exceeds it.
+/// Less than a gateway needs to give up a session, so a connection that waits for the hung gateway
+/// exceeds it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the lab and the admin addresses of the two gateways. `None` if the test is skipped.
@@ -28,26 +30,35 @@ pub(super) async fn start_balanced_lab(
         .map(|dir| dir.join("haproxy"))
         .find(|file| file.is_file())
     else {
-        return skip("HAProxy is not installed; run `make network-tools`");
+        federation_testkit::skip("it needs HAProxy: run `make network-tools`");
+        return Ok(None);
     };
+
     let Some(lab) = start_lab(1, &EAST_WEST, wan).await? else {
         return Ok(None);
     };
-    let (address, idle) = (lab.cluster("west")?.gateway, idle_timeout.as_secs());
+
+    let address = lab.cluster("west")?.gateway;
+    let idle = idle_timeout.as_secs();
     let mut config = format!(
         "global\n maxconn 200\nlisten west\n bind {address}\n mode tcp\n balance roundrobin\n \
          timeout connect 5s\n timeout client {idle}s\n timeout server {idle}s\n"
     );
-    let (mut ports, mut admins) = (Ports::new(PortChoice::Random), Vec::new());
+    let mut ports = Ports::new(PortChoice::Random);
+    let mut admins = Vec::new();
+
     for name in GATEWAYS {
-        let (listen, admin) = (ports.pick(address.ip(), 0)?, ports.pick(address.ip(), 0)?);
+        let listen = ports.pick(address.ip(), 0)?;
+        let admin = ports.pick(address.ip(), 0)?;
         start_gateway(&lab, name, listen, admin).await?;
         config += &format!(" server {name} {listen}\n");
         admins.push(admin);
     }
+
     let file = lab.layout().cluster("west").join("haproxy.cfg");
     std::fs::write(&file, config)?;
     lab.stop("west-gateway", true).await?;
+
     lab.launch(
         "west-haproxy",
         haproxy,
@@ -68,10 +79,13 @@ async fn start_gateway(
     config["data_dir"] = data.display().to_string().into();
     config["listen"] = listen.to_string().into();
     config["http_listen"] = admin.to_string().into();
+
     // Only one process can listen on the VIPs.
     config["egress"]["enabled"] = false.into();
+
     let file = data.with_extension("toml");
     std::fs::write(&file, config.to_string())?;
+
     lab.launch(
         name,
         lab.binaries().program("isthmus-gateway")?,
@@ -93,12 +107,14 @@ async fn connect_to_both(
     let before = try_join_all(admins.iter().map(bytes)).await?;
     let mut clients = try_join_all((0..CLIENTS).map(|_| Client::connect(service.vip))).await?;
     try_join_all(clients.iter_mut().map(Client::send_bulk)).await?;
+
     let after = try_join_all(admins.iter().map(bytes)).await?;
     let carried: Vec<f64> = after
         .iter()
         .zip(before)
         .map(|(after, before)| after - before)
         .collect();
+
     ensure!(
         carried.iter().all(|bytes| *bytes > BULK_BYTES as f64 / 2.0),
         "they carried {carried:?} bytes"

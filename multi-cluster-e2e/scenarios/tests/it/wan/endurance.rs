@@ -1,4 +1,5 @@
-//! Connections, leases and the leader last on quiet and lossy links. `make wan` runs the long forms.
+//! Connections, leases and the leader last on quiet and lossy links. `make wan` runs the long
+//! forms.
 
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ async fn keep_open(mut clients: Vec<Client>, time: Duration) -> anyhow::Result<(
             .expect_open()
             .with_context(|| format!("client {index}"))
     };
+
     hold(time, async || {
         clients.iter().enumerate().try_for_each(check)
     })
@@ -49,6 +51,7 @@ async fn server_metric(lab: &Lab, name: &str) -> anyhow::Result<Vec<f64>> {
             .await?,
         );
     }
+
     Ok(values)
 }
 
@@ -80,9 +83,11 @@ async fn connections_clusters_and_leader_last_at_400_ms_and_3_percent_loss() -> 
     let Some(lab) = start_lab(3, &THREE_CLUSTERS, "east-west=0ms").await? else {
         return Ok(());
     };
+
     let service = Service::export(&lab).await?;
     let waiting = waiting_clients(&service).await?;
     let mut active = Client::reach(service.vip, "west").await?;
+
     for link in lab.wan()?.links() {
         set_quality(
             &lab,
@@ -90,18 +95,22 @@ async fn connections_clusters_and_leader_last_at_400_ms_and_3_percent_loss() -> 
             "400ms,3%",
         )?;
     }
+
     // The sudden distance may cause one election.
     retry("the servers to commit", async || commit(&lab).await).await?;
+
     let term = server_metric(&lab, "isthmus_raft_term")
         .await?
         .into_iter()
         .fold(0.0, f64::max);
+
     let is_stable = async || {
         let terms = server_metric(&lab, "isthmus_raft_term").await?;
         ensure!(
             terms.iter().all(|now| *now <= term),
             "an election ended term {term}: {terms:?}"
         );
+
         let alive = server_metric(&lab, "isthmus_clusters_alive").await?;
         ensure!(
             alive == [3.0; 3],
@@ -109,8 +118,10 @@ async fn connections_clusters_and_leader_last_at_400_ms_and_3_percent_loss() -> 
         );
         Ok(())
     };
+
     let connect = async || Client::connect(service.vip).await?.ask().await.map(drop);
     let time = seconds(3, 600);
+
     tokio::try_join!(
         keep_open(waiting, time),
         hold(time, async || active
@@ -123,5 +134,6 @@ async fn connections_clusters_and_leader_last_at_400_ms_and_3_percent_loss() -> 
         hold(time, async || commit(&lab).await),
         hold(time, is_stable),
     )?;
+
     stop_lab(&lab).await
 }

@@ -14,15 +14,18 @@ async fn distant_servers_commit() -> anyhow::Result<()> {
     let Some(lab) = start_lab(3, &["east"], "servers-servers=0ms").await? else {
         return Ok(());
     };
+
     set_quality(&lab, ["servers", "servers"], "300ms")?;
     retry("the servers to commit", async || commit(&lab).await).await?;
     for _ in 0..3 {
         commit(&lab).await?;
     }
+
     assert!(
         !lab.wan()?.connections(["servers", "servers"])?.is_empty(),
         "Raft bypasses the links"
     );
+
     stop_lab(&lab).await
 }
 
@@ -31,10 +34,12 @@ async fn lost_syns_close_no_waiting_connection() -> anyhow::Result<()> {
     let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else {
         return Ok(());
     };
+
     let service = Service::export(&lab).await?;
     let mut client = Client::reach(service.vip, "west").await?;
     set_link(&lab, EAST_WEST, LinkStatus::DropSyn)?;
     client.start_waiting().await?;
+
     // A SYN and its first two retransmissions.
     hold(Duration::from_secs(5), async || client.expect_open()).await?;
     client.expect_answer("west").await?;
@@ -46,9 +51,11 @@ async fn dead_session_resets_its_client_and_is_replaced() -> anyhow::Result<()> 
     let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else {
         return Ok(());
     };
+
     let service = Service::export(&lab).await?;
     let mut client = Client::reach(service.vip, "west").await?;
     client.send_bulk().await?;
+
     let connections = lab.wan()?.connections(EAST_WEST)?;
     let session = connections
         .first()
@@ -64,6 +71,7 @@ async fn gateway_fails_over_when_either_direction_is_cut() -> anyhow::Result<()>
     let Some(lab) = start_lab(1, &THREE_CLUSTERS, "east-west=80ms").await? else {
         return Ok(());
     };
+
     let service = Service::export(&lab).await?;
     for direction in [["east", "west"], ["west", "east"]] {
         let mut client = Client::reach(service.vip, "west").await?;
@@ -71,5 +79,6 @@ async fn gateway_fails_over_when_either_direction_is_cut() -> anyhow::Result<()>
         tokio::try_join!(client.expect_reset(), service.wait_all_answered_by("south"))?;
         lab.wan()?.change(direction, &LinkChange::Heal)?;
     }
+
     stop_lab(&lab).await
 }

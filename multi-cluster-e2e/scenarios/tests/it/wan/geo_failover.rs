@@ -1,27 +1,26 @@
-//! Spill-over and a watched drain, with long and lossy links between the clusters and to the federation server.
+//! Spill-over and a watched drain, with long and lossy links between the clusters and to the
+//! federation server.
 
 use anyhow::ensure;
 use futures::future::try_join_all;
 use multi_cluster_e2e_lab::client::proxy::Proxy;
 use multi_cluster_e2e_lab::deployment::Deployment;
 use multi_cluster_e2e_lab::plan::LabSpec;
-use multi_cluster_e2e_lab::wan::LinkMode;
 use multi_cluster_e2e_scenarios::shares::wait_share;
 use multi_cluster_e2e_scenarios::{isthmus_json, start_lab};
 
-use super::{EAST_WEST, set_quality, skip, stop_lab};
+use super::{EAST_WEST, real_links, set_quality, stop_lab};
 
-/// Declared requests per second of the pod in `east`. The pods take any load, so only the mesh can cause an error.
+/// Declared requests per second of the pod in `east`. The pods take any load, so only the mesh can
+/// cause an error.
 const CAPACITY: u32 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn load_spills_over_and_drain_is_not_aborted_at_300_ms_and_1_percent_loss()
 -> anyhow::Result<()> {
-    let links = LinkMode::detect();
-    if links == LinkMode::Proxy {
-        return skip::<()>("links with real packets need root, /dev/net/tun and iproute2")
-            .map(drop);
-    }
+    let Some(links) = real_links() else {
+        return Ok(());
+    };
     let wan = "east-west=2ms".parse()?;
     let spec = LabSpec {
         envoy: true,
@@ -38,6 +37,7 @@ async fn load_spills_over_and_drain_is_not_aborted_at_300_ms_and_1_percent_loss(
             .with_capacity(CAPACITY)
             .add_pod()
             .await?;
+
         Deployment::new(&lab, "west", &service)?
             .with_capacity(5 * CAPACITY)
             .add_pod()

@@ -21,7 +21,8 @@ async fn link_faults_affect_only_their_packets() -> anyhow::Result<()> {
     let Some(lab) = start_lab(1, &EAST_WEST, "east-west=2ms").await? else {
         return Ok(());
     };
-    let (wan, service) = (lab.wan()?, Service::export(&lab).await?);
+    let wan = lab.wan()?;
+    let service = Service::export(&lab).await?;
     let mut open = Client::reach(service.direct, "west").await?;
 
     let mut killed = Client::reach(service.direct, "west").await?;

@@ -1,4 +1,5 @@
-//! A TCP service whose clients can wait for a response for any time, as for a long poll or a slow query.
+//! A TCP service whose clients can wait for a response for any time, as for a long poll or a slow
+//! query.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -37,28 +38,36 @@ impl Service {
             .iter()
             .map(|cluster| cluster.id.as_str())
             .collect();
+
         let policy = serde_json::json!({
             "apiVersion": "isthmus.dev/v1alpha1",
             "kind": "FailoverPolicy",
             "metadata": {"name": "far", "namespace": "demo"},
             "spec": {"services": ["far"], "clusters": order, "return": {"afterSeconds": 1, "overSeconds": 1}},
         });
+
         lab.save_manifest_text("east", "policy.yaml", &policy.to_string())?;
-        let (mut pods, mut addresses) = (JoinSet::new(), None);
-        // The last choice first: each exporter responds once, which proves that the gateway knows it.
+        let mut pods = JoinSet::new();
+        let mut addresses = None;
+
+        // The last choice first: each exporter responds once, which proves that the gateway knows
+        // it.
         for cluster in exporters.iter().rev() {
             let listener = TcpListener::bind((cluster.gateway.ip(), 0)).await?;
             let address = listener.local_addr()?;
             pods.spawn(serve(listener, cluster.id.to_string()));
+
             let pod = PodEntry {
                 name: "far-1".to_owned(),
                 address,
                 ready: true,
             };
+
             lab.save_manifest(
                 cluster.id.as_str(),
                 &ServiceManifest::exported(cluster, "far", pod),
             )?;
+
             let vip = retry("the service to be imported", async || resolve(lab).await).await?;
             Client::reach(vip, cluster.id.as_str()).await?;
             addresses = Some((
@@ -66,6 +75,7 @@ impl Service {
                 SocketAddr::new(cluster.advertised_address().ip(), address.port()),
             ));
         }
+
         let (vip, direct) = addresses.context("the lab has no exporter")?;
         Ok(Self {
             vip,
@@ -85,6 +95,7 @@ impl Service {
             }
             Ok(())
         };
+
         retry(
             &format!("{cluster} to get all new connections"),
             call_repeatedly,
@@ -97,6 +108,7 @@ async fn resolve(lab: &Lab) -> anyhow::Result<SocketAddr> {
     let answer = lab
         .dig("east", "far.demo.svc.clusterset.local", "A")
         .await?;
+
     Ok((
         *answer
             .addresses()
@@ -110,7 +122,8 @@ async fn resolve(lab: &Lab) -> anyhow::Result<SocketAddr> {
 async fn serve(listener: TcpListener, cluster: String) {
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
-        let (mut lines, answer) = (BufReader::new(stream).lines(), format!("{cluster}\n"));
+        let mut lines = BufReader::new(stream).lines();
+        let answer = format!("{cluster}\n");
         connections.spawn(async move {
             while let Some(line) = lines.next_line().await? {
                 if line == QUESTION {

@@ -22,16 +22,19 @@ impl Fixture {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("a.yaml"), format!("{ONE}{TWO}")).unwrap();
+
         let path = directory.path().to_owned();
         let unused = Arc::new(Marks::new(path.clone()));
         let watcher = Watcher::new(&path, unused, Arc::new(Notify::new()));
         let marks = Arc::new(Marks::new(path.clone()));
+
         let mut fixture = Self {
             directory,
             marks: Arc::clone(&marks),
             reader: Reader::new(path, marks, watcher, LastValid::new(None)),
         };
         assert_eq!(fixture.names(), ["one", "two"]);
+
         fixture
     }
 
@@ -75,10 +78,12 @@ fn change_is_read_once_the_file_is_closed() {
         fs::write(fixture.path("a.yaml"), text).unwrap();
         assert_eq!(fixture.names(), ["one", "two"], "no event yet: {text:?}");
     }
+
     assert!(!fixture.send("a.yaml", WRITTEN), "nothing to read yet");
     assert_eq!(fixture.names(), ["one", "two"]);
     assert!(fixture.send("a.yaml", CLOSED));
     assert_eq!(fixture.names(), ["one"]);
+
     // The event is used up and does not cover the next change.
     fs::write(fixture.path("a.yaml"), "").unwrap();
     assert_eq!(fixture.names(), ["one"]);
@@ -109,19 +114,23 @@ fn unreadable_file_is_read_again_at_the_next_event() {
     let mut fixture = Fixture::new();
     fs::remove_file(fixture.path("a.yaml")).unwrap();
     std::os::unix::fs::symlink(fixture.path("target"), fixture.path("a.yaml")).unwrap();
+
     let state = fixture.reader.scan().state;
     assert_eq!(
         (state.objects.namespaces.len(), state.problems.len()),
         (2, 1)
     );
+
     fs::write(fixture.path("target"), ONE).unwrap();
     assert_eq!(
         fixture.names(),
         ["one"],
         "a link to another file than before"
     );
+
     fs::rename(fixture.path("target"), fixture.path("aside")).unwrap();
     assert_eq!(fixture.reader.scan().state.problems.len(), 1);
+
     fs::rename(fixture.path("aside"), fixture.path("target")).unwrap();
     assert!(
         fixture.reader.scan().state.ok(),

@@ -1,4 +1,5 @@
-//! Invalid files: the last valid version stays in use, the problem is reported, and other files are not affected.
+//! Invalid files: the last valid version stays in use, the problem is reported, and other files are
+//! not affected.
 
 use super::*;
 use crate::source::Reason;
@@ -23,8 +24,10 @@ async fn invalid_file_keeps_its_last_valid_version() {
                 vec![previous; 9].join(", ")
             ));
         }
+
         bomb
     };
+
     let long = "n".repeat(300);
     let cases: [Case; 9] = [
         (
@@ -85,12 +88,15 @@ async fn invalid_file_keeps_its_last_valid_version() {
             None,
         ),
     ];
+
     let mut lab = Lab::new(&[("a.yaml", &service("a")), ("b.yaml", &service("b"))]);
     lab.services(&["a", "b"]).await;
+
     for (case, bytes, reason, line, field) in cases {
         lab.write("a.yaml", bytes);
         let state = lab.until(case, |state| !state.ok()).await;
         assert_eq!(service_names(&state), ["a", "b"], "{case}");
+
         let problem = &state.problems[0];
         assert_eq!(
             (problem.file.as_str(), problem.reason),
@@ -99,6 +105,7 @@ async fn invalid_file_keeps_its_last_valid_version() {
         );
         assert!(line.is_none() || problem.line == line, "{case}: {problem}");
         assert_eq!(problem.field.as_deref(), field, "{case}: {problem}");
+
         lab.write("a.yaml", service("a"));
         lab.until("no problem", SourceState::ok).await;
     }
@@ -113,6 +120,7 @@ async fn last_valid_version_survives_a_restart() {
         !lab.services(&["a", "b"]).await.ok(),
         "the error is reported"
     );
+
     fs::remove_file(lab.path("a.yaml")).unwrap();
     lab.services(&["b"]).await;
     lab.restart("kind: [");
@@ -132,10 +140,12 @@ async fn first_definition_of_an_object_wins() {
     let [problem] = state.problems.as_slice() else {
         panic!("{:?}", state.problems)
     };
+
     assert_eq!(
         problem.to_string(),
         "b.yaml:1:1: metadata.name: Service demo/x is already defined at a.yaml:1, which is used"
     );
+
     let port = |state: &SourceState| {
         state
             .objects
@@ -147,7 +157,9 @@ async fn first_definition_of_an_object_wins() {
             .clone()
             .unwrap()
     };
+
     assert_eq!(port(&state).ports.unwrap()[0].port, 80);
+
     fs::remove_file(lab.path("a.yaml")).unwrap();
     let state = lab
         .until("the other definition is used", SourceState::ok)

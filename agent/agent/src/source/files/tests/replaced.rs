@@ -10,10 +10,12 @@ async fn half_written_file_is_never_read() {
     let mut lab = Lab::new(&[("a.yaml", &format!("{}---\n{}", service("a"), service("b")))]);
     lab.services(&["a", "b"]).await;
     let history = lab.history();
+
     // Truncated and written slowly: each state before the end is valid YAML without `b`.
     let mut open = fs::File::create(lab.path("a.yaml")).unwrap();
     open.write_all(service("a").as_bytes()).unwrap();
     open.sync_all().unwrap();
+
     // The other file causes a scan in between.
     lab.write("other.yaml", service("other"));
     lab.services(&["a", "b", "other"]).await;
@@ -21,6 +23,7 @@ async fn half_written_file_is_never_read() {
         .unwrap();
     drop(open);
     lab.services(&["a", "b", "last", "other"]).await;
+
     for names in history.await.unwrap() {
         assert!(
             names.iter().any(|name| name == "b"),
@@ -34,11 +37,13 @@ async fn renamed_file_replaces_old_one_at_once() {
     let mut lab = Lab::new(&[("a.yaml", &service("a"))]);
     lab.services(&["a"]).await;
     let history = lab.history();
+
     for round in ["b", "c", "last"] {
         lab.write("a.yaml.tmp", service(round));
         rename_into(&lab, &lab.path("a.yaml.tmp"), "a.yaml");
         lab.services(&[round]).await;
     }
+
     assert!(history.await.unwrap().iter().all(|names| names.len() == 1));
 }
 
@@ -46,6 +51,7 @@ async fn renamed_file_replaces_old_one_at_once() {
 async fn backup_by_rename_withdraws_nothing() {
     let mut lab = Lab::new(&[("a.yaml", &service("a"))]);
     lab.services(&["a"]).await;
+
     let history = lab.history();
     rename_into(&lab, &lab.path("a.yaml"), "a.yaml~");
     lab.write("other.yaml", service("other"));
@@ -54,6 +60,7 @@ async fn backup_by_rename_withdraws_nothing() {
         "a.yaml",
         format!("{}---\n{}", service("a"), service("last")),
     );
+
     lab.services(&["a", "last", "other"]).await;
     assert!(
         history
@@ -77,6 +84,7 @@ async fn file_moved_out_of_directory_is_dropped() {
 async fn config_map_is_replaced_at_once() {
     let mut lab = Lab::new(&[]);
     lab.services(&[]).await;
+
     let swap = |version: &str, text: &str| {
         let data = lab.path(&format!("..{version}"));
         fs::create_dir(&data).unwrap();
@@ -84,8 +92,10 @@ async fn config_map_is_replaced_at_once() {
         symlink(format!("..{version}"), lab.path("..data_tmp")).unwrap();
         fs::rename(lab.path("..data_tmp"), lab.path("..data")).unwrap();
     };
+
     swap("v1", &service("one"));
     symlink("..data/a.yaml", lab.path("a.yaml")).unwrap();
+
     let mut states = lab.states.clone();
     states
         .wait_for(|state| service_names(state) == ["one"])
@@ -93,6 +103,7 @@ async fn config_map_is_replaced_at_once() {
         .unwrap();
     swap("v2", &service("two"));
     fs::remove_dir_all(lab.path("..v1")).unwrap();
+
     let state = lab.services(&["two"]).await;
     assert!(state.ok(), "{:?}", state.problems);
 }
@@ -106,9 +117,11 @@ async fn recreated_directory_is_followed() {
         !state.ok() && service_names(state) == ["a"]
     })
     .await;
+
     fs::create_dir(lab.directory()).unwrap();
     lab.write("b.yaml", service("b"));
     assert!(lab.services(&["b"]).await.ok());
+
     lab.write("c.yaml", service("c"));
     lab.services(&["b", "c"]).await;
 }

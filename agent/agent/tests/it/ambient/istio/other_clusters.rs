@@ -1,4 +1,5 @@
-//! A waypoint routes to a pod of another cluster only if no client gains access there. `west` has the same resources as `east`.
+//! A waypoint routes to a pod of another cluster only if no client gains access there. `west` has
+//! the same resources as `east`.
 
 use std::sync::Arc;
 
@@ -32,6 +33,7 @@ fn listed(key: &str, spec: Option<&str>) -> Arc<EndpointClass> {
         ("http", 80),
         &[parse("10.0.0.7:9080")],
     );
+
     added.push(pod("plain", "plain", "10.0.0.7", labels));
     let mut added: Vec<Value> = added
         .into_iter()
@@ -39,17 +41,20 @@ fn listed(key: &str, spec: Option<&str>) -> Arc<EndpointClass> {
         .collect();
     added.push(object("ServiceExport", key, "{}"));
     added.extend(spec.map(|spec| policy(key, spec)));
+
     let (mut resources, mut translator) = cluster(&added);
     resources
         .objects
         .namespaces
         .insert(parse(key.split_once('/').unwrap().0));
+
     let facts = ClusterFacts {
         cluster: parse("west"),
         trust_domain: parse("west.lab"),
         zone: None,
         pod_vips: true,
     };
+
     let mut view = derive_local_view(&resources.objects, &facts);
     let input = ExportInput {
         facts: &facts,
@@ -57,7 +62,9 @@ fn listed(key: &str, spec: Option<&str>) -> Arc<EndpointClass> {
         mesh: Some(&resources.mesh.clone().into()),
         shared_policies: &resources.shared_policies,
     };
+
     translator.complete_exports(&mut view, &mut EndpointLister::default(), input);
+
     let list = view
         .exports
         .values()
@@ -67,11 +74,12 @@ fn listed(key: &str, spec: Option<&str>) -> Arc<EndpointClass> {
         .endpoint_list
         .as_ref()
         .unwrap();
+
     Arc::clone(&list.endpoints().values().next().unwrap().class)
 }
 
-/// The endpoints that the waypoint of `east` has for a route to these pods of `west`. Without any, clients ignore the route.
-/// `None` is a cluster without an endpoint list.
+/// The endpoints that the waypoint of `east` has for a route to these pods of `west`. Without any,
+/// clients ignore the route. `None` is a cluster without an endpoint list.
 fn selectors(classes: &[Option<Arc<EndpointClass>>]) -> Vec<EndpointSelector> {
     let id = port("demo/reviews", 80);
     let endpoints = (1..).zip(classes).map(|(index, class)| {
@@ -79,6 +87,7 @@ fn selectors(classes: &[Option<Arc<EndpointClass>>]) -> Vec<EndpointSelector> {
         let Some(class) = class.clone() else {
             return gateway;
         };
+
         let remote = RemoteEndpoint {
             port: id.clone(),
             selector: EndpointSelector::new(EndpointId(index), class.identity.as_ref()),
@@ -89,6 +98,7 @@ fn selectors(classes: &[Option<Arc<EndpointClass>>]) -> Vec<EndpointSelector> {
             class,
             is_outdated: false,
         };
+
         Endpoint {
             address: remote.placeholder(),
             remote: Some(remote.into()),
@@ -130,6 +140,7 @@ fn route_leads_to_a_pod_without_a_node_proxy_only_if_the_waypoint_gains_nothing_
     let from = |action: &str, source: &str| {
         format!("{{action: {action}, rules: [{{from: [{{source: {{{source}}}}}]}}]}}")
     };
+
     let by_namespace = "rules: [{from: [{source: {principals: [east.lab/ns/demo/*]}}]}]";
     for (spec, expected) in [
         (
@@ -198,6 +209,7 @@ fn east_west_gateway_enforces_a_new_policy_against_an_outdated_list() {
                 labels: class.labels.iter().map(Tag::of_label).collect(),
             })
         };
+
         assert!(is_selected(listed(key, None)), "{key}");
         assert!(!is_selected(listed(key, Some(DENY_SHOP))), "{key}");
     }

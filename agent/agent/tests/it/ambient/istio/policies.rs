@@ -53,12 +53,14 @@ fn allowed_by(policies: &EffectivePolicies) -> Vec<&'static str> {
         let [account, method, port] = text.split(' ').collect::<Vec<_>>()[..] else {
             panic!("{text}")
         };
+
         let id: SpiffeId = parse(&format!("spiffe://east.lab/ns/demo/sa/{account}"));
         let request = Request {
             method: method.to_owned(),
             path: "/".to_owned(),
             ..Request::default()
         };
+
         let call = Call {
             client: (account != "plaintext").then_some(&id),
             port: parse(port),
@@ -69,8 +71,10 @@ fn allowed_by(policies: &EffectivePolicies) -> Vec<&'static str> {
             },
             connection: Connection::default(),
         };
+
         policies.decide(&parse("east.lab"), call).verdict == Verdict::Allowed
     };
+
     CALLS.into_iter().filter(is_allowed).collect()
 }
 
@@ -89,15 +93,14 @@ fn allowed_with(policies: &[&[&str]]) -> Vec<&'static str> {
 
 #[test]
 fn policies_of_istios_guide_allow_the_ingress_gateway_and_one_method_of_one_client() {
-    let (edge, both) = (
-        from("principals", &["edge-istio"]),
-        from("principals", &["edge-istio", "waypoint"]),
-    );
+    let both = from("principals", &["edge-istio", "waypoint"]);
+    let edge = from("principals", &["edge-istio"]);
     assert_eq!(allowed_with(&[&[SELECTOR, &edge]]), ["edge-istio GET 9080"]);
     assert_eq!(
         allowed_with(&[&[SELECTOR, &edge], &[SERVICE, DB_GETS]]),
         ["edge-istio GET 9080"]
     );
+
     // The Service `metrics` has no attached policy.
     assert_eq!(
         allowed_with(&[&[SELECTOR, &both], &[SERVICE, DB_GETS]]),
@@ -111,11 +114,13 @@ fn policy_of_a_service_applies_to_all_clients_of_its_ports() {
         allowed_with(&[&[SERVICE, DB_GETS]]),
         ["db GET 9080", "cart GET 9090", "cart GET 22"]
     );
+
     let on_port = "rules: [{to: [{operation: {ports: ['80']}}]}]";
     assert_eq!(
         allowed_with(&[&[SERVICE, "action: DENY", on_port]]),
         ["cart GET 9090", "cart GET 22"]
     );
+
     // The policy of one Service opens no port of another.
     let metrics = "targetRefs: [{kind: Service, name: metrics}]";
     assert_eq!(
@@ -149,10 +154,12 @@ fn principal_of_the_waypoint_stands_only_for_workloads_on_the_ports_of_services(
         "db TCP 9080",
         "cart GET 9090",
     ];
+
     assert_eq!(
         allowed_with(&[&[SELECTOR, &from("principals", &["waypoint"])]]),
         expected
     );
+
     assert_eq!(
         allowed_with(&[&[
             SELECTOR,
@@ -169,11 +176,10 @@ fn ingress_gateway_skips_only_allow_rules_and_only_without_the_label() {
         "edge",
         &spec(&[SELECTOR, &from("principals", &["edge-istio"])]),
     );
-    let (allow, deny) = (
-        spec(&[SERVICE, DB_GETS]),
-        spec(&[SERVICE, "action: DENY", "rules: [{}]"]),
-    );
+    let allow = spec(&[SERVICE, DB_GETS]);
+    let deny = spec(&[SERVICE, "action: DENY", "rules: [{}]"]);
     let label = labeled("web", json!({"istio.io/ingress-use-waypoint": "true"}));
+
     for resources in [
         vec![edge.clone(), policy("web", &allow), label],
         vec![edge, policy("web", &deny)],
@@ -224,6 +230,7 @@ fn policy_of_a_root_namespace_names_no_service_or_gateway_of_another_namespace()
         let ir = translate(&[policy("isthmus-system/all", &spec(&[target]))]);
         assert_eq!(allowed(&ir, "demo/web"), CALLS, "{target}");
     }
+
     assert_eq!(
         allowed(
             &translate(&[policy("isthmus-system/all", &spec(&[CLASS]))]),
@@ -243,6 +250,7 @@ fn client_needs_both_an_attached_and_a_shared_rule() {
     )]);
     let mut all = Arc::unwrap_or_clone(Arc::clone(&local.policies.all));
     all.shared = remote.policies.all.rules.clone();
+
     let labels = &local.workloads.get("demo/web").unwrap().labels;
     let policies = all.effective(&parse("demo"), PolicyTarget::Pod(Some(labels)));
     assert_eq!(allowed_by(&policies), ["db GET 9080"]);

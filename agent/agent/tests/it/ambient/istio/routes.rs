@@ -26,10 +26,12 @@ fn is_routed(resources: &[Value]) -> bool {
         .is_some()
 }
 
-/// The client that the policies of a pod see when `peer` names `client`. `None` if the connection is denied.
+/// The client that the policies of a pod see when `peer` names `client`. `None` if the connection
+/// is denied.
 fn seen(ir: &Ir, pod: &str, peer: &str, client: &str) -> Option<String> {
     let config = node_config(ir);
     let member = config.pods[pod].member.as_ref().unwrap();
+
     let mut inbound = Inbound {
         client: Some(parse(&format!("spiffe://{peer}"))),
         routed_for: None,
@@ -43,18 +45,21 @@ fn seen(ir: &Ir, pod: &str, peer: &str, client: &str) -> Option<String> {
             Hop::Direct
         },
     };
+
     let named = format!("isthmus-client 10.0.0.2 spiffe://{client}");
     let protocols: [Box<[u8]>; 2] =
         ["isthmus-waypoint", named.as_str()].map(|name| name.as_bytes().into());
     inbound
         .resolve_client(member.waypoint.as_ref(), &protocols)
         .ok()?;
+
     // The clusterset of these tests has no exports.
     if peer.starts_with("east.lab") {
         member
             .authorize(config.federation.as_ref().unwrap(), &inbound)
             .ok()?;
     }
+
     Some(inbound.client?.to_string().replace("spiffe://", ""))
 }
 
@@ -62,6 +67,7 @@ fn seen(ir: &Ir, pod: &str, peer: &str, client: &str) -> Option<String> {
 fn route_leads_to_a_sidecar_only_if_the_waypoint_gains_nothing_there() {
     let to_till = route("[{backendRefs: [{name: till, namespace: sidecars, port: 80}]}]");
     assert!(!is_routed(&[]) && is_routed(std::slice::from_ref(&to_till)));
+
     for (action, source, expected) in [
         (
             "ALLOW",
@@ -92,6 +98,7 @@ fn waypoint_enforces_the_policy_of_a_service_whose_pods_have_no_proxy() {
         json!({"istio.io/dataplane-mode": "none"}),
     ));
     assert!(!is_routed(&resources));
+
     resources.push(policy("api", "{targetRefs: [{kind: Service, name: api}]}"));
     assert!(is_routed(&resources));
 }
@@ -106,6 +113,7 @@ fn route_of_another_namespace_cannot_use_the_identity_of_the_waypoint() {
 #[test]
 fn client_gains_the_identity_of_a_waypoint_only_where_a_policy_names_it() {
     let clients = ["east.lab/ns/demo/sa/db", "east.lab/ns/shop/sa/cart"];
+
     for (action, source, expected) in [
         (
             "ALLOW",
@@ -131,6 +139,7 @@ fn client_gains_the_identity_of_a_waypoint_only_where_a_policy_names_it() {
 #[test]
 fn only_the_same_waypoint_of_an_equal_trust_domain_can_name_a_client() {
     let ir = translate(&[]);
+
     for (peer, client, expected) in [
         (
             "west.lab/ns/demo/sa/waypoint",

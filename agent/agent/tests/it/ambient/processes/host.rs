@@ -1,20 +1,23 @@
-//! What a node proxy needs of a pod or a machine: a process with its own network namespace, in a control group with the pod's UID.
+//! What a node proxy needs of a pod or a machine: a process with its own network namespace, in a
+//! control group with the pod's UID. The control group is a fake, because only root can create one.
+//! The tests on pods have real control groups.
 
-use std::path::{Path, PathBuf};
+use std::io::Write;
 use std::process::{Child, Command};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fs, io};
 
 use federation_kit::netns::Network;
-use federation_kit::testing::eventually;
 use federation_model::testing::parse;
+use federation_testkit::eventually;
+use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::kill;
-use crate::support::network::shell;
 use crate::support::{DEADLINE, within_deadline};
+use federation_testkit::namespace::shell;
 
 /// The address of the bridge that connects all hosts.
 pub const NODE: &str = "10.0.0.254";
@@ -30,7 +33,8 @@ pub struct Host {
     /// The number of connections that have reached its servers.
     pub accepted: Arc<AtomicUsize>,
     process: Child,
-    group: PathBuf,
+    /// What `/proc/PID/cgroup` shows for the process.
+    cgroup_file: NamedTempFile,
 }
 
 impl Host {
@@ -43,23 +47,18 @@ impl Host {
         let has_namespace =
             async || fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
         eventually(DEADLINE, has_namespace).await.unwrap();
-        // Version 2 has one hierarchy, and version 1 has one for each controller.
-        let roots = ["/sys/fs/cgroup", "/sys/fs/cgroup/pids"].map(Path::new);
-        let root = roots
-            .into_iter()
-            .find(|root| root.join("cgroup.procs").exists())
-            .unwrap();
-        let group = tempfile::TempDir::with_prefix_in(format!("isthmus-test-pod{uid}-"), root)
-            .unwrap()
-            .keep();
-        fs::write(group.join("cgroup.procs"), pid.to_string()).unwrap();
+
+        let mut cgroup_file = NamedTempFile::new().unwrap();
+        writeln!(cgroup_file, "0::/kubepods/pod{uid}").unwrap();
 
         let host = Self {
             network: Network::at(format!("/proc/{pid}/ns/net").into()).unwrap(),
             accepted: Arc::default(),
             process,
-            group,
+            cgroup_file,
         };
+        host.enter_control_group();
+
         shell(&format!(
             "ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"
         ));
@@ -70,7 +69,9 @@ impl Host {
         for port in PORTS {
             let socket = host.network.enter(TcpSocket::new_v4).unwrap();
             socket.bind(parse(&format!("{address}:{port}"))).unwrap();
-            let (listener, accepted) = (socket.listen(128).unwrap(), Arc::clone(&host.accepted));
+
+            let listener = socket.listen(128).unwrap();
+            let accepted = Arc::clone(&host.accepted);
             tokio::spawn(async move {
                 while let Ok((stream, _)) = listener.accept().await {
                     accepted.fetch_add(1, Ordering::SeqCst);
@@ -87,14 +88,19 @@ impl Host {
     }
 
     pub fn start_container(&mut self) {
-        let script = format!(
-            "echo $$ >{}/cgroup.procs; exec sleep infinity",
-            self.group.display()
-        );
         self.process = self
             .network
-            .enter(|| Command::new("sh").args(["-ec", &script]).spawn())
+            .enter(|| Command::new("sleep").arg("infinity").spawn())
             .unwrap();
+        self.enter_control_group();
+    }
+
+    fn enter_control_group(&self) {
+        let file = self.cgroup_file.path().display();
+        shell(&format!(
+            "mount --bind {file} /proc/{}/cgroup",
+            self.process.id()
+        ));
     }
 
     pub fn shell(&self, script: &str) -> String {
@@ -105,7 +111,11 @@ impl Host {
     pub async fn connect(&self, address: &str) -> Option<TcpStream> {
         let socket = self.network.enter(TcpSocket::new_v4).unwrap();
         let mut stream = within_deadline(socket.connect(parse(address))).await.ok()?;
-        is_open(&mut stream).await.then_some(stream)
+        if is_open(&mut stream).await {
+            Some(stream)
+        } else {
+            None
+        }
     }
 
     pub async fn reaches(&self, address: &str) -> bool {
@@ -128,7 +138,6 @@ impl Host {
 impl Drop for Host {
     fn drop(&mut self) {
         kill(&mut self.process);
-        let _removed = fs::remove_dir(&self.group);
     }
 }
 

@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use agent_agent::control::LocalApi;
 use agent_xds::NodeMeta;
-use federation_kit::testing::eventually;
 use federation_model::testing::parse;
+use federation_testkit::eventually;
 use prometheus_client::registry::Registry;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,12 +22,13 @@ use crate::support::{DEADLINE, LocalApiServer, socket};
 /// The Service without pods, and that of `web` with its pod.
 const API: &str = "10.96.0.2:80";
 const WEB_SERVICE: &str = "10.96.0.1:80";
-const WEB: &str = "10.0.0.1:9080";
+pub(super) const WEB: &str = "10.0.0.1:9080";
 
 /// Responds with `name`, and with the service account in `x-forwarded-client-cert`.
-fn serve(host: &Host, address: &str, name: &'static str) {
+pub(super) fn serve(host: &Host, address: &str, name: &'static str) {
     let socket = host.network.enter(TcpSocket::new_v4).unwrap();
     socket.bind(parse(address)).unwrap();
+
     let listener = socket.listen(128).unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -36,16 +37,19 @@ fn serve(host: &Host, address: &str, name: &'static str) {
                 while !request.ends_with(b"\r\n\r\n") {
                     request.push(stream.read_u8().await?);
                 }
+
                 let request = String::from_utf8_lossy(&request).into_owned();
                 let client = request
                     .lines()
                     .find_map(|line| line.split_once("URI=")?.1.rsplit('/').next());
+
                 let body =
                     client.map_or_else(|| name.to_owned(), |client| format!("{name} for {client}"));
                 let head = format!(
                     "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}",
                     body.len()
                 );
+
                 stream
                     .write_all(format!("{head}\r\n\r\n{body}").as_bytes())
                     .await
@@ -80,7 +84,7 @@ async fn wait_for(client: &Host, requests: &[[&str; 3]]) {
     }
 }
 
-fn publish(mesh: &mut Mesh, resources: &[Value]) {
+pub(super) fn publish(mesh: &mut Mesh, resources: &[Value]) {
     let sequence = mesh.agent.api.config.set(mesh.federation.clone());
     mesh.agent.mesh.set(
         translation(resources, mesh.federation.clone()).ir,
@@ -90,16 +94,19 @@ fn publish(mesh: &mut Mesh, resources: &[Value]) {
 }
 
 /// The Envoy runs on the host outside of the mesh.
-async fn start_waypoint(mesh: &Mesh) -> (LocalApiServer, Envoy) {
-    let (dir, mut registry) = (tempfile::tempdir().unwrap(), Registry::default());
+pub(super) async fn start_waypoint(mesh: &Mesh) -> (LocalApiServer, Envoy) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut registry = Registry::default();
     let (config, receiver) = agent_xds::config::channel();
     config.set(mesh.federation.clone());
+
     let versions = mesh.agent.mesh.subscribe();
     let limits = request_limits(&versions, &mut registry);
     let api = LocalApi::bind(&socket(&dir), receiver, mesh.ca.issuer(), &mut registry)
         .await
         .unwrap();
     let agent = LocalApiServer::run(api.with_mesh(versions, limits), config, dir);
+
     let meta = NodeMeta {
         pod_ips: Some("10.0.0.9".to_owned()),
         gateway: true,
@@ -107,6 +114,7 @@ async fn start_waypoint(mesh: &Mesh) -> (LocalApiServer, Envoy) {
         service_account: Some("waypoint".to_owned()),
         ..NodeMeta::default()
     };
+
     let admin = parse("10.0.0.9:15090");
     let envoy = Envoy::spawn_in_pod(
         &mesh.outsider.network,

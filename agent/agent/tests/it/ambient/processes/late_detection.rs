@@ -1,10 +1,11 @@
-//! Clients that pause before they send to a pod with a waypoint, on a port without a declared protocol. The waypoint is a fake.
+//! Clients that pause before they send to a pod with a waypoint, on a port without a declared
+//! protocol. The waypoint is a fake.
 
 use std::sync::Arc;
 
 use agent_data_plane::DETECTION_TIME;
-use federation_kit::testing::eventually;
 use federation_model::testing::parse;
+use federation_testkit::eventually;
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
@@ -37,10 +38,10 @@ async fn start_waypoint(mesh: &mut Mesh) {
         authorize: Arc::new(AllowAll),
         alpn: Vec::new(),
     });
-    let (listener, acceptor) = (
-        listen(&mesh.outsider, ENVOY),
-        TlsAcceptor::from(tls.unwrap()),
-    );
+
+    let listener = listen(&mesh.outsider, ENVOY);
+    let acceptor = TlsAcceptor::from(tls.unwrap());
+
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let handshake = acceptor.accept(stream);
@@ -50,12 +51,14 @@ async fn start_waypoint(mesh: &mut Mesh) {
             });
         }
     });
+
     mesh.cluster = cluster(service(
         "web",
         "10.96.0.1",
         ("undeclared", 80),
         &[parse(WEB)],
     ));
+
     mesh.apply([]);
     let is_used = async || reaches_waypoint(connect(&mesh.outsider, WEB).await).await;
     eventually(DEADLINE, is_used).await.unwrap();
@@ -73,6 +76,7 @@ async fn connect(client: &Host, address: &str) -> TcpStream {
 
 async fn reaches_waypoint(mut stream: TcpStream) -> bool {
     stream.write_all(REQUEST.as_bytes()).await.unwrap();
+
     let mut response = Vec::new();
     while !response.ends_with(REQUEST.as_bytes()) {
         assert_ne!(
@@ -82,6 +86,7 @@ async fn reaches_waypoint(mut stream: TcpStream) -> bool {
             0
         );
     }
+
     response.starts_with(SIGNATURE)
 }
 
@@ -96,6 +101,7 @@ async fn assert_silent(stream: &mut TcpStream) {
 fn request_of_a_slow_client_reaches_the_waypoint() {
     isolated(async |mut mesh| {
         start_waypoint(&mut mesh).await;
+
         for (client, address) in [
             (&mesh.outsider, WEB),
             (&mesh.db, WEB),
@@ -111,9 +117,11 @@ fn request_of_a_slow_client_reaches_the_waypoint() {
 #[test]
 fn other_protocols_reach_a_pod_with_a_waypoint() {
     const GREETING: &str = "10.0.0.1:7000";
+
     isolated(async |mut mesh| {
         start_waypoint(&mut mesh).await;
         let server = listen(&mesh.web, GREETING);
+
         for client in [&mesh.outsider, &mesh.db] {
             let mut stream = connect(client, WEB).await;
             assert_silent(&mut stream).await;

@@ -1,11 +1,12 @@
-//! Connections of a virtual machine that has joined. `isthmus-node join` needs systemd, so only the tests on pods run it.
+//! Connections of a virtual machine that has joined. `isthmus-node join` needs systemd, so only the
+//! tests on pods run it.
 
 use std::fs;
 use std::process::Child;
 
 use agent_data_plane::machine::{GRANT_KEY, KEY_HASH, TOKEN_HASH, hash, secret_name};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use serde_json::json;
 
 use super::host::{Host, NODE, wait_until_closed};
@@ -14,7 +15,7 @@ use super::{
 };
 use crate::ambient::machines::machine as workload_entry;
 use crate::support::DEADLINE;
-use crate::support::network::shell;
+use federation_testkit::namespace::shell;
 
 const ADDRESS: &str = "10.0.0.20";
 /// The port of the WorkloadEntry, and another one.
@@ -41,7 +42,8 @@ impl Machine {
         mesh.api.put("/api/v1/secrets", secret);
         mesh.apply([entry]);
 
-        let (directory, agent) = (mesh.directory.path().display(), mesh.agent_keys("gateway"));
+        let directory = mesh.directory.path().display();
+        let agent = mesh.agent_keys("gateway");
         let config = format!(
             "{agent}\ndata_dir = '{directory}/data'\nlisten = '{NODE}:15443'\nmachine_agent = '{AGENT_FOR_MACHINES}'"
         );
@@ -83,6 +85,7 @@ fn machine_calls_a_service_with_its_own_identity() {
         })
         .await
         .unwrap();
+
         mesh.apply([policy_for_account("ALLOW", "vm")]);
         mesh.db.wait_until_refused(WEB_SERVICE).await;
         assert!(machine.host.reaches(WEB_SERVICE).await);
@@ -130,6 +133,7 @@ fn machine_loses_all_access_with_its_entry() {
         mesh.cluster
             .resources
             .retain(|resource| resource["kind"] != "WorkloadEntry");
+
         mesh.apply([]);
         wait_until_closed(&mut outbound).await;
         wait_until_closed(&mut inbound).await;

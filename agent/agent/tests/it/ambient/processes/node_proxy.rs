@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use agent_policy::Semantics;
-use federation_kit::testing::eventually;
 use federation_model::revocation::Revoked;
 use federation_model::testing::parse;
+use federation_testkit::eventually;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -49,11 +49,13 @@ fn node_proxy_writes_rules_that_exceed_the_limit_of_an_argument() {
     isolated(async |mut mesh| {
         mesh.apply([strict()]);
         mesh.outsider.wait_until_refused(WEB).await;
+
         let ports: Vec<_> = (10_000..50_000)
             .step_by(2)
             .chain([8_080])
             .map(|port| port.to_string())
             .collect();
+
         mesh.cluster.network.annotations.insert(
             "isthmus.dev/exclude-inbound-ports".to_owned(),
             ports.join(","),
@@ -74,6 +76,7 @@ fn client_follows_the_tcp_route_of_its_namespace() {
                 json!({"hosts": ["web"], "exportTo": [clients], "tcp": to_outsider}),
             )
         };
+
         mesh.cluster.semantics = Semantics::Istio;
         mesh.apply(service(
             "outsider",
@@ -81,6 +84,7 @@ fn client_follows_the_tcp_route_of_its_namespace() {
             ("tcp", 80),
             &[parse(OUTSIDER)],
         ));
+
         for (clients, is_routed) in [(".", true), ("shop", false)] {
             mesh.apply([route(clients)]);
             let server = if is_routed { &mesh.outsider } else { &mesh.web };
@@ -103,6 +107,7 @@ fn policy_decides_by_the_service_account_of_the_client() {
         mesh.db.wait_until_it_reaches(WEB_SERVICE).await;
         let before = mesh.web.accepted.load(Ordering::SeqCst);
         assert!(!mesh.outsider.reaches(WEB).await && mesh.db.reaches(WEB).await);
+
         let accepted = mesh.web.accepted.load(Ordering::SeqCst) - before;
         assert_eq!(
             accepted, 1,
@@ -133,6 +138,7 @@ fn revocation_closes_and_refuses_the_connections_of_an_identity() {
             .bundles
             .get_mut(&trust_domain("east"))
             .unwrap();
+
         bundle
             .revoked
             .insert(Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/db")));
@@ -147,6 +153,7 @@ fn revocation_closes_and_refuses_the_connections_of_an_identity() {
 fn bulk_data_half_close_and_reset_arrive_as_without_a_proxy() {
     isolated(async |mesh| {
         let sent: Vec<u8> = (0..=250).cycle().take(3_000_000).collect();
+
         for (client, server) in [
             (&mesh.outsider, OUTSIDER),
             (&mesh.outsider, WEB),
@@ -180,6 +187,7 @@ fn connection_fails_over_from_an_endpoint_that_refuses_it() {
             ("tcp", 80),
             &[parse("10.0.0.1:1"), parse(OUTSIDER)],
         ));
+
         mesh.db.wait_until_it_reaches("10.96.0.2:80").await;
         for _ in 0..30 {
             assert!(mesh.db.reaches("10.96.0.2:80").await);
@@ -205,13 +213,16 @@ fn new_node_proxy_takes_over_without_a_failed_connection() {
         let rules = |host: &Host| host.shell("nft --stateless list ruleset");
         let old_rules = rules(&mesh.web);
         mesh.proxies.push(mesh.start_proxy("a"));
+
         let has_taken_over = async || {
             assert!(mesh.db.reaches(WEB).await && mesh.outsider.reaches(WEB).await);
             rules(&mesh.web) != old_rules
         };
         eventually(DEADLINE, has_taken_over).await.unwrap();
+
         let mut after = mesh.outsider.connect(WEB).await.unwrap();
         assert!(is_open(&mut before).await);
+
         kill(&mut mesh.proxies[0]);
         assert!(is_open(&mut after).await && !is_open(&mut before).await);
     });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 
 use agent_agent::control::nodes::self_test_failures;
-use federation_kit::testing::eventually;
+use federation_testkit::eventually;
 use tokio::net::TcpStream;
 
 use super::host::{Host, NODE, is_open};
@@ -31,7 +31,8 @@ fn only_the_kubelet_bypasses_policies_with_any_ttl() {
     isolated(async |mut mesh| {
         // The node proxies of this test share the rules of one node.
         kill(&mut mesh.proxies[1]);
-        // As with eBPF, the NodePort is beyond the reach of the node proxy's rules. It has the node's address and the highest TTL.
+        // As with eBPF, the NodePort is beyond the reach of the node proxy's rules. It has the
+        // node's address and the highest TTL.
         shell(&format!(
             "echo 1 >/proc/sys/net/ipv4/ip_forward; nft 'table ip nodeport {{
             chain a {{ type nat hook prerouting priority -100; tcp dport 30880 dnat to {WEB}; }}
@@ -58,6 +59,7 @@ fn only_the_kubelet_bypasses_policies_with_any_ttl() {
 fn connections_outlast_all_processes_of_their_pod() {
     isolated(async |mut mesh| {
         let mut connection = mesh.db.connect(WEB).await.unwrap();
+
         let mut port = 9_000;
         for change in [
             Host::end_container,
@@ -65,10 +67,12 @@ fn connections_outlast_all_processes_of_their_pod() {
             Host::end_container,
         ] {
             change(&mut mesh.web);
+
             // New rules show that the node proxy has seen the change.
             port += 1;
             mesh.cluster.network.probe_ports.insert(port);
             mesh.apply([]);
+
             eventually(DEADLINE, async || {
                 rules(&mesh.web).contains(&port.to_string())
             })
@@ -82,7 +86,8 @@ fn connections_outlast_all_processes_of_their_pod() {
 #[test]
 fn node_proxy_takes_no_pod_until_its_self_test_passes() {
     isolated(async |mut mesh| {
-        let (before, programs) = (rules(&mesh.web), mesh.directory.path().to_owned());
+        let before = rules(&mesh.web);
+        let programs = mesh.directory.path().to_owned();
         mesh.proxies.push(
             mesh.proxy_command("a", "")
                 .env("PATH", &programs)
@@ -110,10 +115,12 @@ fn node_proxy_takes_no_pod_until_its_self_test_passes() {
 #[test]
 fn node_proxy_with_a_missing_cni_directory_serves_its_pods_and_names_the_directory() {
     isolated(async |mut mesh| {
-        let (before, missing) = (rules(&mesh.web), mesh.directory.path().join("missing"));
+        let before = rules(&mesh.web);
+        let missing = mesh.directory.path().join("missing");
         let keys = format!("cni = {{conf_dir = {missing:?}, bin_dir = {missing:?}}}");
         mesh.proxies
             .push(mesh.proxy_command("a", &keys).spawn().unwrap());
+
         let (_, cause) = eventually(DEADLINE, async || failures(&mesh).pop())
             .await
             .unwrap();

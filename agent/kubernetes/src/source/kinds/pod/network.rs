@@ -60,6 +60,7 @@ impl Container {
             lifecycle,
             ..
         } = self;
+
         let handlers = [
             startup_probe,
             readiness_probe,
@@ -67,6 +68,7 @@ impl Container {
             &lifecycle.post_start,
             &lifecycle.pre_stop,
         ];
+
         handlers.into_iter().filter_map(|handler| {
             let number = match &handler.action.as_ref()?.port {
                 IntOrString::Int(number) => *number,
@@ -77,6 +79,7 @@ impl Container {
                         .container_port
                 }
             };
+
             number.try_into().ok()
         })
     }
@@ -92,6 +95,7 @@ pub(super) fn decode(metadata: &Metadata, spec: &Spec, status: &Status) -> PodNe
         .conditions
         .iter()
         .find(|condition| condition.r#type == CONDITION);
+
     PodNetwork {
         uid: metadata.uid.clone(),
         annotations: annotations

@@ -21,11 +21,16 @@ fn view(clusters: impl IntoIterator<Item = Cluster>) -> FederationView {
 fn link(answers: &[bool]) -> Link {
     let p50 = Duration::from_millis(20);
     let update = |link: Option<Link>, &reachable: &bool| {
-        let round_trip = reachable.then_some(Percentiles {
-            p50,
-            p90: p50,
-            p99: p50,
-        });
+        let round_trip = if reachable {
+            Some(Percentiles {
+                p50,
+                p90: p50,
+                p99: p50,
+            })
+        } else {
+            None
+        };
+
         let measured = LinkMeasurement {
             reachable,
             round_trip,
@@ -33,6 +38,7 @@ fn link(answers: &[bool]) -> Link {
         };
         Some(Link::update(link.as_ref(), &measured, UnixMillis(1)))
     };
+
     answers.iter().fold(None, update).unwrap()
 }
 
@@ -41,37 +47,43 @@ fn observe(others: &[&str], links: &[(&str, &str, &Link)]) -> Observation {
         gateways: vec![testing::gateway("10.0.0.5:15443")],
         ..testing::cluster("shop")
     };
+
     let view = view(
         others
             .iter()
             .map(|name| testing::cluster(name))
             .chain([shop]),
     );
+
     let mut catalog = CatalogView {
         view,
         ..CatalogView::default()
     };
+
     for (from, to, link) in links {
         Arc::make_mut(catalog.failover_inputs.entry(parse(from)).or_default())
             .links
             .insert(parse(to), (*link).clone());
     }
+
     Observation::new(&parse("shop"), &catalog)
 }
 
 #[test]
 fn cluster_needs_no_inbound_only_if_it_reaches_others_and_was_never_reached() {
-    let (up, down, lost) = (&link(&[true]), &link(&[false]), &link(&[true, false]));
+    let up = &link(&[true]);
+    let down = &link(&[false]);
+    let lost = &link(&[true, false]);
     let relayed = &Link {
         relays: vec![parse("west")],
         ..up.clone()
     };
+
     let one_way =
         "shop has reached east, but no cluster has reached its gateways at 10.0.0.5:15443";
-    let (out, one_way) = (
-        ("shop", "east", up),
-        Observation::OneWay(one_way.to_owned()),
-    );
+    let out = ("shop", "east", up);
+    let one_way = Observation::OneWay(one_way.to_owned());
+
     for (links, expected) in [
         (vec![out, ("east", "shop", down)], &one_way),
         (vec![out, ("east", "shop", relayed)], &one_way),
@@ -88,11 +100,14 @@ fn cluster_needs_no_inbound_only_if_it_reaches_others_and_was_never_reached() {
     ] {
         assert_eq!(&observe(&["east", "west"], &links), expected, "{links:?}");
     }
+
     assert_eq!(observe(&[], &[]), Observation::Reachable);
+
     let catalog = CatalogView {
         view: view([testing::cluster("shop")]),
         ..CatalogView::default()
     };
+
     assert!(matches!(
         Observation::new(&parse("shop"), &catalog),
         Observation::NoAddress(_)
@@ -108,6 +123,7 @@ fn values_about_the_inbound_address_prevent_the_detection() {
     assert!(may_detect(
         &json!({"connectivity": {"relays": ["east"]}, "gateway": {"service": {"type": "NodePort"}}})
     ));
+
     for values in [
         json!({"connectivity": {"inbound": true}}),
         json!({"connectivity": {"relay": true}}),
@@ -123,6 +139,7 @@ fn only_the_load_balancer_of_a_controller_gets_more_time() {
     let status = json!({"conditions": [{"type": "Ready", "status": "True"}], "addresses": [{"address": "10.0.0.5"}]});
     let facts = Facts::new(vec![json!({"kind": "Node", "status": status})]);
     let cleanup = json!(["service.kubernetes.io/load-balancer-cleanup"]);
+
     for (kind, finalizers, ingress, expected) in [
         ("LoadBalancer", &cleanup, json!([]), true),
         (
@@ -143,7 +160,9 @@ fn only_the_load_balancer_of_a_controller_gets_more_time() {
 
 #[test]
 fn reverse_sessions_need_current_servers_and_one_current_cluster() {
-    let (old, new) = (testing::cluster, |name| testing::with_relays(name, &[]));
+    let old = testing::cluster;
+
+    let new = |name| testing::with_relays(name, &[]);
     for (clusters, expected) in [
         (vec![], false),
         (vec![old("shop")], true),
@@ -166,15 +185,18 @@ fn relay_that_does_not_relay_gives_a_warning() {
         testing::cluster("old"),
         testing::behind_nat("plant", &[]),
     ]);
+
     let values =
         json!({"connectivity": {"relays": ["east", "shop", "west", "old", "plant", "typo"]}});
     let warnings = unusable_relays(&parse("shop"), &values, &view);
+
     let expected = [
         "west has not opted in",
         "without relays",
         "plant has no inbound",
         "typo is not in",
     ];
+
     assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
     assert!(
         warnings
@@ -191,6 +213,7 @@ fn member_keeps_the_address_of_its_load_balancer() {
     let keeps = |is_member, services| {
         without_inbound(is_member, services).is_true("/connectivity/keepServiceType")
     };
+
     assert_eq!(
         [
             keeps(true, &balancer),

@@ -61,12 +61,14 @@ pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
             Verdict::SKIPPED
         };
     };
+
     let ForwardedZone {
         kubectl, namespace, ..
     } = zone;
     let step = format!(
         "this command prints the configuration: {kubectl} exec deploy/isthmus-agent -- isthmus-agent coredns print --dns-service {namespace}/isthmus-dns"
     );
+
     let (next, patience) = match &zone.reported {
         Some(reported) => (detail(reported), 0),
         None if zone.is_managed => (
@@ -80,6 +82,7 @@ pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
             DNS_CACHE_SECONDS,
         ),
     };
+
     let failed = Verdict::failed(
         format!("pods in {from} cannot resolve a service of {to}: {error}"),
         format!(
@@ -87,6 +90,7 @@ pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
         ),
         patience,
     );
+
     Verdict {
         needs_manual_step: !zone.is_managed,
         ..failed
@@ -101,10 +105,12 @@ pub(crate) fn import(request: &Request) -> Verdict {
         Route::Expected { next, .. } => next,
         Route::Missing(verdict) => return verdict.clone(),
     };
+
     let conditions = request.import.list("/status/conditions");
     let rejection = conditions
         .iter()
         .find(|condition| condition.text("/reason") == "WriteRefused");
+
     if let (Some(rejection), None) = (rejection, calls.tcp.micros) {
         return Verdict::failed(
             format!(
@@ -115,16 +121,19 @@ pub(crate) fn import(request: &Request) -> Verdict {
             5,
         );
     }
+
     if request.address().is_none() {
         let problem = format!("the agent of {from} has not imported a service of {to}");
         return Verdict::failed(problem, "isthmus check", PROPAGATION_SECONDS);
     }
+
     // A new load balancer before the gateways of another cluster can need minutes.
     let patience = if from == to {
         PROPAGATION_SECONDS
     } else {
         UNTIL_TIMEOUT
     };
+
     match (&calls.tcp.error, &calls.udp.error, &request.denial) {
         (Some(_), _, Some(denial)) => Verdict::inconclusive(
             format!(
@@ -145,6 +154,7 @@ pub(crate) fn import(request: &Request) -> Verdict {
             } else {
                 format!("{next_on_path}; also check the NetworkPolicies of the system namespace")
             };
+
             Verdict::failed(
                 format!("pods in {from} cannot connect to a service of {to}: {error}"),
                 next,
@@ -170,7 +180,8 @@ pub(crate) fn import(request: &Request) -> Verdict {
     }
 }
 
-/// The reason on an agent's page `access`, if a mesh policy denies the client. Other denials, such as a revocation, are failures.
+/// The reason on an agent's page `access`, if a mesh policy denies the client. Other denials, such
+/// as a revocation, are failures.
 pub(crate) fn denial(page: &Value) -> Option<String> {
     let decisions = page
         .list("/ports")
@@ -179,6 +190,7 @@ pub(crate) fn denial(page: &Value) -> Option<String> {
     let mut reasons = decisions
         .filter(|it| it.text("/verdict") == "refused")
         .map(|it| it.text("/reason"));
+
     reasons
         .find(|it| it.contains("AuthorizationPolic") || it.contains("PeerAuthentication"))
         .map(detail)

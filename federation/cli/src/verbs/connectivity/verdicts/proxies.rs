@@ -41,6 +41,7 @@ pub(crate) fn webhook(cluster: &str, port: &str, rejection: Option<&str>) -> Ver
                 "{cluster} rejects a pod before it calls the webhook: {}",
                 detail(error)
             );
+
             Verdict::inconclusive(
                 problem,
                 "allow pods in the namespaces isthmus-probe-*",
@@ -65,6 +66,7 @@ fn failed_webhook(cluster: &str, port: &str, error: &str) -> Option<Verdict> {
     if !name.ends_with(".isthmus.dev") {
         return None;
     }
+
     let next = if cause.contains("no endpoints available") || cause.contains("x509") {
         "read the log of the agent: it must be ready, and it sets the certificate of the webhook"
             .to_owned()
@@ -80,6 +82,7 @@ fn failed_webhook(cluster: &str, port: &str, error: &str) -> Option<Verdict> {
             "let the control plane reach the pods of the agent at TCP port {port}, or set sidecars.webhookPort to a port that the firewall allows{other}; if it has no route to pods, set agent.hostNetwork=true"
         )
     };
+
     let problem = format!(
         "the API server of {cluster} cannot call the webhook: {}",
         detail(cause)
@@ -124,9 +127,11 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
         log,
         ..
     } = *start;
+
     let Some(pod) = start.pod else {
         return rejected(start);
     };
+
     if !pod
         .list("/spec/initContainers")
         .iter()
@@ -137,9 +142,11 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
             ..not_injected(cluster)
         };
     }
+
     if pod.condition("Ready", "True").is_some() {
         return Verdict::PASSED;
     }
+
     let failed = |cause: &str, next: &str, patience| {
         Verdict::failed(
             format!(
@@ -151,6 +158,7 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
             patience,
         )
     };
+
     if let Some(line) = log
         .lines()
         .find(|line| NFT_ERRORS.iter().any(|error| line.contains(error)))
@@ -162,27 +170,30 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
         let next = "use nodes whose kernel has nftables with NAT; see docs/getting-started/requirements.md. Imports work without sidecars and ambient mode";
         return failed(&cause, next, 0);
     }
+
     let container = blocking_container(pod).unwrap_or(&Value::Null);
-    let (name, reason) = (
-        container.text("/name"),
-        container.text("/state/waiting/reason"),
-    );
+    let name = container.text("/name");
+
+    let reason = container.text("/state/waiting/reason");
     if reason.contains("Image") {
         let cause = format!(
             "its node cannot get the image {} ({reason})",
             container.text("/image")
         );
+
         let patience = if reason.contains("Never") || reason.contains("Invalid") {
             0
         } else {
             START_SECONDS
         };
+
         return failed(
             &cause,
             "set sidecars.image, image.repository or image.pullSecrets",
             patience,
         );
     }
+
     let has_run =
         !container.at("/state/running").is_null() || container.number("/restartCount") > 0;
     if !has_run {
@@ -193,17 +204,20 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
         };
         return failed(cause, "remove the cause, or allow more time", UNTIL_TIMEOUT);
     }
+
     let is_problem = |line: &&str| {
         ["error", "warn", "critical"]
             .iter()
             .any(|it| line.to_lowercase().contains(it))
     };
+
     let next = match check {
         Check::Sidecar => {
             "let pods reach the agent at TCP port 15012; with sidecars.capture=node, read the log of isthmus-capture"
         }
         _ => "isthmus check shows the self-test of each node proxy",
     };
+
     let cause = format!(
         "its container {name} is not ready. {}",
         log.lines().rfind(is_problem).unwrap_or(warning)
@@ -223,6 +237,7 @@ fn rejected(
     if let Some(verdict) = failed_webhook(cluster, webhook_port, warning) {
         return verdict;
     }
+
     let has = |text| warning.contains(text);
     let (next, patience) = if warning.is_empty() {
         let problem = format!(
@@ -246,6 +261,7 @@ fn rejected(
             ADMISSION_SECONDS,
         )
     };
+
     let problem = format!(
         "a new namespace of {cluster} rejects {}: {}",
         subject(check),
@@ -260,10 +276,12 @@ pub(crate) fn failed_call(cluster: &str, check: Check, error: &str, rules: &[Str
         "{} in {cluster} cannot call a Service of the system namespace: {error}",
         subject(check)
     );
+
     if rules.is_empty() {
         let next = "allow connections between namespaces in the network policies of the cluster, and run isthmus proxy status";
         return Verdict::failed(problem, next, ADMISSION_SECONDS);
     }
+
     let next = format!(
         "these resources apply to all sidecars, and can be the cause: {}",
         abbreviate(rules)

@@ -42,7 +42,9 @@ impl Route {
         else {
             return Self::default();
         };
+
         let possible = exporter.paths_from(caller, clusters);
+
         // The ranking also knows the policies and the links, but only after the export has arrived.
         let ranking = service
             .zip(NonZeroU16::new(PORT))
@@ -51,6 +53,7 @@ impl Route {
             .iter()
             .flat_map(|it| &it.exporters)
             .find(|it| it.cluster == *to);
+
         let join = format!("isthmus join --context {context}");
         let Some(path) = ranked.map_or(&possible, |it| &it.paths).first().cloned() else {
             let (cause, next) = if !possible.is_empty() {
@@ -73,15 +76,18 @@ impl Route {
                         "make a third cluster a relay with isthmus join --context CONTEXT --relay, and name it: {join} --relays CLUSTER"
                     ),
                 };
+
                 (
                     format!("it can open no reverse session to {from}, and has no working relay"),
                     next,
                 )
             };
+
             let problem =
                 format!("{from} has no path to {to}, which has no inbound address: {cause}");
             return Self::Missing(Verdict::inconclusive(problem, next, 0));
         };
+
         let internal = "allow TCP port 15444 between the gateway pods of";
         let next = match (&path, path.relay().and_then(|relay| clusters.get(relay))) {
             (_, Some(relay)) => format!(
@@ -103,6 +109,7 @@ impl Route {
                 addresses(exporter, caller)
             ),
         };
+
         Self::Expected { path, next }
     }
 
@@ -129,6 +136,7 @@ fn addresses(cluster: &Cluster, caller: &Cluster) -> String {
                 .map(|it| it.address.to_string()),
         ));
     }
+
     abbreviate(&cluster.gateway_host_ports())
 }
 

@@ -6,7 +6,8 @@ use super::*;
 use crate::setup::checks::Check;
 use crate::verbs::probe::{Attempt, Calls, Connection};
 
-/// Each row has a verdict, its outcome, its patience in seconds, and parts of its text in their order.
+/// Each row has a verdict, its outcome, its patience in seconds, and parts of its text in their
+/// order.
 #[track_caller]
 fn expect(rows: &[(Verdict, Outcome, u64, &[&str])]) {
     for (verdict, outcome, patience, parts) in rows {
@@ -15,12 +16,14 @@ fn expect(rows: &[(Verdict, Outcome, u64, &[&str])]) {
             (*outcome, *patience),
             "{verdict:?}"
         );
+
         let text = verdict
             .problem
             .iter()
             .chain(&verdict.next)
             .cloned()
             .collect::<String>();
+
         let rest = parts
             .iter()
             .try_fold(text.as_str(), |rest, part| Some(rest.split_once(part)?.1));
@@ -36,13 +39,12 @@ fn error(text: &str) -> Attempt {
 }
 
 fn request(change: impl FnOnce(&mut Request)) -> Request {
-    let (fast, identity) = (
-        Attempt {
-            micros: Some(900),
-            error: None,
-        },
-        "spiffe://east.lab/isthmus/gateway",
-    );
+    let fast = Attempt {
+        micros: Some(900),
+        error: None,
+    };
+
+    let identity = "spiffe://east.lab/isthmus/gateway";
     let mut request = Request {
         from: "east".to_owned(),
         to: "west".to_owned(),
@@ -60,6 +62,7 @@ fn request(change: impl FnOnce(&mut Request)) -> Request {
         },
         denial: None,
     };
+
     change(&mut request);
     request
 }
@@ -71,6 +74,7 @@ fn missing_dns_step_is_named_and_only_a_managed_zone_is_awaited() {
         namespace: "mesh".to_owned(),
         ..ForwardedZone::default()
     };
+
     let managed = ForwardedZone {
         is_managed: true,
         ..manual.clone()
@@ -79,6 +83,7 @@ fn missing_dns_step_is_named_and_only_a_managed_zone_is_awaited() {
         reported: Some("no CoreDNS".to_owned()),
         ..managed.clone()
     };
+
     expect(&[
         (dns(&request(|_| ()), &manual), Passed, 0, &[]),
         (
@@ -113,8 +118,10 @@ fn import_failure_names_the_network_or_the_policy() {
             ..request(closed)
         })
     };
+
     let rejected = json!({"status": {"conditions": [{"reason": "WriteRefused", "message": "exceeded quota"}]}});
     let missing = Route::Missing(Verdict::inconclusive("no path".to_owned(), "--relays", 0));
+
     expect(&[
         (
             import(&Request {
@@ -190,6 +197,7 @@ fn answer_without_the_identity_of_the_gateway_is_a_problem() {
             ..request(|it| it.calls.identity = identity.to_owned())
         })
     };
+
     expect(&[
         (with("west", ""), Failed, 0, &["trust status"]),
         (
@@ -210,6 +218,7 @@ fn webhook_passes_only_with_the_response_of_the_agent() {
         );
         webhook("east", "15017", Some(&error))
     };
+
     let denied = |name: &str| {
         webhook(
             "east",
@@ -217,6 +226,7 @@ fn webhook_passes_only_with_the_response_of_the_agent() {
             Some(&format!("admission webhook \"{name}\" denied the request")),
         )
     };
+
     expect(&[
         (denied("pods.isthmus.dev"), Passed, 0, &[]),
         (
@@ -270,24 +280,26 @@ fn pod_that_does_not_start_names_the_setting() {
             log,
         })
     };
+
     let pod = |status: Value| {
         Some(
             json!({"spec": {"nodeName": "n1", "initContainers": [{"name": "isthmus-proxy"}]}, "status": status}),
         )
     };
+
     let blocked = |state: Value| {
         pod(
             json!({"initContainerStatuses": [{"ready": true}, {"name": "isthmus-proxy", "image": "envoy:1", "state": state}]}),
         )
     };
+
     let waiting = |reason: &str| blocked(json!({"waiting": {"reason": reason}}));
-    let (ready, running) = (
-        json!({"conditions": [{"type": "Ready", "status": "True"}]}),
-        json!({"running": {}}),
-    );
+    let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+    let running = json!({"running": {}});
     let baseline = r#"violates PodSecurity "baseline:latest": non-default capabilities (container "isthmus-capture" must not include "NET_ADMIN" in securityContext.capabilities.add)"#;
     let no_nftables =
         "Error: Could not process rule: Operation not supported\nadd table inet isthmus";
+
     expect(&[
         (verdict(pod(ready.clone()), "", ""), Passed, 0, &[]),
         (
@@ -380,6 +392,7 @@ fn changed_destination_of_a_socket_is_a_socket_load_balancer() {
         let connection: Connection = serde_json::from_value(output).unwrap();
         socket_lb("east", "10.96.0.7:15012".parse().unwrap(), &connection)
     };
+
     expect(&[
         (
             verdict(json!({"micros": 1, "destination": "10.96.0.7:15012"})),

@@ -10,7 +10,8 @@ use super::Problem;
 use crate::verbs::dns::hosts::Host;
 use crate::verbs::dns::query::to_name;
 
-/// Replaces the `*` of a wildcard. No host can have this label, so a more specific host does not cover the name.
+/// Replaces the `*` of a wildcard. No host can have this label, so a more specific host does not
+/// cover the name.
 const SAMPLE_LABEL: &str = "_check";
 
 /// A granted host.
@@ -43,6 +44,7 @@ pub(super) fn answers(
                 .map(|alias| alias.trim_end_matches('.').to_ascii_lowercase());
             it.addresses.iter().map(ToString::to_string).chain(alias)
         }));
+
         if !allowed.is_empty() {
             expected.extend(sample_name(host, zone, hosts).map(|name| ExpectedHost {
                 host: host.clone(),
@@ -57,18 +59,22 @@ pub(super) fn answers(
             ));
         }
     }
+
     expected
 }
 
-/// A name in the zone that has the answers of `host`. `None` if a more specific wildcard covers the whole zone.
+/// A name in the zone that has the answers of `host`. `None` if a more specific wildcard covers the
+/// whole zone.
 fn sample_name(host: &GlobalHost, zone: &GlobalHost, hosts: &[Host]) -> Option<Name> {
     let Some(parent) = host.as_str().strip_prefix("*.") else {
         return Some(to_name(host));
     };
+
     let parent: GlobalHost = parent.parse().ok()?;
     if is_in_zone(&parent, zone) {
         return to_name(&parent).prepend_label(SAMPLE_LABEL).ok();
     }
+
     let below_zone: GlobalHost = format!("*.{zone}").parse().ok()?;
     let most_specific = below_zone
         .patterns()
@@ -76,5 +82,6 @@ fn sample_name(host: &GlobalHost, zone: &GlobalHost, hosts: &[Host]) -> Option<N
     if most_specific != *host {
         return None;
     }
+
     to_name(zone).prepend_label(SAMPLE_LABEL).ok()
 }

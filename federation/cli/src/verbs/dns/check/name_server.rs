@@ -40,10 +40,12 @@ impl Expectation<'_> {
                 )]
             })
         };
+
         let (mut problems, mut tcp) =
             tokio::join!(over(Transport::Udp, "UDP"), over(Transport::Tcp, "TCP"));
         tcp.retain(|problem| !problems.contains(problem));
         problems.extend(tcp);
+
         problems
             .into_iter()
             .map(|it| Problem {
@@ -63,6 +65,7 @@ impl Expectation<'_> {
                 CHECK_AGENT,
             )]);
         }
+
         if !soa.authoritative
             || !soa
                 .answers
@@ -74,11 +77,13 @@ impl Expectation<'_> {
                 "check that the address belongs to the Service isthmus-global-dns, and the chart value globalDns.zone",
             )]);
         }
+
         let mut problems = Vec::new();
         let listed = name_servers_in(
             &server.ask(&self.zone, RecordType::NS).await?.answers,
             &self.zone,
         );
+
         if listed != self.name_servers {
             let list =
                 |names: &BTreeSet<Name>| Vec::from_iter(names.iter().map(to_text)).join(", ");
@@ -87,6 +92,7 @@ impl Expectation<'_> {
                 "use the same names in the parent zone, and in the chart value globalDns.nameServers of each cluster",
             ));
         }
+
         let outside = agent_dns::record::name(OUTSIDE);
         let recursed = Server {
             asks_recursion: true,
@@ -94,12 +100,14 @@ impl Expectation<'_> {
         }
         .ask(&outside, RecordType::A)
         .await?;
+
         if recursed.recursion_available || !recursed.answers.is_empty() {
             problems.push(Problem::new(
                 "offers recursion, which attackers use to amplify traffic".to_owned(),
                 "expose only the Service isthmus-global-dns at this address, and no resolver",
             ));
         }
+
         let hosts = stream::iter(self.hosts)
             .map(|host| test_host(server, host))
             .buffered(CONCURRENT_HOSTS);
@@ -114,6 +122,7 @@ async fn test_host(server: Server, expected: &ExpectedHost) -> io::Result<Option
         name,
         allowed,
     } = expected;
+
     let mut answered = BTreeSet::new();
     for kind in [RecordType::A, RecordType::AAAA] {
         let response = server.ask(name, kind).await?;
@@ -124,16 +133,19 @@ async fn test_host(server: Server, expected: &ExpectedHost) -> io::Result<Option
             } else {
                 CHECK_AGENT
             };
+
             return Ok(Some(Problem::new(
                 format!("answers {} for {host}", code_of(&response)),
                 next,
             )));
         }
+
         answered.extend(response.answers.iter().map(|record| match &record.data {
             RData::CNAME(alias) => to_text(&alias.0),
             data => data.to_string(),
         }));
     }
+
     let text = match answered.difference(allowed).next() {
         Some(other) => {
             format!(
@@ -144,5 +156,6 @@ async fn test_host(server: Server, expected: &ExpectedHost) -> io::Result<Option
         None if answered.is_empty() => format!("has no address for {host}"),
         None => return Ok(None),
     };
+
     Ok(Some(Problem::new(text, CHECK_AGENT)))
 }

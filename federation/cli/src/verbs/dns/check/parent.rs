@@ -1,4 +1,5 @@
-//! Reads the delegation from the name servers of the parent zone. A resolver would return the NS records of the zone itself.
+//! Reads the delegation from the name servers of the parent zone. A resolver would return the NS
+//! records of the zone itself.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -36,6 +37,7 @@ pub(super) async fn delegation(
             .map(|address| (address, 53).into())
             .collect()
     };
+
     let resolvers = Resolvers {
         addresses: arguments.resolver.map_or_else(system, |it| vec![it]),
         port: arguments.port,
@@ -43,23 +45,28 @@ pub(super) async fn delegation(
     let zone = to_name(&arguments.zone);
     let (parent, response) = resolvers.ask_parent(&zone).await?;
     let mut names = name_servers_in(&response.authorities, &zone);
+
     // A server with both zones answers instead of referring.
     names.extend(name_servers_in(&response.answers, &zone));
+
     if names.is_empty() {
         let print = format!(
             "isthmus dns delegation {} --context CONTEXT",
             arguments.zone
         );
+
         let text = format!(
             "the parent zone {} does not delegate {}",
             to_text(&parent),
             arguments.zone
         );
+
         return Err(Problem::new(
             text,
             format!("add the records that this command prints: {print}"),
         ));
     }
+
     let found = join_all(
         names
             .iter()
@@ -67,6 +74,7 @@ pub(super) async fn delegation(
             .map(|name| resolvers.addresses_of(name)),
     )
     .await;
+
     let mut delegated = NameServers::new();
     for (name, addresses) in names.into_iter().zip(found) {
         let addresses = addresses.unwrap_or_else(|problem| {
@@ -75,6 +83,7 @@ pub(super) async fn delegation(
         });
         delegated.insert(name, addresses);
     }
+
     Ok(delegated)
 }
 
@@ -82,6 +91,7 @@ impl Resolvers {
     /// The parent zone, and the response of the first of its name servers that answers for it.
     async fn ask_parent(&self, zone: &Name) -> Result<(Name, Message), Problem> {
         let (parent, names) = self.find_parent(zone).await?;
+
         let mut last = "they have no addresses".to_owned();
         for name in names.iter().take(MAX_SERVERS) {
             for address in self.addresses_of(name).await.unwrap_or_default() {
@@ -90,6 +100,7 @@ impl Resolvers {
                     transport: Transport::Udp,
                     asks_recursion: false,
                 };
+
                 last = match server.ask(zone, RecordType::NS).await {
                     Ok(response) if is_conclusive(&response) => return Ok((parent, response)),
                     Ok(response) => format!("{address} answers {}", code_of(&response)),
@@ -97,6 +108,7 @@ impl Resolvers {
                 };
             }
         }
+
         Err(Problem::new(
             format!(
                 "no name server of the parent zone {} answers: {last}",
@@ -119,6 +131,7 @@ impl Resolvers {
                 return Ok((parent, names));
             }
         }
+
         Err(Problem::new(
             format!("the resolver knows no parent zone of {}", to_text(zone)),
             OTHER_RESOLVER,
@@ -131,6 +144,7 @@ impl Resolvers {
             self.resolve(name, RecordType::A),
             self.resolve(name, RecordType::AAAA)
         );
+
         let records = ipv4?
             .answers
             .into_iter()
@@ -138,11 +152,13 @@ impl Resolvers {
         let addresses = records
             .filter(|record| record.name == *name)
             .filter_map(|record| record.data.ip_addr());
+
         let addresses = BTreeSet::from_iter(
             addresses
                 .take(MAX_SERVERS)
                 .map(|address| SocketAddr::new(address, self.port)),
         );
+
         if addresses.is_empty() {
             let text = format!("the name server {} has no address", to_text(name));
             return Err(Problem::new(
@@ -150,6 +166,7 @@ impl Resolvers {
                 "add an A or AAAA record for it; the target of an NS record must not be a CNAME",
             ));
         }
+
         Ok(addresses)
     }
 
@@ -161,12 +178,14 @@ impl Resolvers {
                 transport: Transport::Udp,
                 asks_recursion: true,
             };
+
             last = match server.ask(name, kind).await {
                 Ok(response) if is_conclusive(&response) => return Ok(response),
                 Ok(response) => format!("{address} answers {}", code_of(&response)),
                 Err(error) => format!("{address}: {error}"),
             };
         }
+
         Err(Problem::new(
             format!(
                 "cannot resolve the {kind} records of {}: {last}",

@@ -19,10 +19,12 @@ fn custom_resources_keep_only_listed_fields() {
         "rules": [{"matches": [{"path": {"value": "/cart"}, "headers": [{"name": "x-user", "value": "/PLANTED"}]}]}],
         "newField": {"host": "PLANTED"},
     });
+
     let redacted = objects(vec![
         json!({"apiVersion": "networking.istio.io/v1alpha3", "spec": spec}),
     ]);
     assert!(!redacted.contains("PLANTED"), "{redacted}");
+
     for kept in [
         "web",
         "HTTP_FILTER",
@@ -47,9 +49,11 @@ fn headers_and_conditions_keep_only_their_names() {
         }],
         "jwtRules": [{"issuer": "shop", "jwks": "PLANTED"}],
     });
+
     let status = json!({"conditions": [{"reason": "Invalid", "message": "\"PLANTED\" is no header"}], "new": "PLANTED"});
     let metadata = json!({"name": "web", "annotations": annotations});
     let resource = json!({"apiVersion": "networking.istio.io/v1", "metadata": metadata, "spec": spec, "status": status});
+
     let kept = [
         "web",
         "east",
@@ -59,6 +63,7 @@ fn headers_and_conditions_keep_only_their_names() {
         "Invalid",
         "is no header",
     ];
+
     assert_keeps(&objects(vec![resource]), &kept);
 }
 
@@ -72,6 +77,7 @@ fn built_in_kinds_keep_only_listed_fields() {
         "resources": {"limits": {"memory": "3Gi"}},
         "livenessProbe": {"exec": {"command": ["PLANTED"]}, "httpGet": {"path": "/livez", "httpHeaders": [{"value": "PLANTED"}]}},
     });
+
     let volume = json!({"name": "keys", "csi": {"volumeAttributes": {"name": "PLANTED"}}});
     let template = json!({
         "metadata": {"labels": {"app": "agent"}, "annotations": {"vault.example/login": "PLANTED", "checksum/http-proxy": "PLANTED"}},
@@ -80,6 +86,7 @@ fn built_in_kinds_keep_only_listed_fields() {
     let deployment =
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"template": template}});
     let event = json!({"apiVersion": "v1", "reason": "BackOff", "message": "hook `PLANTED` failed", "note": "PLANTED"});
+
     let kept = [
         "Deployment",
         "isthmus:1",
@@ -91,6 +98,7 @@ fn built_in_kinds_keep_only_listed_fields() {
         "BackOff",
         "failed",
     ];
+
     assert_keeps(&objects(vec![deployment, event]), &kept);
 }
 
@@ -101,7 +109,9 @@ fn config_maps_keep_only_listed_settings() {
         "Corefile": ".:53 {\n  # PLANTED\n  forward . 192.0.2.1\n  route53 example.:Z1 {\n    aws_access_key PLANTED PLANTED\n  }\n}\n",
         "other": "PLANTED",
     });
+
     let config_map = json!({"apiVersion": "v1", "data": data, "binaryData": {"a.toml": "PLANTED"}});
+
     let kept = [
         "east",
         "pod_vips = true",
@@ -111,6 +121,7 @@ fn config_maps_keep_only_listed_settings() {
         "forward . 192.0.2.1",
         "aws_access_key REDACTED",
     ];
+
     assert_keeps(&objects(vec![config_map]), &kept);
 }
 
@@ -123,6 +134,7 @@ fn status_pages_keep_only_listed_fields() {
         "xds": [{"node": "shop/web-1", "rejected": 7, "last_error": "script load error: [string \"PLANTED\"]"}],
         "gateways": [{"new_field": "PLANTED", "new_list": ["PLANTED"]}],
     });
+
     let kept = [
         "east",
         "192.0.2.1",
@@ -132,5 +144,6 @@ fn status_pages_keep_only_listed_fields() {
         "7",
         "script load error",
     ];
+
     assert_keeps(&page(status), &kept);
 }

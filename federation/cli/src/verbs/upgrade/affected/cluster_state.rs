@@ -47,7 +47,8 @@ impl ClusterState {
         secrets: BTreeSet<ObjectKey>,
         view: FederationView,
     ) -> Self {
-        let (mesh, invalid) = (MeshObjects::default(), Vec::new());
+        let mesh = MeshObjects::default();
+        let invalid = Vec::new();
         let mut state = Self {
             id,
             settings,
@@ -58,9 +59,11 @@ impl ClusterState {
             mesh,
             secrets,
         };
+
         for object in objects {
             state.add(object);
         }
+
         state.mesh.services = MeshObjects::from_files(&state.objects).services;
         state
     }
@@ -69,11 +72,14 @@ impl ClusterState {
         let Ok(document) = Document::from_value(object) else {
             return;
         };
-        let (key, labels) = (document.key().clone(), texts(object, "labels"));
+
+        let key = document.key().clone();
+        let labels = texts(object, "labels");
         let group = object
             .text("/apiVersion")
             .rsplit_once('/')
             .map_or("", |(group, _)| group);
+
         match (group, object.text("/kind")) {
             ("", "Pod") => {
                 let has_sidecar = labels.contains_key(SIDECAR_LABEL);
@@ -99,12 +105,14 @@ impl ClusterState {
             }
             _ => {}
         }
+
         let is_kind = |kind: &&AnyKind| {
             (kind.resource.group, kind.resource.kind) == (group, object.text("/kind"))
         };
         let Some(kind) = KINDS.iter().find(is_kind) else {
             return;
         };
+
         match (kind.decode)(&document) {
             Ok(decoded) => drop(decoded.store(&key, &mut self.objects)),
             Err(finding) => self.add_invalid(&kind.resource, object, key, finding),
@@ -124,11 +132,13 @@ impl ClusterState {
             message,
             verdict,
         } = finding;
+
         // For a route at a Gateway, only the status shows whether the agent serves it.
         let parents = object.list("/status/parents").iter();
         let own_parents: Vec<_> = parents
             .filter(|parent| RouteObject::is_own(parent))
             .collect();
+
         let is_rejected = match verdict {
             Verdict::Invalid => !kind.is_built_in() && *kind != ServiceExport::RESOURCE,
             Verdict::Unsupported => kind.is_of_istio() || !own_parents.is_empty(),
@@ -137,6 +147,7 @@ impl ClusterState {
         if !is_rejected {
             return;
         }
+
         let subject = Subject::Object(kind, key);
         let is_accepted =
             |it: &Value| it.text("/type") == "Accepted" && it.text("/status") == "True";
@@ -144,14 +155,17 @@ impl ClusterState {
             .iter()
             .flat_map(|parent| parent.list("/conditions"))
             .any(is_accepted);
+
         if !own_parents.is_empty() && !is_served {
             self.rejected_routes.push(subject.clone());
         }
+
         let effect = if is_security_policy(kind) {
             "the policy fails closed"
         } else {
             "the resource does not apply"
         };
+
         let message = format!("{message}; correct it, or {effect}");
         let problem = Problem::of_object(Severity::Error, Reason::Field, subject, message);
         self.invalid.push(Problem {
@@ -165,6 +179,7 @@ impl ClusterState {
         let Some(config) = self.plan_config() else {
             return Vec::new();
         };
+
         let clusterset = plan(
             &self.view,
             &LocalView::default(),
@@ -172,12 +187,13 @@ impl ClusterState {
             &FailoverContext::default(),
         )
         .clusterset;
-        let (vips, grants) = (self.view.vips.iter(), &self.objects.reference_grants);
+
+        let vips = self.view.vips.iter();
+        let grants = &self.objects.reference_grants;
         let filter = EndpointFilter::new(&self.mesh, vips, grants, &self.settings.root);
-        let (mut translator, mesh) = (
-            Translator::new(self.settings.clone()),
-            Arc::new(filter.filter_services()),
-        );
+        let mut translator = Translator::new(self.settings.clone());
+        let mesh = Arc::new(filter.filter_services());
+
         let mut translate = |contents: Contents| {
             translator.translate(Input {
                 objects: &self.objects,
@@ -189,11 +205,13 @@ impl ClusterState {
                 envoys: &Arc::default(),
             })
         };
+
         // A gateway names the Secrets of its DestinationRules only when its own Secrets are known.
         let mut translation = translate(Contents::default());
         for _ in 0..2 {
             translation = translate(self.contents(&translation.references));
         }
+
         let mut findings =
             analysis::check(&self.objects, &Inventory::new(&translation), &self.settings);
         findings.extend_from_slice(&translation.ingresses.problems);
@@ -206,6 +224,7 @@ impl ClusterState {
             .clusters
             .get(&self.id)
             .map(|cluster| cluster.trust_domain.clone());
+
         Some(PlanConfig {
             cluster: self.id.clone(),
             trust_domain: registered.or_else(|| self.id.as_str().parse().ok())?,
@@ -228,6 +247,7 @@ impl ClusterState {
                 Err("does not exist".to_owned())
             }
         };
+
         for (_, reference) in references {
             match reference {
                 Reference::Certificate(key) => {
@@ -241,10 +261,10 @@ impl ClusterState {
                     contents.certificates.insert(key.clone(), certificate);
                 }
                 Reference::SecretAuthorities(key) => {
-                    drop(contents.secret_authorities.insert(key.clone(), pem(key)))
+                    contents.secret_authorities.insert(key.clone(), pem(key));
                 }
                 Reference::Authorities(key) => {
-                    drop(contents.authorities.insert(key.clone(), Ok(String::new())))
+                    contents.authorities.insert(key.clone(), Ok(String::new()));
                 }
                 Reference::Parameters(key) => drop(
                     contents
@@ -253,6 +273,7 @@ impl ClusterState {
                 ),
             }
         }
+
         contents
     }
 }
@@ -260,14 +281,17 @@ impl ClusterState {
 fn pod(pod: &Value) -> Option<MeshPod> {
     let namespace: Namespace = pod.text("/metadata/namespace").parse().ok()?;
     let labels = texts(pod, "labels");
+
     // The address of a finished pod can already belong to another one.
     let has_own_address = !pod.is_true("/spec/hostNetwork")
         && !matches!(pod.text("/status/phase"), "Succeeded" | "Failed");
+
     let addresses = if has_own_address {
         pod.list("/status/podIPs")
     } else {
         &[]
     };
+
     Some(MeshPod {
         workload: WorkloadInfo::new(pod.name(), namespace.as_str(), &labels).into(),
         namespace,

@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::cluster_state::ClusterState;
 use crate::json::Fields;
 
-/// The findings which mean that a resource, or a part of it, does not apply. Other findings are advice, and stop no upgrade.
-/// Add the code of each new restriction.
+/// The findings which mean that a resource, or a part of it, does not apply. Other findings are
+/// advice, and stop no upgrade. Add the code of each new restriction.
 const RESTRICTIONS: [Reason; 6] = [
     Reason::AddressInUse,
     Reason::FileNotAllowed,
@@ -26,7 +26,9 @@ pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
         .filter(|finding| RESTRICTIONS.contains(&finding.reason));
     let mut problems = state.invalid.clone();
     problems.extend(findings.map(Problem::from));
-    // Agents that report their version already have these limits. No agent reports them, because the resources are valid.
+
+    // Agents that report their version already have these limits. No agent reports them, because
+    // the resources are valid.
     if status.at("/version").is_null() {
         let entries = narrowed_service_entries(&state.objects, &state.settings)
             .into_iter()
@@ -35,10 +37,12 @@ pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
         problems.extend(entries);
         problems.extend(narrowed_shared_policies(state));
     }
+
     problems
 }
 
-/// Whether the running agent has the problem too. Its message can differ, and for an invalid resource it names no field.
+/// Whether the running agent has the problem too. Its message can differ, and for an invalid
+/// resource it names no field.
 pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Value) -> bool {
     if state
         .rejected_routes
@@ -47,11 +51,13 @@ pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Valu
     {
         return true;
     }
+
     let object = problem
         .object
         .as_ref()
         .map(ToString::to_string)
         .unwrap_or_default();
+
     status.list("/source/problems").iter().any(|reported| {
         reported.text("/object") == object
             && reported.text("/reason") == problem.reason.as_str()
@@ -62,8 +68,9 @@ pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Valu
     })
 }
 
-/// Earlier releases applied the policies of other clusters also beyond the endpoints of the export: to the whole namespace of a Service
-/// without a selector, and from a root namespace to all namespaces.
+/// Earlier releases applied the policies of other clusters also beyond the endpoints of the export:
+/// to the whole namespace of a Service without a selector, and from a root namespace to all
+/// namespaces.
 fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (id, exports) in state
@@ -77,10 +84,12 @@ fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
             .services
             .get(id)
             .and_then(|service| service.spec.as_ref()?.selector.as_ref());
+
         let has_selector = selector.is_some_and(|selector| !selector.is_empty());
         if has_selector && !state.settings.root.contains(id.namespace.as_str()) {
             continue;
         }
+
         for export in exports.values().filter(|export| export.cluster != state.id) {
             problems.extend(export.policies.iter().map(|policy| {
                 let object = format!("AuthorizationPolicy {}/{} of {}", id.namespace, policy.name, export.cluster);
@@ -92,5 +101,6 @@ fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
             }));
         }
     }
+
     problems
 }

@@ -29,6 +29,7 @@ fn state(resources: &str, secrets: &[(&str, &str)], view: FederationView) -> Clu
     let settings = settings::from_values(&values, "isthmus-system")
         .unwrap()
         .unwrap();
+
     let secrets = secrets.iter().map(|&(namespace, name)| ObjectKey {
         namespace: namespace.into(),
         name: name.into(),
@@ -50,11 +51,13 @@ fn upgrade_lists_rejected_resources_and_taken_addresses_but_no_advice() {
             "{{hosts: [missing], http: [{{match: [{{uri: {{regex: '{regex}'}}}}], route: [{{destination: {{host: missing}}}}]}}]}}"
         )
     };
+
     let entry = |address| {
         format!(
             "{{hosts: [db.example], exportTo: ['.'], addresses: [{address}], ports: [{{name: tcp, number: 80, protocol: TCP}}]}}"
         )
     };
+
     let resources = [
         istio("VirtualService", "team/long", &route("/[a-z]{1,1024}")),
         istio("VirtualService", "team/short", &route("/[a-z]{1,8}")),
@@ -62,6 +65,7 @@ fn upgrade_lists_rejected_resources_and_taken_addresses_but_no_advice() {
         istio("ServiceEntry", "b/pod", &entry("10.1.0.7")),
         istio("ServiceEntry", "c/external", &entry("192.0.2.1")),
     ];
+
     assert_eq!(
         listed(&state(&resources.concat(), &[], FederationView::default())),
         [
@@ -91,6 +95,7 @@ fn upgrade_lists_a_rule_whose_secret_is_only_in_the_namespace_of_the_gateway() {
             "{host: web, trafficPolicy: {tls: {mode: MUTUAL, credentialName: client}}}",
         ),
     ];
+
     let with_secret_in = |namespace| {
         listed(&state(
             &resources.concat(),
@@ -98,6 +103,7 @@ fn upgrade_lists_a_rule_whose_secret_is_only_in_the_namespace_of_the_gateway() {
             FederationView::default(),
         ))
     };
+
     assert_eq!(
         with_secret_in("isthmus-system"),
         ["DestinationRule shop/web invalid_certificate"]
@@ -153,11 +159,13 @@ fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
             "spec": {"parentRefs": [{"name": "edge"}], "rules": [rule]},
             "status": {"parents": [parent]},
         });
+
         let state = state(&format!("---\n{route}"), &[], FederationView::default());
         rules::problems(&state, &Value::Null)
             .first()
             .map(|problem| !rules::is_reported(problem, &state, &Value::Null))
     };
+
     let own = agent_objects::GATEWAY_CONTROLLER;
     assert_eq!(
         [
@@ -175,6 +183,7 @@ fn upgrade_lists_what_no_longer_reaches_other_namespaces() {
         "{hosts: [db.example], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}";
     let gateway = "{selector: {app: edge}, servers: [{port: {name: http, number: 80, protocol: HTTP}, hosts: ['*']}]}";
     let tls = "{mode: MUTUAL, clientCertificate: /etc/cert.pem, privateKey: /etc/key.pem, caCertificates: /etc/ca.pem}";
+
     let others = "---
 {apiVersion: v1, kind: Pod, metadata: {name: edge, namespace: shop, labels: {app: edge, isthmus.dev/gateway: injected}}}
 ---
@@ -187,6 +196,7 @@ addressType: IPv4
 ports: [{name: http, port: 80}]
 endpoints: [{addresses: [10.1.0.7]}]
 ";
+
     let resources = [
         istio("ServiceEntry", "team/db", entry),
         istio("Gateway", "team/edge", gateway),
@@ -197,6 +207,7 @@ endpoints: [{addresses: [10.1.0.7]}]
         ),
         others.to_owned(),
     ];
+
     let mut listed = listed(&state(&resources.concat(), &[], FederationView::default()));
     listed.sort();
     assert_eq!(

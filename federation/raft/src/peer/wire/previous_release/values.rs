@@ -30,15 +30,18 @@ pub(super) fn registration() -> Registration {
 /// An export with the defaults, and an export that differs from them.
 pub(super) fn exports() -> [Export; 2] {
     let plain = testing::export("east", "demo/echo");
-    let (zone, hostname) = (|| Some(parse("eu-1")), || Some(parse("echo-0")));
+    let zone = || Some(parse("eu-1"));
+    let hostname = || Some(parse("echo-0"));
     let identity = || parse("spiffe://east.lab/ns/demo/sa/echo");
     let labels = || BTreeMap::from([("app".to_owned(), "echo".to_owned())]);
+
     let listed = |(id, state)| {
         let class = EndpointClass {
             identity: Some(identity()),
             labels: labels(),
             ports: [parse("80")].into(),
         };
+
         (
             EndpointId(id),
             ListedEndpoint {
@@ -49,11 +52,13 @@ pub(super) fn exports() -> [Export; 2] {
             },
         )
     };
+
     let states = [
         EndpointState::Ready,
         EndpointState::Terminating,
         EndpointState::NotReady,
     ];
+
     let full = Export {
         kind: ExportKind::Headless,
         ports: vec![ServicePort {
@@ -93,6 +98,7 @@ pub(super) fn exports() -> [Export; 2] {
         }],
         ..plain.clone()
     };
+
     [plain, full]
 }
 
@@ -117,9 +123,11 @@ pub(super) fn links() -> BTreeMap<ClusterId, Link> {
         p90: 2_000.into(),
         p99: 4_000.into(),
     });
+
     let recovery = Recovery::Recovered {
         since: UnixMillis(1),
     };
+
     [(
         parse("west"),
         Link {
@@ -144,6 +152,7 @@ pub(super) fn failover_policies() -> BTreeMap<Scope, FailoverPolicy> {
             ramp_ms: 2,
         },
     };
+
     BTreeMap::from([
         (Scope::All, policy(Order::Region)),
         (Scope::Namespace(parse("demo")), policy(Order::Latency)),

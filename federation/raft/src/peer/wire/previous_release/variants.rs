@@ -35,21 +35,25 @@ macro_rules! samples {
 }
 
 fn commands() -> Vec<Command> {
-    let (east, domain, by) = (
-        || parse("east"),
-        || parse("east.lab"),
-        || Operator::from_certificate("admin"),
-    );
-    let (agent, session, hash) = (|| instance(1), SessionNumber(2), TokenHash([3; 32]));
+    let east = || parse("east");
+    let domain = || parse("east.lab");
+    let by = || Operator::from_certificate("admin");
+    let agent = || instance(1);
+    let session = SessionNumber(2);
+    let hash = TokenHash([3; 32]);
     let [plain, full] = values::exports();
+
     let patch = ExportPatch {
         export: full.clone(),
         removed: [EndpointId(u64::MAX)].into(),
+        changed_addresses: None,
     };
+
     let inputs = FailoverInputs {
         links: values::links(),
         policies: values::failover_policies(),
     };
+
     let relationship = |profile| Relationship {
         endpoint: parse("https://partner.example/bundle"),
         profile,
@@ -58,6 +62,7 @@ fn commands() -> Vec<Command> {
         endpoint_id: parse("spiffe://partner.example/server"),
     };
     let identity = Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/web"));
+
     let mut commands = samples! { Command:
         Configure { vips: VipRanges { v4: parse("240.0.0.0/16"), v6: parse("fd00::/112") } },
         RegisterCluster(values::registration()),
@@ -101,8 +106,9 @@ fn commands() -> Vec<Command> {
         RaiseCommandSet { to: 2 },
         PutFederatedBundle { bundle: values::bundle() },
         RecordOperation { by: by(), operation: Operation::BackupSaved };
-        added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost
+        added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost, AllowReplacement, JoinCluster, AdoptCluster
     };
+
     let operations = samples! { Operation:
         BackupSaved,
         Restored { taken_at: Revision(14) },
@@ -111,6 +117,7 @@ fn commands() -> Vec<Command> {
         MemberRemoved(ServerId(3)),
         LeadershipTransferred(ServerId(4)),
     };
+
     commands.extend(
         operations
             .into_iter()
@@ -128,17 +135,20 @@ fn all_log_entries_keep_their_encoding() {
         (1, MemberRecord::initial(member(), None)),
         (2, MemberRecord::added(member(), Some(StoreId(5)))),
     ];
+
     let membership =
         openraft::Membership::new(vec![[1].into(), [1, 2].into()], BTreeMap::from(members));
     let batch = Batch {
         at: UnixMillis(9),
         commands: commands(),
     };
+
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Membership(membership),
         EntryPayload::Normal(batch.into()),
     ];
+
     let log_id = LogId::new(Vote::new(3, 1).leader_id, 8);
     check(
         "raft-entries.bin",
@@ -148,12 +158,11 @@ fn all_log_entries_keep_their_encoding() {
 
 #[test]
 fn all_outcomes_keep_their_encoding() {
-    let (east, domain, service) = (
-        || parse("east"),
-        || parse("east.lab"),
-        || parse("demo/echo"),
-    );
+    let east = || parse("east");
+    let domain = || parse("east.lab");
+    let service = || parse("demo/echo");
     let gateway = parse("192.0.2.1:15443");
+
     let rejections = samples! { Rejection:
         UnknownCluster { cluster: east() },
         LeaseHeld { cluster: east(), until: UnixMillis(1) },
@@ -178,8 +187,9 @@ fn all_outcomes_keep_their_encoding() {
         LastGateway { cluster: east(), gateway },
         LastExporter { cluster: east(), services: 8, first: service() },
         TooMany { what: "ports".into(), given: 10, max: 9 };
-        added: DrainsChanged, NoDrain
+        added: DrainsChanged, NoDrain, ClusterOwned
     };
+
     let outcomes = rejections.into_iter().map(Err).chain([Ok(())]).collect();
     let refusals = samples! { ProposeRefusal: NotLeader, Busy, TooLarge, DiskFull };
     let mut results: Vec<ProposeResult> = vec![Ok(Committed {
@@ -187,20 +197,25 @@ fn all_outcomes_keep_their_encoding() {
         outcomes,
     })];
     results.extend(refusals.into_iter().map(Err));
+
     let origins = samples! { Origin: Cluster(parse("east")), Others };
     check("raft-outcomes.bin", &(origins, results));
 }
 
 #[test]
 fn all_membership_changes_keep_their_encoding() {
-    let (id, store, waited) = (ServerId(2), Some(StoreId(5)), Duration::from_millis(1_500));
+    let id = ServerId(2);
+    let store = Some(StoreId(5));
+    let waited = Duration::from_millis(1_500);
     let address = || member().raft;
+
     let requests = samples! { MembershipRequest:
         Add { id, member: member() },
         Promote { id, only_check: true, store },
         Remove { id, store },
         Transfer { to: Some(id) },
     };
+
     let errors = samples! { MembershipError:
         NoLeader { waited },
         InProgress,
@@ -221,11 +236,13 @@ fn all_membership_changes_keep_their_encoding() {
         OldLeader(id),
         Stopped,
     };
+
     let refusals = samples! { MembershipRefusal: NotLeader, Refused(MembershipError::Stopped) };
     let change = MembershipResult::Ok(MembershipChange {
         changed: true,
         leader: id,
     });
+
     let take_overs = samples! { TakeOverResponse: Started, Outdated };
     check(
         "raft-membership.bin",

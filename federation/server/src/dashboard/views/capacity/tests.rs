@@ -25,6 +25,7 @@ fn service_page_shows_load_spill_over_and_losses() {
     let east = json!({ "cluster": "east", "calls": 85.0, "capacity": 100.0, "utilization": 85, "overloaded": false });
     assert_eq!(page["capacity"]["load"]["exporters"][0], east);
     assert_eq!(page["capacity"]["spill_over_at"], 85);
+
     let without = |cluster: &str| {
         let load = &page["capacity"]["without"][cluster];
         json!([load["fits"], load["exporters"][0]["utilization"]])
@@ -33,6 +34,7 @@ fn service_page_shows_load_spill_over_and_losses() {
         [without("east"), without("west")],
         [json!([true, 43]), json!([false, 170])]
     );
+
     let shares = |it: &Value| json!([it["cluster"], it["share"], it["preferred_share"]]);
     let from_east = Vec::from_iter(
         page["ways"][0]["places"]
@@ -41,6 +43,7 @@ fn service_page_shows_load_spill_over_and_losses() {
             .iter()
             .map(shares),
     );
+
     assert_eq!(
         from_east,
         [json!(["east", 500, 1000]), json!(["west", 500, 0])]
@@ -87,6 +90,7 @@ fn limited_simulation_covers_the_services_with_the_highest_utilization() {
             .export_with_capacity("west", service, 100)
             .demand("east", service, calls);
     }
+
     let losses = Losses::simulate(clusterset.snapshot().measured_routing(), 5);
     assert_eq!(
         losses.coverage,
@@ -95,6 +99,7 @@ fn limited_simulation_covers_the_services_with_the_highest_utilization() {
             simulated: 2
         }
     );
+
     let services = losses
         .shortages
         .values()

@@ -24,7 +24,9 @@ pub(super) struct HostRow {
 
 pub(super) fn hosts(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<HostRow> {
     let inputs = snapshot.inputs(&cluster.id);
-    let (clusters, now) = (&snapshot.clusters, snapshot.now);
+    let clusters = &snapshot.clusters;
+    let now = snapshot.now;
+
     let caller = Caller {
         cluster: &cluster.id,
         clusters,
@@ -32,11 +34,13 @@ pub(super) fn hosts(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<Host
         loads: &NO_LOADS,
         now,
     };
+
     let row = |host: &GlobalHost| {
         let targets = caller.rank_host(host, snapshot.raft.leadership.leader.is_some());
         let own = targets.iter().find(|target| target.cluster == cluster.id)?;
         let alias = own.ingress.alias.iter().map(ToString::to_string);
         let answers = targets.iter().filter(|target| target.share > 0);
+
         Some(HostRow {
             host: host.clone(),
             state: own.state.as_str(),
@@ -53,6 +57,7 @@ pub(super) fn hosts(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<Host
                 .collect(),
         })
     };
+
     let hosts = BTreeSet::from_iter(
         cluster
             .ingress_hosts
@@ -76,12 +81,14 @@ mod tests {
         clusterset
             .publish_host("east", "www.example.com")
             .publish_host("west", "www.example.com");
+
         clusterset
             .publish_host("east", "new.example.com")
             .grant_host("old.example.com", &["east"]);
         clusterset
             .grant_host("www.example.com", &["east", "west"])
             .drain("east", 0);
+
         let snapshot = clusterset.snapshot();
         let rows = hosts(&snapshot, snapshot.state.cluster(&parse("east")).unwrap());
         assert_eq!(

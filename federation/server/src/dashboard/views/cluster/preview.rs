@@ -20,18 +20,20 @@ const SIMULATIONS: usize = 3;
 #[derive(Debug, Serialize)]
 pub(super) struct DrainRow {
     service: String,
-    /// The clusters that take over its clients, with their shares in thousandths; empty if no other cluster serves the
-    /// service.
+    /// The clusters that take over its clients, with their shares in thousandths; empty if no other
+    /// cluster serves the service.
     to: Vec<(ClusterId, u32)>,
     /// The client clusters that would lose their last target.
     stranded: Vec<ClusterId>,
     /// The load after the drain; absent without calls.
     load: Option<Load>,
-    /// False beyond the limit of the simulation. The row then has only `to`, which ignores capacities.
+    /// False beyond the limit of the simulation. The row then has only `to`, which ignores
+    /// capacities.
     simulated: bool,
 }
 
-/// The exports of `cluster` as if it was drained, and all other drains were complete. Rows with a problem come first.
+/// The exports of `cluster` as if it was drained, and all other drains were complete. Rows with a
+/// problem come first.
 pub(super) fn preview(
     snapshot: &DashboardSnapshot,
     cluster: &ClusterId,
@@ -62,15 +64,18 @@ pub(super) fn preview(
     }
 
     let row = |export: &&Export| {
-        let (service, simulated) = (&export.service, simulated.contains(&export.service));
+        let service = &export.service;
+        let simulated = simulated.contains(&export.service);
         let has_load = simulated
             && export.kind != ExportKind::Headless
             && total_demand(&after, service) > Rate::ZERO;
+
         let own_load = if has_load {
             after.client_loads(service).remove(cluster)
         } else {
             None
         };
+
         let loads = ClientLoads::from_iter(own_load.map(|load| (service.clone(), load)));
         DrainRow {
             service: service.to_string(),
@@ -103,6 +108,7 @@ fn rank_other_exporters(
         Import::merge(all.iter().copied()).and_then(|import| import.ports.into_iter().next());
     let ranking = port.and_then(|port| rank(routing.caller(client, loads), &all, &port.port));
     let takes_over = |target: &RankedExporter| target.share > 0 && target.cluster != *client;
+
     let targets = ranking.into_iter().flat_map(|ranking| ranking.exporters);
     targets
         .filter(takes_over)
@@ -125,10 +131,12 @@ mod tests {
             .export("west", "demo/a", 1, 1)
             .export("east", "demo/a", 1, 1);
         clusterset.export("west", "demo/b", 1, 1);
+
         // South may use only the export of west.
         clusterset
             .export("west", "demo/c", 1, 1)
             .export_for("east", "demo/c", &["east", "west"]);
+
         let snapshot = clusterset.snapshot();
         let page = cluster(&snapshot, &parse("west"), true).unwrap();
         assert_eq!(
@@ -143,6 +151,7 @@ mod tests {
                 json!(["demo/a", [["east", 1000]], []]),
             ]
         );
+
         assert_eq!((page.exported, page.imported), (3, 3));
         assert!(cluster(&snapshot, &parse("absent"), false).is_none());
     }

@@ -14,8 +14,8 @@ const MAX_CHANGES: usize = 8;
 pub(super) struct CallHistory {
     /// Empty: clusters without a history of their own.
     caller: String,
-    /// Start in milliseconds, calls per minute, failed calls in thousandths, kilobytes, and the 50th, 95th and 99th percentile
-    /// in microseconds.
+    /// Start in milliseconds, calls per minute, failed calls in thousandths, kilobytes, and the
+    /// 50th, 95th and 99th percentile in microseconds.
     points: Vec<HistoryPoint>,
 }
 
@@ -30,6 +30,7 @@ pub(super) struct ServiceChange {
 
 pub(super) fn history(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<CallHistory> {
     let history = snapshot.past.traffic().of(id);
+
     let to_history = |(caller, points): (Option<ClusterId>, Vec<Point>)| CallHistory {
         caller: caller.map(|caller| caller.to_string()).unwrap_or_default(),
         points: points
@@ -46,6 +47,7 @@ pub(super) fn history(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<CallH
             })
             .collect(),
     };
+
     history.into_iter().map(to_history).collect()
 }
 
@@ -56,6 +58,7 @@ pub(super) fn changes(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<Servi
         .audit()
         .before(u64::MAX)
         .filter(|record| record.change.subject() == name);
+
     let change = |record: &Record| ServiceChange {
         at: record.at.0,
         actor: record.actor.name(),

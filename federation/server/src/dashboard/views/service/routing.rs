@@ -1,5 +1,5 @@
-//! The planned routing of client clusters. The ranking is that of the failover plan and considers only the exports that the
-//! client may see.
+//! The planned routing of client clusters. The ranking is that of the failover plan and considers
+//! only the exports that the client may see.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,8 @@ pub(super) struct ExporterShare {
 }
 
 impl ClientRouting {
-    /// Merges a client cluster with the same routing, whatever its latency. Returns whether it was merged.
+    /// Merges a client cluster with the same routing, whatever its latency. Returns whether it was
+    /// merged.
     pub(super) fn merge(&mut self, other: &mut Self) -> bool {
         let key = |it: &ExporterShare| {
             (
@@ -50,10 +51,12 @@ impl ClientRouting {
                 it.why.clone(),
             )
         };
+
         let same = self.places.iter().map(key).eq(other.places.iter().map(key));
         if !same || self.policy != other.policy {
             return false;
         }
+
         self.from.append(&mut other.from);
         for (target, other) in self.places.iter_mut().zip(&other.places) {
             target.far = match (target.far, other.far) {
@@ -63,6 +66,7 @@ impl ClientRouting {
                 (one, other) => one.or(other),
             };
         }
+
         true
     }
 }
@@ -71,11 +75,13 @@ impl ClientRouting {
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct FailureRouting {
     without: String,
-    /// Number of calling clusters by the cluster that gets most of their calls; an empty name if none is left.
+    /// Number of calling clusters by the cluster that gets most of their calls; an empty name if
+    /// none is left.
     to: BTreeMap<String, u32>,
 }
 
-/// What each client cluster needs to spill over. Empty unless the service of `exports` has a capacity and calls.
+/// What each client cluster needs to spill over. Empty unless the service of `exports` has a
+/// capacity and calls.
 pub(in crate::dashboard::views) fn client_loads(
     snapshot: &DashboardSnapshot,
     exports: &[&Export],
@@ -83,11 +89,13 @@ pub(in crate::dashboard::views) fn client_loads(
     let Some(Export { service, .. }) = exports.first() else {
         return BTreeMap::new();
     };
+
     if !declares_capacity(exports.iter().copied())
         || total_demand(snapshot.measured_routing(), service) == Rate::ZERO
     {
         return BTreeMap::new();
     }
+
     let loads = snapshot
         .measured_routing()
         .client_loads(service)
@@ -97,7 +105,8 @@ pub(in crate::dashboard::views) fn client_loads(
         .collect()
 }
 
-/// Ranks `exports` for one client cluster; `None` if it may not use the service, or if they do not serve the port.
+/// Ranks `exports` for one client cluster; `None` if it may not use the service, or if they do not
+/// serve the port.
 pub(in crate::dashboard::views) fn rank(
     caller: Caller<'_>,
     exports: &[&Export],
@@ -109,6 +118,7 @@ pub(in crate::dashboard::views) fn rank(
             .copied()
             .filter(|export| export.visible_to(caller.cluster))
     };
+
     let import = Import::merge(visible())?;
     let same = |offered: &&ImportPort| {
         (offered.port.port, offered.port.protocol) == (port.port, port.protocol)
@@ -124,7 +134,8 @@ fn rank_now(
     exports: &[&Export],
     port: &ServicePort,
 ) -> Option<Ranking> {
-    let (clusters, inputs) = (&snapshot.clusters, &snapshot.inputs(client));
+    let clusters = &snapshot.clusters;
+    let inputs = &snapshot.inputs(client);
     rank(
         Caller {
             cluster: client,
@@ -150,12 +161,14 @@ pub(super) fn routing(
     let Some((ranking, export)) = ranking.zip(exports.first()) else {
         return ClientRouting::default();
     };
+
     let target = |target: RankedExporter| {
         let traffic = snapshot
             .clusters
             .get(&target.cluster)
             .map(|it| it.traffic_of(&export.service))
             .unwrap_or_default();
+
         ExporterShare {
             why: reported_status::describe_rank(&target, traffic, snapshot.now),
             far: target.round_trip.map(|round_trip| [round_trip.micros(); 2]),
@@ -165,6 +178,7 @@ pub(super) fn routing(
             tier: target.tier,
         }
     };
+
     ClientRouting {
         from: Vec::new(),
         policy: ranking.policy.map(|scope| scope.to_string()),
@@ -184,26 +198,31 @@ pub(super) fn failures(
             .copied()
             .filter(|export| export.cluster != failed.cluster)
             .collect();
+
         let mut to: BTreeMap<String, u32> = BTreeMap::new();
         for client in snapshot.state.clusters() {
             if !exports.iter().any(|export| export.visible_to(&client.id)) {
                 continue;
             }
+
             let ranking = rank_now(snapshot, &client.id, &NO_LOADS, &rest, port);
             let targets = ranking.into_iter().flat_map(|ranking| ranking.exporters);
             let most = targets
                 .filter(|target| target.share > 0)
                 .max_by_key(|target| target.share);
+
             *to.entry(
                 most.map(|target| target.cluster.to_string())
                     .unwrap_or_default(),
             )
             .or_default() += 1;
         }
+
         FailureRouting {
             without: failed.cluster.to_string(),
             to,
         }
     };
+
     exports.iter().take(MAX_FAILURES).map(without).collect()
 }

@@ -1,4 +1,5 @@
-//! The rules that the sidecars of each cluster follow for requests to a service, as their agents report them.
+//! The rules that the sidecars of each cluster follow for requests to a service, as their agents
+//! report them.
 
 use std::num::NonZeroU16;
 
@@ -25,7 +26,8 @@ pub(super) fn rules(
     by_cluster(snapshot, |measured| measured.rules.get(&key))
 }
 
-/// The authorization policies for the pods of the service. Clusters with the same ones share an entry.
+/// The authorization policies for the pods of the service. Clusters with the same ones share an
+/// entry.
 pub(super) fn access(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<ClientRules> {
     by_cluster(snapshot, |measured| measured.access.get(id))
 }
@@ -40,6 +42,7 @@ fn by_cluster(
         let Some(rules) = measured.as_deref().and_then(&rules) else {
             continue;
         };
+
         let from = client.id.to_string();
         match all.iter_mut().find(|existing| existing.rules == *rules) {
             Some(existing) => existing.from.push(from),
@@ -49,6 +52,7 @@ fn by_cluster(
             }),
         }
     }
+
     all
 }
 
@@ -62,7 +66,9 @@ mod tests {
     #[test]
     fn clusters_with_the_same_rules_are_merged() {
         let snapshot = TestState::new(&["east", "north", "south", "west"]).snapshot();
-        let (id, port): (ServiceId, _) = ("demo/a".parse().unwrap(), NonZeroU16::MIN);
+        let id: ServiceId = "demo/a".parse().unwrap();
+        let port = NonZeroU16::MIN;
+
         for (cluster, action) in [
             ("east", "subset v1"),
             ("south", "subset v2"),
@@ -72,6 +78,7 @@ mod tests {
                 action: action.to_owned(),
                 ..RouteRule::default()
             };
+
             let rules = [((id.clone(), port), vec![rule])].into();
             let measurements = Measurements {
                 rules,
@@ -81,11 +88,13 @@ mod tests {
                 .live
                 .record(&cluster.parse().unwrap(), measurements, UnixMillis(1));
         }
+
         let found = rules(&snapshot, &id, port);
         let found: Vec<_> = found
             .iter()
             .map(|rules| (rules.from.join(" "), &*rules.rules[0].action))
             .collect();
+
         assert_eq!(
             found,
             [

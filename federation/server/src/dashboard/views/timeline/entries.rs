@@ -118,6 +118,7 @@ impl From<&Event> for Entry {
             EventKind::Problem | EventKind::Recovery => (EntryKind::Cluster, "info"),
             EventKind::Abort => (EntryKind::Cluster, "warning"),
         };
+
         Self {
             kind,
             severity,

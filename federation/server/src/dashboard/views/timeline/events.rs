@@ -23,7 +23,6 @@ pub(super) enum SpanKind {
     Drained,
 }
 
-/// An event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(in crate::dashboard::views) struct Event {
     pub(in crate::dashboard::views) at: u64,
@@ -47,7 +46,8 @@ pub(in crate::dashboard::views) enum EventKind {
     Abort,
 }
 
-/// Collects events and periods from the whole audit log, because the end of a period refers to its start.
+/// Collects events and periods from the whole audit log, because the end of a period refers to its
+/// start.
 #[derive(Debug, Default)]
 pub(super) struct TimelineBuilder {
     open_spans: BTreeMap<(ClusterId, SpanKind), u64>,
@@ -61,6 +61,7 @@ impl TimelineBuilder {
         for record in state.audit().after(0) {
             builder.read(record);
         }
+
         // Periods that started before the oldest audit record are taken from the catalog.
         for cluster in state.clusters() {
             if let Lease::Expired { at } = cluster.lease {
@@ -69,6 +70,7 @@ impl TimelineBuilder {
                     .entry((cluster.id.clone(), SpanKind::Disconnected))
                     .or_insert(at.0);
             }
+
             if let Some(drain) = state.drains().get(&cluster.id) {
                 builder
                     .open_spans
@@ -81,6 +83,7 @@ impl TimelineBuilder {
                     .remove(&(cluster.id.clone(), SpanKind::Drained));
             }
         }
+
         for ((cluster, kind), from) in std::mem::take(&mut builder.open_spans) {
             builder.spans.entry(cluster).or_default().push(Span {
                 kind,
@@ -88,6 +91,7 @@ impl TimelineBuilder {
                 to: None,
             });
         }
+
         builder
     }
 
@@ -108,6 +112,7 @@ impl TimelineBuilder {
                 let Some(from) = self.end_span(cluster, SpanKind::Disconnected, record.at) else {
                     return;
                 };
+
                 let duration = reported_status::format_age(record.at.0.saturating_sub(from));
                 (
                     EventKind::Recovery,
@@ -170,6 +175,7 @@ impl TimelineBuilder {
                 } else {
                     "granted"
                 };
+
                 (
                     EventKind::Operation,
                     None,
@@ -205,6 +211,7 @@ impl TimelineBuilder {
             }
             _ => return,
         };
+
         let cluster = cluster.map(ToString::to_string);
         self.events.push(Event {
             at: record.at.0,

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use super::*;
 
 const CAPACITY: usize = 600;
-/// It does not accept patches.
+/// It does not accept patches, and the next watcher accepts no patches of addresses.
 const OLD_WATCHER: usize = 0;
 
 fn cluster(number: usize) -> ClusterId {
@@ -36,13 +36,15 @@ struct Catalog {
 
 impl Catalog {
     fn new(clusters: usize) -> Self {
-        let (state, changes) = (State::default(), ChangeLog::new(CAPACITY, Revision(0)));
+        let state = State::default();
+        let changes = ChangeLog::new(CAPACITY, Revision(0));
         let mut catalog = Self {
             state,
             changes,
             snapshots: SharedSnapshots::default(),
             generation: 0,
         };
+
         for number in 0..clusters {
             let id = cluster(number);
             catalog.apply(Command::RegisterCluster(Registration {
@@ -50,6 +52,7 @@ impl Catalog {
                 ..testing::registration(id.as_str(), 1)
             }));
         }
+
         catalog
     }
 
@@ -66,6 +69,7 @@ impl Catalog {
 
     fn put(&mut self, exporter: usize, number: usize, scope: ExportScope) {
         self.generation += 1;
+
         // Each version adds one endpoint and removes another. Some have no list.
         let endpoints = (0..3).map(|age| {
             (
@@ -73,7 +77,12 @@ impl Catalog {
                 testing::listed_endpoint(&[]),
             )
         });
+
+        let hosts = (0..12).filter(|host| *host != self.generation % 12);
         let export = Export {
+            endpoints: hosts
+                .map(|host| testing::endpoint(&format!("10.0.0.{host}")))
+                .collect(),
             service: service(number),
             generation: Generation(self.generation),
             ports: Vec::new(),
@@ -83,6 +92,7 @@ impl Catalog {
             endpoint_list: (!self.generation.is_multiple_of(7)).then(|| endpoints.collect()),
             ..testing::export(cluster(exporter).as_str(), "demo/echo")
         };
+
         self.apply(Command::PutExport {
             instance: instance(),
             session: SessionNumber(0),
@@ -91,8 +101,10 @@ impl Catalog {
     }
 
     fn remove(&mut self, exporter: usize, number: usize) {
-        let (cluster, service) = (cluster(exporter), service(number));
+        let cluster = cluster(exporter);
+        let service = service(number);
         let generation = Generation(self.generation);
+
         self.apply(Command::RemoveExport {
             cluster,
             instance: instance(),
@@ -108,6 +120,7 @@ impl Catalog {
             revision: self.state.revision(),
             ..FederationView::default()
         };
+
         view.incarnation = self.state.incarnation();
         self.state
             .snapshot_for(&cluster(cluster_number))
@@ -132,7 +145,11 @@ impl Watcher {
     fn new(number: usize) -> Self {
         Self {
             number,
-            feed: Feed::new(cluster(number), None, number != OLD_WATCHER),
+            feed: Feed::new(
+                cluster(number),
+                None,
+                PatchSupport::new(number != OLD_WATCHER, number > OLD_WATCHER + 1),
+            ),
             pending: VecDeque::new(),
             view: FederationView::default(),
             snapshots: 0,
@@ -151,6 +168,7 @@ impl Watcher {
         if self.feed.next_snapshot_page(snapshots, &mut self.pending) {
             return false;
         }
+
         self.feed
             .next_changes(state, changes, snapshots, &mut self.pending)
             == Next::CaughtUp(state.revision())
@@ -176,7 +194,8 @@ impl Watcher {
                     self.received_keys.insert(key);
                 }
                 Event::SnapshotEnd(revision, incarnation) => {
-                    (self.view.revision, self.view.incarnation) = (revision, incarnation);
+                    self.view.revision = revision;
+                    self.view.incarnation = incarnation;
                 }
                 Event::Progress(revision) => self.view.revision = revision,
             }
@@ -207,6 +226,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         proptest::collection::btree_set((0..3usize).prop_map(cluster), 0..3)
             .prop_map(ExportScope::Clusters),
     ];
+
     let step = prop_oneof![
         6 => (0..3usize, 0..5usize, scope).prop_map(|(exporter, service, scope)| Step::Put(exporter, service, scope)),
         2 => (0..3usize, 0..5usize).prop_map(|(exporter, service)| Step::Remove(exporter, service)),
@@ -217,8 +237,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// Watchers may read at any time and as far as they like. Once caught up, each sees exactly what its cluster may
-    /// see, and it never received an entry that was never visible to it.
+    /// Watchers may read at any time and as far as they like. Once caught up, each sees exactly
+    /// what its cluster may see, and it never received an entry that was never visible to it.
     #[test]
     fn watchers_receive_exactly_what_is_visible_to_them(steps in steps()) {
         let mut catalog = Catalog::new(3);
@@ -253,6 +273,7 @@ fn hidden_changes_send_nothing() {
     let mut catalog = Catalog::new(3);
     let mut watcher = Watcher::new(2);
     watcher.catch_up(&catalog);
+
     let hidden = ExportScope::Clusters([cluster(1)].into());
     catalog.put(0, 1, hidden.clone());
     catalog.put(0, 1, hidden);
@@ -268,11 +289,14 @@ fn slow_watcher_receives_repeated_changes_as_one() {
     catalog.put(0, 1, ExportScope::All);
     let mut watcher = Watcher::new(1);
     watcher.catch_up(&catalog);
+
     for _ in 0..CAPACITY * 2 {
         catalog.put(0, 1, ExportScope::All);
     }
+
     assert!(watcher.read(&catalog));
     assert_eq!(watcher.pending.len(), 2, "{:?}", watcher.pending);
+
     watcher.catch_up(&catalog);
     assert_eq!(
         (watcher.snapshots, watcher.view),
@@ -288,14 +312,17 @@ fn watcher_receives_only_the_changed_endpoints() {
     watcher.catch_up(&catalog);
     catalog.put(0, 1, ExportScope::All);
     watcher.read(&catalog);
+
     let Some(Event::Patch(patch)) = watcher.pending.front() else {
         panic!("{:?}", watcher.pending)
     };
+
     let listed = patch
         .export
         .endpoint_list
         .iter()
         .flat_map(|list| list.endpoints().keys());
+
     assert_eq!(
         (listed.collect(), &patch.removed),
         (vec![&EndpointId(4)], &[EndpointId(1)].into())
@@ -310,6 +337,7 @@ fn watcher_behind_the_change_list_gets_a_new_snapshot() {
     for number in 0..CAPACITY {
         catalog.put(0, number, ExportScope::All);
     }
+
     watcher.catch_up(&catalog);
     assert_eq!(
         (watcher.snapshots, watcher.view),
@@ -321,32 +349,38 @@ fn watcher_behind_the_change_list_gets_a_new_snapshot() {
 #[test]
 fn slow_watchers_share_two_snapshots() {
     const SERVICES: usize = 280;
+
     let mut catalog = Catalog::new(2);
     for number in 0..SERVICES {
         catalog.put(0, number, ExportScope::All);
     }
+
     let mut watchers: Vec<Watcher> = Vec::new();
     for round in 0..250 {
         let mut watcher = Watcher::new(1);
         watcher.read(&catalog);
         watcher.read(&catalog);
         watchers.push(watcher);
+
         if round % 10 == 0 {
             for number in 0..SERVICES {
                 catalog.put(0, number, ExportScope::All);
             }
         }
     }
+
     assert!(catalog.snapshots.count() <= SharedSnapshots::MAX);
     assert!(
         watchers
             .iter()
             .all(|watcher| watcher.pending.len() <= PAGE + 2)
     );
+
     for watcher in &mut watchers {
         watcher.apply();
         watcher.catch_up(&catalog);
         assert_eq!(watcher.view, catalog.expected_view(1));
     }
+
     assert_eq!(catalog.snapshots.count(), 0);
 }

@@ -87,7 +87,8 @@ async fn remaining_connections_are_reported_and_closed(lab: &Lab) -> anyhow::Res
     )
     .await?;
     ensure!(closed["open_connections"] == 0, "{closed}");
-    // A connection that closes during a request counts as a failed request, and may also count as dropped.
+    // A connection that closes during a request counts as a failed request, and may also count as
+    // dropped.
     let are_closed = async || {
         let result = load.result();
         ensure!(

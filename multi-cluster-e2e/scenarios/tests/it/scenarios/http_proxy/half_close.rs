@@ -1,4 +1,5 @@
-//! A client or a server that closes its direction, and then reads. Squid closes both directions of a tunnel at the first FIN.
+//! A client or a server that closes its direction, and then reads. Squid closes both directions of
+//! a tunnel at the first FIN.
 
 use std::sync::Arc;
 
@@ -22,18 +23,16 @@ const CALLS: usize = 10;
 const CLIENT_FIRST: u8 = 1;
 const SERVER_FIRST: u8 = 2;
 
-/// Exports a TCP service in `EndToEnd` mode, whose connections have their own tunnels, and calls it. Needs Envoy.
+/// Exports a TCP service in `EndToEnd` mode, whose connections have their own tunnels, and calls
+/// it. Needs Envoy.
 pub(super) async fn expect_responses(lab: &Lab, from: &str, exporter: &str) -> anyhow::Result<()> {
-    let (cluster, service) = (lab.cluster(exporter)?, format!("tcp-{exporter}"));
-    let (ip, mut ports) = (
-        LabCluster::pod_address(cluster.octet, 50),
-        Ports::new(PortChoice::Random),
-    );
-    let (listener, listen, admin) = (
-        TcpListener::bind((ip, 0)).await?,
-        ports.pick(ip, 0)?,
-        ports.pick(ip, 0)?,
-    );
+    let cluster = lab.cluster(exporter)?;
+    let service = format!("tcp-{exporter}");
+    let ip = LabCluster::pod_address(cluster.octet, 50);
+    let mut ports = Ports::new(PortChoice::Random);
+    let listener = TcpListener::bind((ip, 0)).await?;
+    let listen = ports.pick(ip, 0)?;
+    let admin = ports.pick(ip, 0)?;
     let inbound = Inbound {
         service: service.parse()?,
         namespace: NAMESPACE.parse()?,
@@ -94,12 +93,15 @@ async fn call(lab: &Lab, from: &str, service: &str) -> anyhow::Result<()> {
             "A",
         )
         .await?;
+
     let vip = *answer
         .addresses()
         .first()
         .context("the service has no address")?;
+
     for call in 0..CALLS {
-        let (request, mut response) = (format!("request {call}"), String::new());
+        let request = format!("request {call}");
+        let mut response = String::new();
         let mut stream = TcpStream::connect((vip, SERVICE_PORT)).await?;
         stream.write_u8(SERVER_FIRST).await?;
         stream.read_to_end(&mut Vec::new()).await?;
@@ -115,10 +117,12 @@ async fn call(lab: &Lab, from: &str, service: &str) -> anyhow::Result<()> {
             "the response to {request:?} is {response:?}"
         );
     }
+
     Ok(())
 }
 
-/// Closes first and stores what the client then sends, or returns the stored data after the client has closed.
+/// Closes first and stores what the client then sends, or returns the stored data after the client
+/// has closed.
 async fn serve(listener: TcpListener) -> anyhow::Result<()> {
     let mut stored = Vec::new();
     loop {
@@ -133,6 +137,7 @@ async fn serve(listener: TcpListener) -> anyhow::Result<()> {
                 stream.write_all(&stored).await
             }
         };
+
         // The client reports lost data.
         let _ = exchange.await;
     }

@@ -1,12 +1,13 @@
-//! A Squid on loopback that requires Basic authentication, and opens tunnels only to loopback addresses.
+//! A Squid on loopback that requires Basic authentication, and opens tunnels only to loopback
+//! addresses.
 
 use std::fs::Permissions;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use anyhow::ensure;
 use multi_cluster_e2e_lab::binaries::Binaries;
+use multi_cluster_e2e_lab::loopback::LoopbackBlock;
 use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::process::reaper::Reaper;
 use multi_cluster_e2e_lab::process::{ProcessSpec, Supervisor, log_tail};
@@ -24,6 +25,7 @@ pub(super) struct Squid {
     address: SocketAddr,
     supervisor: Supervisor,
     dir: TempDir,
+    _block: LoopbackBlock,
 }
 
 /// The bytes in all tunnels to one address, as the client of the proxy counts them.
@@ -34,31 +36,33 @@ pub(super) struct Traffic {
 }
 
 impl Squid {
-    /// `None` if Squid is not installed. With `only_port`, it denies tunnels to other ports, as its default rule does for 443.
+    /// `None` if Squid is not installed. With `only_port`, it denies tunnels to other ports, as its
+    /// default rule does for 443.
     pub(super) async fn start(only_port: Option<u16>) -> anyhow::Result<Option<Self>> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let dirs = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
         let Some(program) = dirs.map(|dir| dir.join(NAME)).find(|file| file.is_file()) else {
-            let reason = "Squid is not installed; run `make network-tools`";
-            ensure!(
-                std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"),
-                "{reason}"
-            );
-            eprintln!("skipped: {reason}");
+            federation_testkit::skip("it needs Squid: run `make network-tools`");
             return Ok(None);
         };
-        let address = Ports::new(PortChoice::Random).pick(Ipv4Addr::LOCALHOST.into(), 0)?;
+
+        let block = LoopbackBlock::reserve_one()?;
+        let address = Ports::new(PortChoice::Random).pick(block.daemon_address(), 0)?;
         let dir = tempfile::tempdir()?;
-        let (root, file) = (dir.path().display(), dir.path().join("squid.conf"));
+        let root = dir.path().display();
+        let file = dir.path().join("squid.conf");
+
         let helper = format!(
             r#"while read -r it; do [ "$it" = 'west {PASSWORD}' ] && echo OK || echo ERR; done"#
         );
         std::fs::write(dir.path().join("auth.sh"), helper)?;
         std::fs::write(dir.path().join("access.log"), "")?;
+
         // If root starts Squid, it changes to another user.
         for (name, mode) in [(".", 0o755), ("auth.sh", 0o644), ("access.log", 0o666)] {
             std::fs::set_permissions(dir.path().join(name), Permissions::from_mode(mode))?;
         }
+
         let ports = only_port.map_or_else(|| "1-65535".to_owned(), |port| port.to_string());
         let config = format!(
             "http_port {address}
@@ -81,9 +85,11 @@ udp_incoming_address 127.0.0.1
 shutdown_lifetime 0 seconds
 "
         );
+
         std::fs::write(&file, config)?;
+
         // The service name keeps its shared memory apart from other instances.
-        let service = format!("isthmus{}", address.port());
+        let service = format!("isthmus{}x{}", block.octet(), address.port());
         let args = vec![
             "-N".into(),
             "-d1".into(),
@@ -92,15 +98,18 @@ shutdown_lifetime 0 seconds
             "-f".into(),
             file.into(),
         ];
+
         let supervisor =
             Supervisor::new(Reaper::start(&Binaries::locate()?.program("isthmus-lab")?)?);
         let log = dir.path().join("output.log");
+
         supervisor.launch(ProcessSpec {
             name: NAME.to_owned(),
             program,
             args,
             log: log.clone(),
         })?;
+
         let listens = || async {
             let connected = TcpStream::connect(address).await.is_ok();
             Ok(if connected {
@@ -109,11 +118,13 @@ shutdown_lifetime 0 seconds
                 Condition::NotMet(log_tail(&log, 10))
             })
         };
+
         wait_until("Squid to listen", TIMEOUT, listens).await?;
         Ok(Some(Self {
             address,
             supervisor,
             dir,
+            _block: block,
         }))
     }
 
@@ -133,7 +144,9 @@ shutdown_lifetime 0 seconds
     /// Adds up the tunnels to `target` in the access log.
     pub(super) fn traffic_to(&self, target: SocketAddr) -> anyhow::Result<Traffic> {
         let log = std::fs::read_to_string(self.dir.path().join("access.log"))?;
-        let (prefix, mut traffic) = (format!("{target} 200 "), Traffic::default());
+        let prefix = format!("{target} 200 ");
+        let mut traffic = Traffic::default();
+
         for (sent, received) in log
             .lines()
             .filter_map(|line| line.strip_prefix(&prefix)?.split_once(' '))
@@ -141,6 +154,7 @@ shutdown_lifetime 0 seconds
             traffic.sent += sent.parse::<usize>()?;
             traffic.received += received.parse::<usize>()?;
         }
+
         Ok(traffic)
     }
 }

@@ -37,14 +37,18 @@ impl Pod {
     /// `host` makes its address unique in its cluster.
     pub(super) async fn start(name: &'static str, host: u8) -> anyhow::Result<Self> {
         let listener = TcpListener::bind(SocketAddr::from(([127, 0, 33, host], 0))).await?;
-        let (address, is_failing) = (listener.local_addr()?, Arc::new(AtomicBool::new(false)));
-        let (mut server, shared) = (JoinSet::new(), Arc::clone(&is_failing));
+        let address = listener.local_addr()?;
+        let is_failing = Arc::new(AtomicBool::new(false));
+        let mut server = JoinSet::new();
+        let shared = Arc::clone(&is_failing);
+
         server.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 connections.spawn(respond(stream, name, Arc::clone(&shared)));
             }
         });
+
         Ok(Self {
             name,
             address,
@@ -68,6 +72,7 @@ async fn respond(
 ) -> std::io::Result<()> {
     let (read, mut write) = stream.split();
     let mut lines = BufReader::new(read).lines();
+
     while let Some(line) = lines.next_line().await? {
         if line.is_empty() {
             let status = if is_failing.load(Ordering::Relaxed) {
@@ -75,6 +80,7 @@ async fn respond(
             } else {
                 200
             };
+
             write
                 .write_all(
                     format!(
@@ -86,6 +92,7 @@ async fn respond(
                 .await?;
         }
     }
+
     Ok(())
 }
 
@@ -115,11 +122,13 @@ pub(super) fn export(lab: &Lab, cluster: &str, pods: &[&Pod]) -> anyhow::Result<
             "endpoints": [{"addresses": [pod.address.ip()], "zone": pod.zone, "conditions": {"ready": pod.ready}}],
         })
     });
+
     let service = resource(
         "v1",
         "Service",
         json!({"ports": [{"name": "http", "port": 80}]}),
     );
+
     let export = resource("multicluster.x-k8s.io/v1beta1", "ServiceExport", json!({}));
     save(
         lab,
@@ -140,14 +149,18 @@ pub(super) fn set_traffic_policy(lab: &Lab, policy: Value) -> anyhow::Result<()>
     )
 }
 
-/// Sends [`REQUESTS`] requests on one connection to the Envoy in `east`, and counts them by pod or error.
+/// Sends [`REQUESTS`] requests on one connection to the Envoy in `east`, and counts them by pod or
+/// error.
 pub(super) async fn answers(lab: &Lab) -> anyhow::Result<BTreeMap<String, usize>> {
     let envoy = lab
         .cluster("east")?
         .envoy
         .as_ref()
         .context("east has no Envoy")?;
-    let (mut connection, mut counts) = (Connection::open(envoy.outbound).await?, BTreeMap::new());
+
+    let mut connection = Connection::open(envoy.outbound).await?;
+    let mut counts = BTreeMap::new();
+
     for _ in 0..REQUESTS {
         let body = connection
             .get("web.demo.svc.clusterset.local", REQUEST_TIMEOUT)
@@ -158,10 +171,12 @@ pub(super) async fn answers(lab: &Lab) -> anyhow::Result<BTreeMap<String, usize>
             |body| String::from_utf8_lossy(&body).into_owned(),
         );
         *counts.entry(answer).or_default() += 1;
+
         if is_stuck {
             break;
         }
     }
+
     Ok(counts)
 }
 
@@ -176,6 +191,7 @@ pub(super) async fn wait_answered_by(lab: &Lab, pods: &[&Pod]) -> anyhow::Result
             Condition::NotMet(format!("{counts:?}"))
         })
     };
+
     wait_until(&format!("only {expected:?} to respond"), TIMEOUT, check)
         .await
         .map(drop)

@@ -15,12 +15,14 @@ fn catalog() -> CatalogView {
         gateways: vec![testing::gateway(address)],
         ..cluster
     };
+
     let mut office = Cluster {
         network: parse("east"),
         ..behind_nat("office", &[])
     };
     office.connectivity.get_or_insert_default().private_gateways =
         vec![testing::gateway("10.0.0.5:15443")];
+
     let mut catalog = CatalogView::default();
     for cluster in [
         at("192.0.2.1:443", with_relays("east", &[])),
@@ -38,6 +40,7 @@ fn catalog() -> CatalogView {
         catalog.view.upsert(Item::Export(export.into()));
         catalog.view.upsert(Item::Cluster(cluster));
     }
+
     catalog
 }
 
@@ -55,6 +58,7 @@ fn describe(catalog: &CatalogView, from: &str, to: &str) -> String {
                 (verdict.outcome, verdict.patience_seconds),
                 (Outcome::Inconclusive, 0)
             );
+
             format!(
                 "none: {}; {}",
                 verdict.problem.unwrap(),
@@ -108,6 +112,7 @@ fn route_names_the_addresses_of_its_path_or_how_to_get_one() {
     ] {
         expect(&catalog, pair, expected);
     }
+
     catalog.view.clusters.remove(&parse("south"));
     expect(
         &catalog,
@@ -127,6 +132,7 @@ fn route_follows_the_links_and_the_policy_of_the_caller() {
         .links
         .insert(parse("west"), cut);
     expect(&catalog, ["east", "west"], ["relay south", "192.0.2.3:443"]);
+
     let policy = FailoverPolicy {
         allowed_regions: Some([parse("eu")].into()),
         ..FailoverPolicy::default()

@@ -1,0 +1,131 @@
+//! Clients without a certificate, whose ClientHello an east-west gateway forwards.
+
+use std::sync::Arc;
+
+use east_west_gateway_route::{HelloParser, Progress, sni};
+use futures::future::join_all;
+use rustls::ClientConnection;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use super::guarded::{Guarded, Kind, SNI};
+use super::peer::{App, Client};
+use crate::support::sidecar::lock_sidecar_ports;
+use crate::support::within_deadline;
+use federation_testkit::namespace::in_network_namespace;
+
+const HANDSHAKE_RECORD: u8 = 22;
+
+/// Sends a ClientHello and nothing else, and waits until the server closes the connection.
+pub(crate) async fn assert_unfinished_handshake_ends(client: &Client) {
+    let mut tls = ClientConnection::new(
+        Arc::new(client.config.clone()),
+        client.sni.try_into().unwrap(),
+    )
+    .unwrap();
+    let mut hello = Vec::new();
+    tls.write_tls(&mut hello).unwrap();
+
+    let mut stream = TcpStream::connect(client.server).await.unwrap();
+    stream.write_all(&hello).await.unwrap();
+    assert_eq!(
+        within_deadline(stream.read_u8()).await.unwrap(),
+        HANDSHAKE_RECORD
+    );
+    let _closed = within_deadline(stream.read_to_end(&mut Vec::new())).await;
+}
+
+#[test]
+fn envoy_ends_an_unfinished_handshake() {
+    // In its own network, the sidecar does not make other tests wait for its ports.
+    in_network_namespace(async {
+        let check = async |kind| {
+            let server = Guarded::start(kind, App::Http).await;
+            assert_unfinished_handshake_ends(&server.client).await;
+
+            let timeouts = server.envoy.stats("transport_socket_connect_timeout").await;
+            assert_eq!(timeouts.values().sum::<u64>(), 1, "{kind:?}");
+        };
+        join_all([Kind::Sidecar, Kind::Standalone, Kind::Ingress].map(check)).await;
+    });
+}
+
+fn with_length(prefix: &[u8], data: &[u8]) -> Vec<u8> {
+    [
+        prefix,
+        &u16::try_from(data.len()).unwrap().to_be_bytes(),
+        data,
+    ]
+    .concat()
+}
+
+/// A record with a ClientHello, and then `excess`.
+pub(crate) fn client_hello(name: &str, encrypted_hello: &[u8], excess: &[u8]) -> Vec<u8> {
+    let extensions = [
+        with_length(
+            &[0, 0],
+            &with_length(&[], &with_length(&[0], name.as_bytes())),
+        ),
+        with_length(&[0, 16], b"\0\x06\x05istio"),
+        with_length(&[0, 43], &[2, 3, 4]),
+        with_length(&[0xfe, 0x0d], encrypted_hello),
+    ];
+
+    // The version, the random, no session, one cipher suite, and no compression.
+    let start = [&[3, 3][..], &[7; 32], &[0, 0, 2, 0x13, 1, 1, 0]].concat();
+    let message = with_length(&[1, 0], &with_length(&start, &extensions.concat()));
+    with_length(&[HANDSHAKE_RECORD, 3, 1], &[&message, excess].concat())
+}
+
+fn is_forwarded(bytes: &[u8]) -> bool {
+    let Ok(Progress::Complete(hello)) = HelloParser::default().feed(bytes) else {
+        return false;
+    };
+    hello
+        .server_name
+        .is_some_and(|name| sni::parse(&name).is_ok())
+}
+
+#[tokio::test]
+async fn sidecar_takes_no_forwarded_client_hello_for_plaintext() {
+    const OUTER: &[u8] = &[0, 0, 1, 0, 1, 9, 0, 1, 5, 0, 1, 5];
+    let _ports = lock_sidecar_ports().await;
+    let server = Guarded::start(Kind::Sidecar, App::Tcp).await;
+    let reaches_application = async |bytes: &[u8]| {
+        let mut stream = TcpStream::connect(server.client.server).await.unwrap();
+        stream.write_all(bytes).await.unwrap();
+        matches!(within_deadline(stream.read_u8()).await, Ok(b'H'))
+    };
+
+    // Envoy reads no server name from these, so only the gateway can stop them.
+    let with_subset = |subset: &str| SNI.replace("_._.", &format!("_.{subset}_."));
+    for hello in [
+        client_hello(SNI, OUTER, b"excess"),
+        client_hello(SNI, &[0], b""),
+        client_hello(&with_subset("\0"), OUTER, b""),
+        client_hello(&with_subset(&"a".repeat(250)), OUTER, b""),
+    ] {
+        assert!(reaches_application(&hello).await, "{hello:02x?}");
+        assert!(!is_forwarded(&hello), "{hello:02x?}");
+    }
+
+    let valid = client_hello(&with_subset("v1"), OUTER, b"");
+    assert!(is_forwarded(&valid));
+    for (index, byte) in valid.iter().enumerate() {
+        for changed in [
+            0,
+            0xff,
+            byte ^ 0x20,
+            byte.wrapping_add(1),
+            byte.wrapping_sub(1),
+        ] {
+            let mut hello = valid.clone();
+            hello[index] = changed;
+            assert!(
+                !is_forwarded(&hello) || !reaches_application(&hello).await,
+                "{changed} at {index}"
+            );
+        }
+    }
+    server.envoy.stop().await;
+}

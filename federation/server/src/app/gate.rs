@@ -1,0 +1,58 @@
+//! Checks the client certificate before a request body is read. tonic reads a whole message before
+//! it calls a method.
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use federation_kit::grpc::TlsPeer;
+use federation_trust::infra::{Role, role};
+use federation_trust::svid::Svid;
+use tonic::Extensions;
+
+use crate::authz;
+use crate::services::Context;
+
+/// The only method that needs no certificate.
+pub(super) const JOIN: &str = "/isthmus.federation.v1.Federation/Join";
+/// The only method that accepts an expired certificate.
+pub(super) const RENEW: &str = "/isthmus.federation.v1.Federation/Renew";
+/// Prefix of the methods for agents.
+const FEDERATION: &str = "/isthmus.federation.v1.Federation/";
+
+/// Denies a call by its headers, with the status that its method would return.
+pub(super) async fn check_caller(
+    State(context): State<Arc<Context>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let extensions = request.extensions();
+    let denial = match request.uri().path() {
+        JOIN => None,
+        RENEW => authz::require_renewing_agent(&context, extensions).err(),
+        path if path.starts_with(FEDERATION) => authz::require_agent(&context, extensions).err(),
+        _ => authz::require_operator(&context, extensions).err(),
+    };
+
+    match denial {
+        Some(status) => status.into_http(),
+        None => next.run(request).await,
+    }
+}
+
+/// Whether a new connection may call more than `Join`. The holder of a revoked certificate is a
+/// stranger.
+pub(super) fn is_member(context: &Context, peer: &TlsPeer) -> bool {
+    let Some(Ok(leaf)) = peer.chain.first().map(Svid::parse) else {
+        return false;
+    };
+    let mut extensions = Extensions::new();
+    extensions.insert(peer.clone());
+
+    match role(&leaf.id, Some(context.trust.clusterset())) {
+        Role::Agent(_) => authz::require_renewing_agent(context, &extensions).is_ok(),
+        Role::Admin(_) => authz::require_operator(context, &extensions).is_ok(),
+        _ => false,
+    }
+}

@@ -1,0 +1,70 @@
+//! Writes the audit records of operators, joins and trust changes to the server's log, so that a
+//! log collector can keep them.
+//!
+//! Each record is one line of JSON on standard error. The lines bypass `tracing`, because neither
+//! the log format nor the log level may affect them.
+
+use std::io::Write;
+
+use federation_kit::drain::DrainWatcher;
+use federation_model::State;
+use federation_model::audit::Record;
+use federation_raft::Node;
+use serde_json::json;
+
+/// A starting server repeats the records of this period, because it may have stopped between
+/// applying and writing one.
+const REPEATED_MS: u64 = 60_000;
+
+/// Writes each record that this server applies, until the drain.
+pub(crate) async fn follow(node: Node, drain: DrainWatcher) {
+    let mut applied = node.applied();
+
+    let mut written = node.read(|state, _| last_written(state));
+    loop {
+        let (lines, last) = node.read(|state, _| {
+            let records = state
+                .audit()
+                .after(written)
+                .filter(|record| record.is_security_relevant());
+            (
+                records.map(format_line).collect::<String>(),
+                state.audit().last(),
+            )
+        });
+        written = last;
+        // Without standard error, there is no place to report the failure.
+        let _ = std::io::stderr().write_all(lines.as_bytes());
+
+        tokio::select! {
+            changed = applied.changed() => if changed.is_err() { return },
+            () = drain.wait() => return,
+        }
+    }
+}
+
+/// The number of the last record that a starting server does not repeat.
+fn last_written(state: &State) -> u64 {
+    let is_old = |record: &&Record| state.now().since(record.at) > REPEATED_MS;
+    state
+        .audit()
+        .before(u64::MAX)
+        .find(is_old)
+        .map_or(0, |record| record.number)
+}
+
+fn format_line(record: &Record) -> String {
+    let line = json!({
+        "timestamp": record.at.to_rfc3339(),
+        "level": "INFO",
+        "target": "audit",
+        "message": "audit record",
+        "number": record.number,
+        "revision": record.revision.0,
+        "actor": record.actor.name(),
+        "action": record.change.action(),
+        "subject": record.change.subject(),
+    });
+
+    format!("{line}\n")
+}

@@ -1,0 +1,86 @@
+//! Rejects revoked callers, and ends their open streams.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{self, Poll};
+
+use futures::{Stream, StreamExt};
+use tokio::task::JoinSet;
+use tonic::{Code, Status};
+
+use super::{Context, ResponseStream, stopping};
+use crate::authz::Caller;
+use crate::revocation;
+
+impl Context {
+    /// Refuses a caller whose certificate is revoked, or whose cluster is removed or has another
+    /// owner.
+    pub(crate) fn check_not_revoked(&self, caller: &Caller) -> Result<(), Status> {
+        let checked = self.node.read(|state, _| revocation::check(state, caller));
+        checked.map_err(|revocation| {
+            let message = format!("the certificate of {} {revocation}", caller.peer.id);
+            self.refuse(Code::PermissionDenied, revocation.reason(), message)
+        })
+    }
+
+    /// Forwards `responses` until the caller is revoked.
+    pub(super) fn until_revoked<T: Send + 'static>(
+        self: &Arc<Self>,
+        caller: Caller,
+        responses: ResponseStream<T>,
+    ) -> ResponseStream<T> {
+        let responses = Arc::new(Mutex::new(Some(responses)));
+        let mut stream = RevocableStream {
+            responses: Arc::clone(&responses),
+            revocation: JoinSet::new(),
+        };
+
+        let context = Arc::clone(self);
+        stream.revocation.spawn(async move {
+            let status = context.wait_for_revocation(&caller).await;
+            *responses.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            status
+        });
+        Box::pin(stream)
+    }
+
+    async fn wait_for_revocation(&self, caller: &Caller) -> Status {
+        let mut revoked = self.revoked.subscribe();
+        loop {
+            if let Err(status) = self.check_not_revoked(caller) {
+                return status;
+            }
+            if revoked.changed().await.is_err() {
+                return stopping();
+            }
+        }
+    }
+}
+
+/// A task drops the responses, because HTTP/2 does not poll a stream whose client has stopped
+/// reading. Otherwise, a replaced agent could keep all stream slots of its cluster.
+struct RevocableStream<T> {
+    responses: Arc<Mutex<Option<ResponseStream<T>>>>,
+    revocation: JoinSet<Status>,
+}
+
+impl<T> Stream for RevocableStream<T> {
+    type Item = Result<T, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Option<Self::Item>> {
+        if let Poll::Ready(ended) = self.revocation.poll_join_next(cx) {
+            return Poll::Ready(ended.map(|status| Err(status.unwrap_or_else(|_| stopping()))));
+        }
+
+        match self
+            .responses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_mut()
+        {
+            Some(responses) => responses.poll_next_unpin(cx),
+            // The task is about to end, which wakes this stream.
+            None => Poll::Pending,
+        }
+    }
+}

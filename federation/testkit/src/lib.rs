@@ -1,0 +1,52 @@
+//! What the tests of several crates share. Only tests depend on this crate.
+//!
+//! - Running a test: [`eventually`], [`skip`], [`namespace`], [`addresses`], [`disks`].
+//! - Input: [`certificates`], [`certificate_table`], [`protobuf`], [`fixtures`].
+//! - Peers: [`fake_federation`]. The fake API server is in `agent-testkit`.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed helper is a failed test"
+)]
+#![allow(
+    missing_debug_implementations,
+    reason = "tests do not print their helpers"
+)]
+
+pub mod addresses;
+pub mod certificate_table;
+pub mod certificates;
+pub mod disks;
+pub mod fake_federation;
+pub mod fixtures;
+pub mod namespace;
+pub mod protobuf;
+mod skip;
+mod wait;
+
+use std::path::PathBuf;
+
+pub use skip::skip;
+pub use wait::{Condition, ConditionTimeout, eventually};
+
+/// Returns the directory of the set-up scripts' downloads, as in `deploy/setup/common.sh`.
+pub fn cache_directory() -> PathBuf {
+    if let Some(cache) = path_variable("ISTHMUS_CACHE") {
+        return cache;
+    }
+    if let Some(caches) = path_variable("XDG_CACHE_HOME") {
+        return caches.join("isthmus");
+    }
+
+    path_variable("HOME")
+        .expect("HOME or ISTHMUS_CACHE is set")
+        .join(".cache/isthmus")
+}
+
+/// Returns the path in an environment variable. An empty variable counts as unset.
+pub fn path_variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name)
+        .filter(|value| !value.is_empty())
+        .map(PathBuf::from)
+}

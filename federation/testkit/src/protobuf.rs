@@ -1,0 +1,5 @@
+//! Helpers for the tests of the gRPC protocols.
+
+pub mod damage;
+pub mod generator;
+pub mod strategies;

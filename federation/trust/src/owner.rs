@@ -1,0 +1,84 @@
+//! The [`Owner`] in the certificate of an agent, and how an agent proves it after the certificate
+//! has expired.
+
+use std::time::Duration;
+
+use federation_model::Owner;
+use federation_model::token::KeyHash;
+use rcgen::SigningKey;
+use rustls_pki_types::{CertificateDer, UnixTime};
+use sha2::{Digest, Sha256};
+use webpki::EndEntityCert;
+use webpki::aws_lc_rs::{ECDSA_P256_SHA256, ECDSA_P384_SHA384};
+
+use crate::svid::{Svid, lifetime_of, parse_certificate};
+use crate::verify::{VerifiedPeer, verify_peer};
+use crate::{BundleSet, Identity, PeerError, TrustError};
+
+/// Precedes the signed key hash, so that no signature from a TLS handshake or a certificate request
+/// is an endorsement.
+const ENDORSEMENT_CONTEXT: &[u8] = b"isthmus join key v1\0";
+
+/// The owner in the subject of an agent's certificate, or else the owner that its key implies.
+///
+/// # Errors
+/// If the certificate is malformed. Its signature is not verified.
+pub fn read_owner(leaf: &CertificateDer<'_>) -> Result<Owner, PeerError> {
+    let description = Svid::parse(leaf)?.description;
+    if let Some(owner) = description.and_then(|text| text.parse().ok()) {
+        return Ok(owner);
+    }
+
+    let certificate = parse_certificate(leaf)?;
+    Ok(Owner::implied_by(KeyHash(
+        Sha256::digest(certificate.public_key().raw).into(),
+    )))
+}
+
+/// Signs that `new_key` belongs to the holder of `previous`.
+///
+/// # Errors
+/// If the key cannot sign.
+pub fn endorse_key(previous: &Identity, new_key: KeyHash) -> Result<Vec<u8>, TrustError> {
+    previous
+        .key()
+        .pair()
+        .sign(&endorsed_bytes(new_key))
+        .map_err(TrustError::Key)
+}
+
+/// Verifies a signature from [`endorse_key`]. The certificate may have expired at any time, so an
+/// endorsement alone must grant nothing.
+///
+/// # Errors
+/// If `bundles` did not trust the certificate at the end of its lifetime, or the signature is
+/// invalid.
+pub fn verify_endorsement(
+    leaf: &CertificateDer<'_>,
+    signature: &[u8],
+    new_key: KeyHash,
+    bundles: &BundleSet,
+) -> Result<VerifiedPeer, PeerError> {
+    let not_after = u64::try_from(lifetime_of(leaf)?.not_after).unwrap_or_default();
+    let peer = verify_peer(
+        std::slice::from_ref(leaf),
+        bundles,
+        UnixTime::since_unix_epoch(Duration::from_secs(not_after)),
+    )?;
+
+    let leaf = EndEntityCert::try_from(leaf).map_err(|_| PeerError::Malformed)?;
+    let message = endorsed_bytes(new_key);
+    for algorithm in [ECDSA_P256_SHA256, ECDSA_P384_SHA384] {
+        if leaf
+            .verify_signature(algorithm, &message, signature)
+            .is_ok()
+        {
+            return Ok(peer);
+        }
+    }
+    Err(PeerError::Malformed)
+}
+
+fn endorsed_bytes(key: KeyHash) -> Vec<u8> {
+    [ENDORSEMENT_CONTEXT, &key.0].concat()
+}
