@@ -50,7 +50,7 @@ impl TextFile {
     /// Whether a code generator wrote this file.
     #[must_use]
     pub fn is_generated(&self) -> bool {
-        self.path.contains("/src/gen/")
+        self.path.contains("/src/gen/") || self.path.contains("proptest-regressions")
     }
 
     /// Lines with their numbers, from 1.

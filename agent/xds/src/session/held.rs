@@ -126,7 +126,6 @@ fn is_most_of(count: usize, current: &Resources) -> bool {
 mod tests {
     use proptest::collection::{btree_map, btree_set, vec};
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
     use crate::resource::Resource;
@@ -158,8 +157,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn versions_equal_those_of_a_plain_table(
             mut table in btree_map("[a-h]", "[12]", 0..8),

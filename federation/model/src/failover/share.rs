@@ -1,6 +1,8 @@
 //! Divides traffic among exporters. Near ones take all of it while enough of their endpoints are
 //! ready, and pass it on in proportion when they are not.
 
+use std::cmp::Reverse;
+
 use crate::drain::Traffic;
 use crate::policy::FailoverPolicy;
 
@@ -170,23 +172,40 @@ fn divide(room: u64, mut takers: Vec<(&mut u64, &Offer)>, most: u64) -> u64 {
     }
 }
 
-/// Rounds so that the sum is [`TOTAL_SHARE`] and no used exporter gets zero.
+/// Rounds by the largest remainder method, so that the sum is [`TOTAL_SHARE`] and no exporter gains
+/// a whole thousandth. No used exporter gets zero.
 pub(super) fn thousandths(sums: &[u64]) -> Vec<u32> {
     let whole: u64 = sums.iter().sum();
     if whole == 0 {
         return vec![0; sums.len()];
     }
 
-    let part = |sum: &u64| {
-        let rounded = (sum * u64::from(TOTAL_SHARE) + whole / 2) / whole;
-        u32::try_from(rounded.max(u64::from(*sum > 0))).unwrap_or(TOTAL_SHARE)
-    };
-    let mut shares: Vec<u32> = sums.iter().map(part).collect();
+    let mut shares = vec![0; sums.len()];
+    let mut rounded_down = Vec::new();
+    let mut given = 0;
+    for (share, sum) in shares.iter_mut().zip(sums) {
+        let scaled = sum * u64::from(TOTAL_SHARE);
+        if scaled >= whole {
+            *share = u32::try_from(scaled / whole).unwrap_or(TOTAL_SHARE);
+            given += *share;
+            rounded_down.push((scaled % whole, share));
+        } else if scaled > 0 {
+            *share = 1;
+            given += 1;
+        }
+    }
 
-    // The largest share absorbs the rounding error.
-    let given: u32 = shares.iter().sum();
-    if let Some(largest) = shares.iter_mut().rev().max_by_key(|share| **share) {
-        *largest = (*largest + TOTAL_SHARE).saturating_sub(given).max(1);
+    rounded_down.sort_by_key(|(remainder, _)| Reverse(*remainder));
+    let missing = TOTAL_SHARE.saturating_sub(given);
+    for (_, share) in rounded_down.into_iter().take(missing as usize) {
+        *share += 1;
+    }
+
+    // The minimum of one thousandth can exceed the total. The largest shares pay for it.
+    for _ in TOTAL_SHARE..given {
+        if let Some(largest) = shares.iter_mut().filter(|share| **share > 1).max() {
+            *largest -= 1;
+        }
     }
 
     shares
@@ -351,6 +370,24 @@ mod tests {
         }
     }
 
+    #[test]
+    fn rounding_errors_are_spread_over_the_exporters() {
+        for (sums, expected) in [
+            // The first exporter is at a `maxShare` of 30 %.
+            (
+                vec![3_000, 1_404, 1_404, 1_404, 1_394, 1_394],
+                vec![300, 141, 141, 140, 139, 139],
+            ),
+            (vec![1; 80], [[13; 40], [12; 40]].concat()),
+            (
+                vec![50_000, 50_000, 1, 1, 1, 1, 0],
+                vec![498, 498, 1, 1, 1, 1, 0],
+            ),
+        ] {
+            assert_eq!(thousandths(&sums), expected, "{sums:?}");
+        }
+    }
+
     fn offers() -> impl Strategy<Value = Vec<Offer>> {
         let traffic = prop_oneof![2 => Just(100), 1 => 0..=100_u8];
         let one = (
@@ -398,7 +435,7 @@ mod tests {
             offers.push(offer(8, 5, 5));
             let rules = Rules::of(&FailoverPolicy { max_share, ..FailoverPolicy::default() });
             for (offer, share) in offers.iter().zip(shares(&offers, rules)) {
-                let most = u32::from(max_share) * 10 + 1;
+                let most = u32::from(max_share) * 10;
                 prop_assert!(!offer.limited || share <= most, "{} of {:?}", share, offers);
             }
         }

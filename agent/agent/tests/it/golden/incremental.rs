@@ -7,7 +7,6 @@ use agent_xds::encoder::Encoder;
 use agent_xds::{ResourceType, Snapshot};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
-use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
 use super::agent::{Agent, Results};
@@ -104,7 +103,7 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 16, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
     fn incremental_output_equals_a_fresh_build(
