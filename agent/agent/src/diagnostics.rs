@@ -24,7 +24,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
-use federation_model::measurements::{MAX_RULES, RouteRule};
+use federation_health::measurements::{MAX_RULES, RouteRule};
 use federation_model::{AppProtocol, ServiceId};
 use serde_json::{Value, json};
 

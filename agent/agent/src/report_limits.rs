@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::source_state::{Problem, Subject};
-use federation_model::health::local_failure::MAX_CAUSES;
-use federation_model::measurements::{MAX_PODS, MAX_PROXIES, MAX_RULES, ProxyState};
+use federation_health::local_failure::MAX_CAUSES;
+use federation_health::measurements::{MAX_PODS, MAX_PROXIES, MAX_RULES, ProxyState};
 use federation_model::turns::take_turns;
 
 const MAX_PROBLEM_CHARACTERS: usize = 500;

@@ -8,8 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use agent_ir::Ir;
 use federation_model::edge::WorkloadId;
-use federation_model::health::Cause;
-use federation_model::traffic::failure::{FAILURE_LIFETIME, TrafficFailure};
+use federation_model::traffic::failure::{FAILURE_LIFETIME, TrafficFailure, TrafficUnit};
 use federation_model::traffic::{ImportKey, MAX_IMPORTS, TrafficReport, TrafficStats};
 use federation_model::{ClusterId, ServiceId};
 use tokio::sync::Notify;
@@ -98,7 +97,7 @@ impl TrafficCollector {
         {
             let failure = if stats.is_refused() {
                 Some(TrafficFailure {
-                    cause: Cause::ConnectionsFail,
+                    unit: TrafficUnit::Connections,
                     is_down: true,
                 })
             } else {
@@ -232,7 +231,7 @@ mod tests {
                 ..TrafficStats::default()
             };
 
-            collector.add(&testing::measured_imports([(key.clone(), stats)]).traffic);
+            collector.add(&testing::measured_imports([(key.clone(), stats)]));
             let announced = timeout(Duration::from_millis(1), collector.failures_changed())
                 .await
                 .is_ok();
@@ -256,10 +255,10 @@ mod tests {
                 ..TrafficStats::default()
             };
 
-            collector.add(
-                &testing::measured_imports([((service.clone(), Some(west.clone())), stats)])
-                    .traffic,
-            );
+            collector.add(&testing::measured_imports([(
+                (service.clone(), Some(west.clone())),
+                stats,
+            )]));
 
             collector
                 .failing_targets()
@@ -280,9 +279,10 @@ mod tests {
             ..TrafficStats::default()
         };
 
-        collector.add(
-            &testing::measured_imports([((service.clone(), Some(west.clone())), errors)]).traffic,
-        );
+        collector.add(&testing::measured_imports([(
+            (service.clone(), Some(west.clone())),
+            errors,
+        )]));
         assert_eq!(
             collector.failing_targets(),
             [].into(),

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use federation_api::convert::drain::ActiveDrain;
+use federation_health::CallHealth;
 use federation_model::capacity::{ClientLoads, Demand, NO_LOADS};
 use federation_model::failover::scenario::FailoverInputsByCluster;
 use federation_model::failover::{Caller, Ranking, Routing};
-use federation_model::health::CallHealth;
 use federation_model::{ClusterId, FederationView, ServiceId, UnixMillis};
 
 /// The whole catalog, or the part that one cluster may see.

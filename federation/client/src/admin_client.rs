@@ -8,8 +8,8 @@ use std::time::Duration;
 use federation_api::convert::ConvertError;
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;
+use federation_health::CallHealth;
 use federation_kit::grpc::ChannelActivity;
-use federation_model::health::CallHealth;
 use federation_model::{
     Bundle, ClusterId, FailoverInputs, FederationView, Revision, ServiceId, TrustDomain, UnixMillis,
 };

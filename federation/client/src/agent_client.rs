@@ -3,9 +3,9 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use federation_health::measurements::Measurements;
 use federation_kit::channel::run_while;
 use federation_kit::drain::DrainWatcher;
-use federation_model::measurements::Measurements;
 use federation_model::{FailoverInputs, FederationView, Revision, TrustDomain};
 use federation_trust::{SharedBundles, SharedIdentity};
 use tokio::sync::{mpsc, watch};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use federation_api::convert::capacity::{Rooms, rooms_from_wire};
 use federation_api::federation as wire;
+use federation_health::measurements::Measurements;
 use federation_kit::long_link::{MAX_ROUND_TRIP, transfer_time};
-use federation_model::measurements::Measurements;
 use prost::Message;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;

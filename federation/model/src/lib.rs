@@ -15,7 +15,7 @@
 //! | public names for several clusters | [`global_host`] |
 //! | limits for several clusters | [`request_counts`] |
 //! | service graph | [`edge`] → [`graph`] |
-//! | health | [`measurements`] and [`traffic`] → [`health`], [`link_traffic`] |
+//! | measured traffic | [`traffic`], [`link_traffic`] |
 //! | texts for operators | [`reported_status`] |
 //! | collections | [`shared_map`], [`sorted_lookup`], [`turns`] |
 //! | sample values for tests | [`testing`] |
@@ -40,14 +40,12 @@ pub mod failover;
 pub mod failover_inputs;
 pub mod global_host;
 pub mod graph;
-pub mod health;
 pub mod ids;
 pub mod import;
 pub mod ip_family;
 pub mod item;
 pub mod link;
 pub mod link_traffic;
-pub mod measurements;
 pub mod named_gateway;
 pub mod owner;
 pub mod policy;

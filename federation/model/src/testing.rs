@@ -21,7 +21,6 @@ use crate::export::{
     ServicePort, SessionAffinity,
 };
 use crate::ids::{Generation, InstanceId, UnixMillis};
-use crate::measurements::Measurements;
 use crate::recovery::Recovery;
 use crate::traffic::{ImportKey, TrafficReport, TrafficStats};
 
@@ -225,18 +224,13 @@ pub fn edge(source: &str, host: &str, destination: &str) -> Edge {
     }
 }
 
-/// Measurements with only the traffic to imported services, within five seconds.
+/// A report with only the traffic to imported services, within five seconds.
 pub fn measured_imports(
     imports: impl IntoIterator<Item = (ImportKey, TrafficStats)>,
-) -> Measurements {
-    let traffic = TrafficReport {
+) -> TrafficReport {
+    TrafficReport {
         interval_ms: 5_000,
         imports: imports.into_iter().collect(),
         ..TrafficReport::default()
-    };
-
-    Measurements {
-        traffic,
-        ..Measurements::default()
     }
 }

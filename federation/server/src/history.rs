@@ -18,8 +18,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use federation_health::measurements::Measurements;
 use federation_model::drain::error_watch::ErrorWatch;
-use federation_model::measurements::Measurements;
 use federation_model::{ClusterId, DrainScope, UnixMillis};
 use tokio::time::{MissedTickBehavior, interval};
 

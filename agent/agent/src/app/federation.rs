@@ -9,13 +9,13 @@ use federation_client::{
     AgentClient, AgentConfig, AgentHandle, AppliedRevisions, Publication, RenewedIdentity,
     RequestCounts, Timing,
 };
+use federation_health::measurements::Measurements;
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::channel::run_while;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
-use federation_model::measurements::Measurements;
 use federation_model::{FailoverInputs, FederationView};
 use federation_trust::{BundleSet, SharedBundles, SharedIdentity};
 use tokio::sync::{mpsc, watch};

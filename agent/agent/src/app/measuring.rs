@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use agent_xds::status::Nodes;
 use agent_xds::{NodeStatus, TrafficCollector};
+use federation_health::FailureKind;
+use federation_health::measurements::{GatewayState, Measurements, ProxyState};
 use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
-use federation_model::health::FailureKind;
-use federation_model::measurements::{GatewayState, Measurements, ProxyState};
 use federation_model::traffic::TrafficReport;
 use federation_model::{DrainScope, Link};
 use tokio::sync::mpsc::error::SendTimeoutError;

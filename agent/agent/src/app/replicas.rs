@@ -8,13 +8,13 @@ use std::time::Duration;
 use agent_api::replica::leader_client::LeaderClient;
 use agent_kubernetes::lease::{Election, Replica, Role};
 use agent_kubernetes::system_pods::{self, Component, SystemPod};
+use federation_health::measurements::Measurements;
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::grpc::{HandshakeMetrics, TlsIncoming};
 use federation_model::Revision;
-use federation_model::measurements::Measurements;
 use federation_trust::authorize::AllowOnly;
 use federation_trust::infra::cluster_agent_id;
 use federation_trust::tls::{

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use agent_api::gateway as wire;
 use agent_imports::UnreachableGateways;
+use federation_health::measurements::LinkSample;
 use federation_model::ClusterId;
 use federation_model::connectivity::MAX_RELAYS;
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::ids::InvalidId;
 use federation_model::link::{LinkMeasurement, Percentiles};
 use federation_model::link_traffic::LinkCounters;
-use federation_model::measurements::LinkSample;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -14,7 +14,7 @@ use agent_ir::{Ir, PortEndpoints};
 use agent_policy::{
     AuthorizationPolicy, AuthorizationRule, Decision, Domain, PolicyAction, PolicyTarget, Verdict,
 };
-use federation_model::measurements::RouteRule;
+use federation_health::measurements::RouteRule;
 use federation_model::{ServiceId, SpiffeId, TrustDomain};
 use federation_trust::infra::gateway_id;
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use federation_health::measurements::{AgentReplica, MAX_AGENTS, Measurements};
 use federation_model::Revision;
-use federation_model::measurements::{AgentReplica, MAX_AGENTS, Measurements};
 use tokio::time::Instant;
 
 use crate::report_limits;

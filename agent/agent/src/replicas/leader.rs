@@ -9,11 +9,11 @@ use agent_api::replica::{
 use agent_kubernetes::lease::Role;
 use agent_xds::demand;
 use agent_xds::rejection::Reporter;
+use federation_health::measurements::Measurements;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::{DrainObserver, DrainWatcher};
 use federation_kit::grpc::TlsIncoming;
 use federation_model::Revision;
-use federation_model::measurements::Measurements;
 use federation_model::request_counts::Counted;
 use futures::{Stream, stream};
 use tokio::sync::watch;

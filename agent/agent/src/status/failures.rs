@@ -8,7 +8,7 @@ use std::time::Duration;
 use agent_imports::budget::over_budget;
 use agent_kubernetes::apply::ApplyStatus;
 use federation_client::ItemState;
-use federation_model::health::{FailureKind, LocalFailures};
+use federation_health::{FailureKind, LocalFailures};
 use tokio::time::Instant;
 
 use super::StatusPage;
@@ -212,7 +212,7 @@ fn failed_imports(status: &ApplyStatus) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use federation_model::health::local_failure::MAX_CAUSES;
+    use federation_health::local_failure::MAX_CAUSES;
 
     use super::*;
 

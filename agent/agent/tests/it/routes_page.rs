@@ -9,7 +9,7 @@ use agent_data_plane::client_rules::ClientRules;
 use agent_ir::Clusterset;
 use agent_policy::Client;
 use agent_xds::MeshSender;
-use federation_model::measurements::MAX_RULES;
+use federation_health::measurements::MAX_RULES;
 use federation_model::{AppProtocol, ExportScope};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Health of calls and proxies, from servers to operators.
 
-use federation_model::health::call_problem::MAX_NAMED;
-use federation_model::health::local_failure::MAX_CAUSES;
-use federation_model::health::{
+use federation_health::call_problem::MAX_NAMED;
+use federation_health::local_failure::MAX_CAUSES;
+use federation_health::{
     CallHealth, CallProblem, Cause, FailureKind, HealthState, LocalFailures, ProxyProblems,
 };
 use federation_model::{ClusterId, ServiceId, UnixMillis};

@@ -3,14 +3,14 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use federation_health::measurements::{
+    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES,
+    MAX_RULES, Measurements, ProxyState, RouteRule,
+};
 use federation_model::capacity::MAX_DEMANDS;
 use federation_model::drain::MAX_PARTIAL_DRAINS;
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::link_traffic::LinkCounters;
-use federation_model::measurements::{
-    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES,
-    MAX_RULES, Measurements, ProxyState, RouteRule,
-};
 use federation_model::traffic::MAX_IMPORTS;
 use federation_model::{ClusterId, ServiceId};
 

@@ -5,12 +5,11 @@ use federation_api::convert::capacity::{rooms_from_wire, rooms_to_wire};
 use federation_api::convert::drain::ActiveDrain;
 use federation_api::convert::registration::registration;
 use federation_api::federation;
-use federation_model::measurements::Measurements;
+use federation_health::measurements::Measurements;
 use federation_model::{Bundle, Cluster, Export, FailoverInputs, Item, ItemKey, ServiceId, Vip};
+use federation_testkit::protobuf::strategies;
 use proptest::prelude::*;
 use prost::Message;
-
-use federation_testkit::protobuf::strategies;
 
 /// Encodes and decodes a message.
 fn transfer<W: Message + Default>(message: &W) -> W {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_model::health::{Finding, Severity};
+use federation_health::{Finding, Severity};
 use federation_model::{Export, FederationView};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};

@@ -10,10 +10,10 @@ mod text;
 
 use std::collections::BTreeMap;
 
+use federation_health::{CallHealth, HealthState};
 use federation_model::capacity::ClientLoads;
 use federation_model::export::Protocol;
 use federation_model::failover::{RankReason, RankedExporter, Ranking};
-use federation_model::health::{CallHealth, HealthState};
 use federation_model::import::ImportPort;
 use federation_model::reported_status::describe_rank;
 use federation_model::{ClusterId, Export, ExportKind, Import, RoundTrip, ServiceId};

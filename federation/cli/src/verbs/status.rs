@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use federation_api::federation::{DisconnectedAgent, StatusResponse};
-use federation_model::health::{
+use federation_health::{
     ExpiredCluster, FederationHealth, Finding, RefusedAgent, ServerAnswer, ServerHealth,
 };
 use futures::future::join_all;

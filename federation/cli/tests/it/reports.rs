@@ -18,9 +18,9 @@ use federation_cli::verbs::status::{ServerRow, ServerState, Status};
 use federation_cli::verbs::token::CreatedToken;
 use federation_cli::verbs::version::Version;
 use federation_cli::verbs::{clusters, dns, services, simulate, traffic};
+use federation_health::{Finding, Problem};
 use federation_model::MtlsMode;
 use federation_model::export::Protocol;
-use federation_model::health::{Finding, Problem};
 use federation_model::traffic::{Latencies, TrafficStats};
 
 use crate::sample::{catalog, service, visible_to};

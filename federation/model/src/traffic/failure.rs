@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use super::TrafficStats;
-use crate::health::Cause;
 
 /// How long the last failures count if there is no further traffic.
 pub const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
@@ -29,10 +28,17 @@ pub fn is_failed_request(status: Option<u16>, grpc_status: Option<u8>) -> bool {
         || grpc_status.is_some_and(|code| GRPC_SERVER_ERRORS.contains(&code))
 }
 
+/// The unit of traffic that fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TrafficUnit {
+    Connections,
+    Requests,
+}
+
 /// Why traffic is unhealthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TrafficFailure {
-    pub cause: Cause,
+    pub unit: TrafficUnit,
     /// Whether most of the traffic fails.
     pub is_down: bool,
 }
@@ -47,7 +53,7 @@ impl TrafficStats {
     /// Returns the failure that makes this traffic unhealthy.
     pub fn failure(&self) -> Option<TrafficFailure> {
         let of_connections = judge(
-            Cause::ConnectionsFail,
+            TrafficUnit::Connections,
             self.failed_connections,
             self.connections,
         );
@@ -55,15 +61,15 @@ impl TrafficStats {
             return of_connections;
         }
 
-        judge(Cause::RequestsFail, self.failed_requests, self.requests)
+        judge(TrafficUnit::Requests, self.failed_requests, self.requests)
     }
 }
 
-fn judge(cause: Cause, failed: u32, all: u32) -> Option<TrafficFailure> {
+fn judge(unit: TrafficUnit, failed: u32, all: u32) -> Option<TrafficFailure> {
     let percent = (u64::from(failed) * 100).checked_div(all.into())?;
     let is_down = percent >= DOWN_PERCENT && (failed >= MIN_FAILURES || failed >= all);
     if percent >= DEGRADED_PERCENT {
-        Some(TrafficFailure { cause, is_down })
+        Some(TrafficFailure { unit, is_down })
     } else {
         None
     }
@@ -119,35 +125,39 @@ mod tests {
             (connections(0, 9), None, Some(0)),
             (
                 connections(1, 1),
-                Some((Cause::ConnectionsFail, true)),
+                Some((TrafficUnit::Connections, true)),
                 Some(1_000),
             ),
             // The first attempt of a client, and its successful retry.
             (
                 connections(1, 2),
-                Some((Cause::ConnectionsFail, false)),
+                Some((TrafficUnit::Connections, false)),
                 Some(500),
             ),
             (
                 connections(5, 9),
-                Some((Cause::ConnectionsFail, true)),
+                Some((TrafficUnit::Connections, true)),
                 Some(555),
             ),
             (
                 connections(1, 10),
-                Some((Cause::ConnectionsFail, false)),
+                Some((TrafficUnit::Connections, false)),
                 Some(100),
             ),
             (connections(1, 100), None, Some(10)),
             (requests(1, 1), None, Some(1_000)),
-            (requests(5, 9), Some((Cause::RequestsFail, true)), Some(555)),
+            (
+                requests(5, 9),
+                Some((TrafficUnit::Requests, true)),
+                Some(555),
+            ),
             (
                 requests(5, 100),
-                Some((Cause::RequestsFail, false)),
+                Some((TrafficUnit::Requests, false)),
                 Some(50),
             ),
         ] {
-            let expected = expected.map(|(cause, is_down)| TrafficFailure { cause, is_down });
+            let expected = expected.map(|(unit, is_down)| TrafficFailure { unit, is_down });
             assert_eq!(stats.failure(), expected, "{stats:?}");
             assert_eq!(stats.failed_share(), failed_share, "{stats:?}");
         }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use federation_health::measurements::Measurements;
 use federation_model::command::Registration;
 use federation_model::global_host::{HostGrant, IngressHost};
-use federation_model::measurements::Measurements;
 use federation_model::testing::{self, parse};
 use federation_model::{
     Batch, ClusterId, Command, DrainOptions, Export, ExportScope, Generation, InstanceId, Operator,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_api::federation as wire;
-use federation_model::measurements::{ClusterSignals, Measurements};
+use federation_health::measurements::{ClusterSignals, Measurements};
 use federation_model::{
     Cluster, ClusterId, FailoverInputs, Rate, ServerId, ServiceId, State, UnixMillis,
 };

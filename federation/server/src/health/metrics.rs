@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use federation_model::health::{HealthState, Severity};
+use federation_health::{HealthState, Severity};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;

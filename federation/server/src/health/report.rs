@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use federation_model::health::call_problem::CallProblemKey;
-use federation_model::health::paths::unusable_relays;
-use federation_model::health::{
+use federation_health::call_problem::CallProblemKey;
+use federation_health::measurements::ClusterSignals;
+use federation_health::paths::unusable_relays;
+use federation_health::{
     CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, Problem,
     ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
 };
-use federation_model::measurements::ClusterSignals;
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
 use federation_raft::{MemberAnswers, MemberRole, MemberStatus, NodeStatus};
 

@@ -207,7 +207,7 @@ mod tests {
                 requests: (counted..flushed).map(&load).sum(),
                 ..TrafficStats::default()
             };
-            let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
+            let report = measured_imports([((parse("demo/a"), None), stats)]);
 
             windows.add(
                 &east,
@@ -275,7 +275,7 @@ mod tests {
 
         windows.add(
             &east,
-            &measured_imports([((parse("demo/a"), None), stats)]).traffic,
+            &measured_imports([((parse("demo/a"), None), stats)]),
             UnixMillis(0),
         );
 

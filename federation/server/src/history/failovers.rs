@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use federation_model::measurements::Measurements;
+use federation_health::measurements::Measurements;
 use federation_model::{ClusterId, ServiceId, UnixMillis};
 use serde::Serialize;
 
@@ -176,7 +176,7 @@ mod tests {
                     )
                 });
 
-            failovers.add(&east, &measured_imports(calls), UnixMillis(at));
+            failovers.add(&east, &measured_imports(calls).into(), UnixMillis(at));
         }
 
         failovers

@@ -136,7 +136,7 @@ impl HistoryFiles {
 
 #[cfg(test)]
 mod tests {
-    use federation_model::health::Problem;
+    use federation_health::Problem;
     use federation_model::testing;
     use federation_model::traffic::TrafficStats;
 
@@ -162,7 +162,10 @@ mod tests {
             ..TrafficStats::default()
         };
         let calls = [((testing::parse("demo/a"), None), stats)];
-        recent.add(&testing::parse("east"), &testing::measured_imports(calls));
+        recent.add(
+            &testing::parse("east"),
+            &testing::measured_imports(calls).into(),
+        );
         let periods = TrafficHistory::default().close_minute(recent, now);
         files.append_traffic(&periods, now);
         let mut file = OpenOptions::new()

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
+use federation_health::{Cause, Problem, Severity};
 use federation_model::UnixMillis;
-use federation_model::health::{Cause, Problem, Severity};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of incidents. The oldest ones are dropped.
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn recovery_of_a_gateway_belongs_to_its_incident() {
-        use federation_model::health::{CallProblem, HealthState};
+        use federation_health::{CallProblem, HealthState};
 
         let mut incidents = Incidents::default();
         for (since, cause) in [(0, Cause::NoGateway), (10_000, Cause::GatewaysUnreachable)] {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use federation_model::measurements::{LinkSample, Measurements};
+use federation_health::measurements::{LinkSample, Measurements};
 use federation_model::traffic::Latencies;
 use federation_model::{ClusterId, UnixMillis};
 

@@ -82,7 +82,7 @@ mod tests {
             ..TrafficStats::default()
         };
 
-        let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
+        let report = measured_imports([((parse("demo/a"), None), stats)]);
         let empty = TrafficReport {
             interval_ms: 100,
             ..TrafficReport::default()

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use federation_model::measurements::Measurements;
+use federation_health::measurements::Measurements;
 use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{ClusterId, ServiceId, UnixMillis};
 use serde::{Deserialize, Serialize};
@@ -299,7 +299,7 @@ mod tests {
             connections,
             ..TrafficStats::default()
         };
-        testing::measured_imports([((testing::parse(service), None), stats)])
+        testing::measured_imports([((testing::parse(service), None), stats)]).into()
     }
 
     /// Minutes and rounded calls per minute.

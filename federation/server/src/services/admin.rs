@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_server::Admin;
-use federation_model::health::RefusedAgent;
+use federation_health::RefusedAgent;
 use federation_model::{Cluster, ClusterId, Item, Lease, State, UnixMillis};
 use federation_raft::MemberRole;
 use tonic::{Request, Response, Status};

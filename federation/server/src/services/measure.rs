@@ -2,7 +2,7 @@
 //! spill-over. Neither is replicated.
 
 use federation_api::federation as wire;
-use federation_model::measurements::Measurements;
+use federation_health::measurements::Measurements;
 use federation_model::{ClusterId, InstanceId};
 use tonic::{Code, Status};
 

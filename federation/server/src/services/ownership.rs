@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use federation_health::{Problem, RefusedAgent};
 use federation_model::command::OWNERS_COMMAND_SET;
-use federation_model::health::{Problem, RefusedAgent};
 use federation_model::token::Join;
 use federation_model::{ClusterId, Command, InstanceId, Owner, Rejection, TrustDomain};
 use tonic::Status;

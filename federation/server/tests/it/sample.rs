@@ -6,16 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use federation_api::federation::MeasureRequest;
+use federation_health::measurements::Measurements;
 use federation_model::command::Registration;
 use federation_model::edge::{Edge, Security};
 use federation_model::global_host::{HostGrant, IngressHost};
 use federation_model::link::Percentiles;
-use federation_model::measurements::Measurements;
-use federation_model::testing;
 use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{
     Bundle, Command, DrainOptions, Export, FailoverInputs, Gateway, InstanceId, Link, Operator,
-    Rate, Recovery, RoundTrip, ServicePort, SessionNumber, Traffic,
+    Rate, Recovery, RoundTrip, ServicePort, SessionNumber, Traffic, testing,
 };
 use federation_raft::Node;
 use federation_trust::{DomainCa, Lifetime};
@@ -303,7 +302,7 @@ impl SampleClusterset {
 
         let mut report = Measurements {
             inputs: self.measured_links(cluster),
-            ..testing::measured_imports([])
+            ..testing::measured_imports([]).into()
         };
 
         for (client, server) in inside

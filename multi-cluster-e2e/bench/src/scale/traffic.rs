@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use federation_model::measurements::{LinkSample, Measurements};
+use federation_health::measurements::{LinkSample, Measurements};
 use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{ClusterId, ServiceId, testing};
 use tokio::sync::mpsc;
@@ -66,7 +66,7 @@ impl CalledServices {
                 .iter()
                 .map(|(_, cluster)| (cluster.clone(), sample.clone()))
                 .collect(),
-            ..testing::measured_imports(calls)
+            ..testing::measured_imports(calls).into()
         }
     }
 }

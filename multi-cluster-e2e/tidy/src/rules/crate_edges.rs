@@ -9,8 +9,9 @@ use crate::workspace::Member;
 /// the reasons.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("federation-model", &[]),
+    ("federation-health", &["federation-model"]),
     ("federation-trust", &["federation-model"]),
-    ("federation-api", &["federation-model"]),
+    ("federation-api", &["federation-health", "federation-model"]),
     ("federation-kit", &[]),
     (
         "federation-raft",
@@ -25,6 +26,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "federation-client",
         &[
             "federation-api",
+            "federation-health",
             "federation-kit",
             "federation-model",
             "federation-trust",
@@ -35,6 +37,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "federation-api",
             "federation-client",
+            "federation-health",
             "federation-kit",
             "federation-model",
             "federation-raft",
@@ -56,6 +59,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-translate",
             "federation-api",
             "federation-client",
+            "federation-health",
             "federation-model",
             "federation-trust",
         ],
@@ -65,6 +69,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "federation-api",
             "federation-client",
+            "federation-health",
             "federation-kit",
             "federation-model",
             "federation-trust",
@@ -200,6 +205,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "east-west-gateway-route",
             "federation-api",
             "federation-client",
+            "federation-health",
             "federation-kit",
             "federation-model",
             "federation-trust",

@@ -9,8 +9,9 @@ use crate::Problem;
 use crate::workspace::Member;
 
 /// The pure crates.
-const PURE: [&str; 13] = [
+const PURE: [&str; 14] = [
     "federation-model",
+    "federation-health",
     "agent-policy",
     "agent-ir",
     "agent-ambient",

@@ -96,8 +96,7 @@ async fn agent_spills_over_without_servers_until_the_calls_stop() {
         ..TrafficStats::default()
     };
 
-    let report =
-        testing::measured_imports([((parse("demo/echo"), Some(parse("east"))), stats)]).traffic;
+    let report = testing::measured_imports([((parse("demo/echo"), Some(parse("east"))), stats)]);
     let gateway = GatewayControlClient::new(connect_local(&agent.addresses.local));
 
     let spills_over = eventually(DEADLINE, async || {

@@ -47,7 +47,7 @@ fn report(target: &str, requests: u32, failed_requests: u32) -> TrafficReport {
         failed_requests,
         ..TrafficStats::default()
     };
-    testing::measured_imports([((parse("demo/a"), target.parse().ok()), stats)]).traffic
+    testing::measured_imports([((parse("demo/a"), target.parse().ok()), stats)])
 }
 
 /// The failed share that aborts the drain after a report of east, `millis` after the start.

@@ -6,8 +6,8 @@ mod preview;
 
 use std::collections::BTreeMap;
 
-use federation_model::health::{HealthState, Severity};
-use federation_model::measurements::AgentReplica;
+use federation_health::measurements::AgentReplica;
+use federation_health::{HealthState, Severity};
 use federation_model::{ClusterId, Connectivity, Export, Lease};
 use serde::Serialize;
 
@@ -208,7 +208,7 @@ pub(super) fn cluster(
     incoming.truncate(MAX_CALLS);
 
     let drain = snapshot.state.drains().get(id);
-    let named = |problem: &&federation_model::health::Problem| {
+    let named = |problem: &&federation_health::Problem| {
         problem.clusters().iter().any(|name| name == id.as_str())
     };
 

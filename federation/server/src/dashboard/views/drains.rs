@@ -62,8 +62,8 @@ pub(super) fn drains(
 
 #[cfg(test)]
 mod tests {
+    use federation_health::measurements::Measurements;
     use federation_model::DrainOptions;
-    use federation_model::measurements::Measurements;
     use federation_model::testing::parse;
     use serde_json::{Value, json};
 

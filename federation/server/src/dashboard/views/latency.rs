@@ -1,7 +1,7 @@
 //! Latency between the clusters: the round trips of their gateways, and the latency of calls.
 
+use federation_health::measurements::LinkSample;
 use federation_model::link::Percentiles;
-use federation_model::measurements::LinkSample;
 use federation_model::traffic::Figures;
 use federation_model::{Cluster, ClusterId, Connectivity, Path, Recovery, Traffic};
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use federation_model::health::Severity;
+use federation_health::Severity;
 use federation_model::{Cluster, ClusterId, Connectivity, Region};
 use serde::Serialize;
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use federation_health::{HealthState, Severity};
 use federation_model::cluster::LEASE_MILLIS;
 use federation_model::edge::Security;
 use federation_model::graph::TimeRange;
-use federation_model::health::{HealthState, Severity};
-use federation_model::traffic::TrafficReport;
-use federation_model::traffic::{Figures, Rates};
+use federation_model::traffic::{Figures, Rates, TrafficReport};
 use federation_model::{Cluster, ClusterId, Lease, Traffic};
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! The problems of the health report, as the pages show them.
 
+use federation_health::{LocalFailure, Problem, RefusedAgent, Severity};
 use federation_model::ClusterId;
-use federation_model::health::{LocalFailure, Problem, RefusedAgent, Severity};
 use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;

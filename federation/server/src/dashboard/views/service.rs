@@ -7,7 +7,7 @@ mod rules;
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use federation_model::health::{CallHealth, HealthState};
+use federation_health::{CallHealth, HealthState};
 use federation_model::{
     Cluster, ClusterId, EndpointList, Export, ExportKind, ExportScope, Import, ServiceId, SpiffeId,
     Zone,

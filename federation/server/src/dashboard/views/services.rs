@@ -1,6 +1,6 @@
 //! The list of services: filtered, sorted and paged.
 
-use federation_model::health::HealthState;
+use federation_health::HealthState;
 use federation_model::traffic::Figures;
 use federation_model::{ClusterId, Export, ServiceId};
 use serde::Serialize;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use federation_health::measurements::{ClusterSignals, Measurements};
 use federation_kit::long_link::stall_time;
-use federation_model::measurements::{ClusterSignals, Measurements};
 use federation_model::traffic::TrafficStats;
 use federation_model::traffic::failure::FAILURE_LIFETIME;
 use federation_model::{

@@ -1,7 +1,6 @@
-use federation_model::health::Cause;
 use federation_model::link::{Link, Percentiles};
 use federation_model::recovery::Recovery;
-use federation_model::traffic::failure::TrafficFailure;
+use federation_model::traffic::failure::{TrafficFailure, TrafficUnit};
 use federation_model::traffic::{TrafficReport, TrafficStats};
 use federation_model::{ServiceId, testing};
 
@@ -15,7 +14,7 @@ fn calls(connections: u32, failed_connections: u32) -> Measurements {
         failed_connections,
         ..TrafficStats::default()
     };
-    testing::measured_imports([((testing::parse("demo/a"), None), stats)])
+    testing::measured_imports([((testing::parse("demo/a"), None), stats)]).into()
 }
 
 fn update(server: u64, connected: &[&str]) -> Vec<u8> {
@@ -119,7 +118,7 @@ async fn failed_calls_count_until_calls_succeed() {
             .and_then(TrafficStats::failure)
     };
     let down = Some(TrafficFailure {
-        cause: Cause::ConnectionsFail,
+        unit: TrafficUnit::Connections,
         is_down: true,
     });
     live.record(&east, calls(2, 2), UnixMillis(0));

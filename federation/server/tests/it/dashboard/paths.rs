@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_api::federation::{MeasureRequest, StatusRequest};
+use federation_health::measurements::{LinkSample, Measurements};
 use federation_model::command::Registration;
 use federation_model::link::Percentiles;
 use federation_model::link_traffic::LinkCounters;
-use federation_model::measurements::{LinkSample, Measurements};
 use federation_model::testing::{self, parse};
 use federation_model::{Command, FailoverInputs, Link, SessionNumber};
 use federation_testkit::eventually;
@@ -73,7 +73,7 @@ async fn report(federation: &Federation) -> anyhow::Result<()> {
             ..FailoverInputs::default()
         }),
         links: [(parse("west"), sample)].into(),
-        ..testing::measured_imports([])
+        ..testing::measured_imports([]).into()
     };
     let request = MeasureRequest {
         instance: testing::instance(1).to_string(),

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use federation_client::{
     AgentClient, AgentConfig, AgentHandle, AppliedRevisions, Publication, Servers, Timing,
 };
+use federation_health::measurements::Measurements;
 use federation_kit::drain::{self, DrainTrigger};
 use federation_model::command::Registration;
-use federation_model::measurements::Measurements;
 use federation_model::traffic::TrafficStats;
 use federation_model::{Connectivity, Export, FederationView, Revision, State, testing};
 use tokio::sync::{mpsc, watch};
@@ -64,6 +64,7 @@ pub(super) fn requests(
         (testing::parse(service), Some(testing::parse(target))),
         stats,
     )])
+    .into()
 }
 
 impl Agent {

@@ -2,8 +2,8 @@
 
 use federation_api::convert::capacity::{Rooms, all_demand_from_wire};
 use federation_api::federation as wire;
+use federation_health::measurements::Measurements;
 use federation_model::capacity::{Demand, Utilization};
-use federation_model::measurements::Measurements;
 use federation_model::testing::{export, parse};
 use federation_model::{Export, ExportScope, Rate};
 use federation_testkit::eventually;

@@ -1,9 +1,9 @@
 //! The guard of drains, their options, and the abort on errors.
 
 use federation_api::federation as wire;
+use federation_health::measurements::Measurements;
 use federation_model::command::Registration;
 use federation_model::export::Locality;
-use federation_model::measurements::Measurements;
 use federation_model::testing::{export, parse};
 use federation_model::{Export, FailoverInputs, Link, Recovery, State, UnixMillis};
 use federation_testkit::eventually;

@@ -2,8 +2,8 @@
 
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
+use federation_health::measurements::Measurements;
 use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET};
-use federation_model::measurements::Measurements;
 use federation_model::testing::{self, parse};
 use federation_model::{
     EndpointId, Export, ExportPatch, Generation, PatchSupport, Rate, State, Traffic,

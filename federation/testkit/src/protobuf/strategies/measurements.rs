@@ -1,17 +1,18 @@
 //! Strategies for the reports of agents.
 
-use federation_model::health::FailureKind;
-use federation_model::link_traffic::LinkCounters;
-use federation_model::measurements::{
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use federation_health::FailureKind;
+use federation_health::measurements::{
     AgentReplica, GatewayState, LinkSample, Measurements, ProxyState, RouteRule,
 };
+use federation_model::link_traffic::LinkCounters;
 use federation_model::traffic::{Latencies, TrafficReport, TrafficStats};
 use federation_model::*;
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
-use std::num::NonZeroU16;
-use std::sync::Arc;
 
 use super::{drain_scope, failover_inputs, label, rate, service_id};
 

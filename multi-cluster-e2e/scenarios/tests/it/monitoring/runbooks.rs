@@ -77,7 +77,7 @@ fn every_command_in_a_runbook_exists() -> anyhow::Result<()> {
 /// kind of problem adds a string.
 fn problem_codes() -> anyhow::Result<BTreeSet<String>> {
     let mut codes = BTreeSet::new();
-    for path in list("federation/model/src/health", "rs")? {
+    for path in list("federation/health/src", "rs")? {
         let source = std::fs::read_to_string(path)?;
         for rest in source.split(" fn code(").skip(1) {
             let body = rest.split_once("\n    }\n").map_or(rest, |(body, _)| body);

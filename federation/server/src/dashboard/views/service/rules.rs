@@ -3,8 +3,8 @@
 
 use std::num::NonZeroU16;
 
+use federation_health::measurements::{Measurements, RouteRule};
 use federation_model::ServiceId;
-use federation_model::measurements::{Measurements, RouteRule};
 use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;

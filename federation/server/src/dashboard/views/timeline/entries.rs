@@ -1,6 +1,6 @@
 //! One list of everything that happened: incidents of all kinds, and the actions of operators.
 
-use federation_model::health::{Cause, FailureKind};
+use federation_health::{Cause, FailureKind};
 use serde::Serialize;
 
 use super::{Event, EventKind};

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use federation_model::reported_status::format_age;
+
 use super::Problem;
-use crate::health::{FailureKind, LocalFailure, RefusedAgent};
-use crate::reported_status::format_age;
+use crate::{FailureKind, LocalFailure, RefusedAgent};
 
 impl Problem {
     /// The command that shows details or solves the problem.

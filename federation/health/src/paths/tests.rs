@@ -1,13 +1,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use federation_model::failover::{Caller, RankReason};
+use federation_model::policy::{FailoverPolicy, Scope};
+use federation_model::testing::{self, parse};
+use federation_model::{Connectivity, FailoverInputs, Import, Link, UnixMillis};
+
 use super::*;
-use crate::failover::{Caller, RankReason};
-use crate::health::{ClustersetCalls, Finding, Problem, Severity};
 use crate::measurements::ClusterSignals;
-use crate::policy::{FailoverPolicy, Scope};
-use crate::testing::{self, parse};
-use crate::{Connectivity, FailoverInputs, Import, Link, UnixMillis};
+use crate::{ClustersetCalls, Finding, Problem, Severity};
 
 fn by_id(clusters: impl IntoIterator<Item = Cluster>) -> SharedMap<ClusterId, Cluster> {
     clusters
@@ -36,7 +37,7 @@ fn problems(
         cluster,
         clusters: &clusters,
         inputs: &inputs,
-        loads: &crate::capacity::NO_LOADS,
+        loads: &federation_model::capacity::NO_LOADS,
         now,
     };
     let ranked = caller

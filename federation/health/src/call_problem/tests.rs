@@ -1,10 +1,11 @@
 use std::sync::Arc;
 
+use federation_model::link::Link;
+use federation_model::policy::{FailoverPolicy, Scope};
+use federation_model::recovery::Recovery;
+use federation_model::testing;
+
 use super::*;
-use crate::link::Link;
-use crate::policy::{FailoverPolicy, Scope};
-use crate::recovery::Recovery;
-use crate::testing;
 
 fn down(cause: Cause, clusters: &[&str]) -> CallHealth {
     let clusters = clusters

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
+use federation_model::link::Link;
+use federation_model::testing;
+use federation_model::traffic::TrafficStats;
+
 use super::*;
-use crate::link::Link;
-use crate::testing;
-use crate::traffic::TrafficStats;
 
 /// Clusters `east`, `south` and `west`, and an export of `demo/echo` by the last two.
 struct Setup {

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use federation_model::capacity::NO_LOADS;
+use federation_model::cluster::Cluster;
+use federation_model::drain::Traffic;
+use federation_model::export::Export;
+use federation_model::failover::Caller;
+use federation_model::ids::{ClusterId, ServiceId, UnixMillis};
+use federation_model::link::Link;
+use federation_model::recovery::Recovery;
+use federation_model::shared_map::SharedMap;
+use federation_model::traffic::failure::TrafficUnit;
 use serde::Serialize;
 
-use crate::capacity::NO_LOADS;
-use crate::cluster::Cluster;
-use crate::drain::Traffic;
-use crate::export::Export;
-use crate::failover::Caller;
-use crate::ids::{ClusterId, ServiceId, UnixMillis};
-use crate::link::Link;
 use crate::measurements::ClusterSignals;
-use crate::recovery::Recovery;
-use crate::shared_map::SharedMap;
 
 /// Percentage of ready endpoints below which the failover plan moves traffic to other clusters.
 pub const MIN_READY_PERCENT: u64 = 70;
@@ -340,7 +341,11 @@ impl CallerView<'_> {
             } else {
                 HealthState::Degraded
             };
-            return Some(CallHealth::new(state, failure.cause, Vec::new(), None));
+            let cause = match failure.unit {
+                TrafficUnit::Connections => Cause::ConnectionsFail,
+                TrafficUnit::Requests => Cause::RequestsFail,
+            };
+            return Some(CallHealth::new(state, cause, Vec::new(), None));
         }
 
         // Operators drain clusters and restrict regions on purpose.

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use federation_model::capacity::Rate;
+use federation_model::drain::DrainScope;
+use federation_model::failover_inputs::FailoverInputs;
+use federation_model::ids::{ClusterId, ServiceId, UnixMillis};
+use federation_model::link_traffic::LinkCounters;
+use federation_model::traffic::{TrafficReport, TrafficStats};
 use serde::Serialize;
 
-use crate::capacity::Rate;
-use crate::drain::DrainScope;
-use crate::failover_inputs::FailoverInputs;
-use crate::health::LocalFailures;
-use crate::ids::{ClusterId, ServiceId, UnixMillis};
-use crate::link_traffic::LinkCounters;
-use crate::traffic::{TrafficReport, TrafficStats};
+use crate::LocalFailures;
 
 /// Maximum number of gateways in a report.
 pub const MAX_GATEWAYS: usize = 64;
@@ -63,7 +63,7 @@ pub struct Measurements {
     /// The authorization policies for the pods of exported services. At most [`MAX_RULES`].
     pub access: BTreeMap<ServiceId, Vec<RouteRule>>,
     /// The calls of its clients to each service with a capacity, as its agent uses them for
-    /// spill-over. At most [`MAX_DEMANDS`](crate::capacity::MAX_DEMANDS).
+    /// spill-over. At most [`MAX_DEMANDS`](federation_model::capacity::MAX_DEMANDS).
     pub demand: BTreeMap<ServiceId, Rate>,
     /// The connections that its east-west gateways still have to the endpoints of each completed
     /// drain.
@@ -149,6 +149,15 @@ pub struct ClusterSignals {
     pub policy_problems: Vec<String>,
     /// The failures that the agent knows of.
     pub failures: LocalFailures,
+}
+
+impl From<TrafficReport> for Measurements {
+    fn from(traffic: TrafficReport) -> Self {
+        Self {
+            traffic,
+            ..Self::default()
+        }
+    }
 }
 
 impl Measurements {

@@ -1,11 +1,12 @@
 //! Problems of the paths between clusters: a missing path, a cut direct link, and relays that
 //! cannot relay.
 
+use federation_model::cluster::Cluster;
+use federation_model::connectivity::Path;
+use federation_model::ids::{ClusterId, ServiceId};
+use federation_model::shared_map::SharedMap;
+
 use super::calls::{CallerView, Cause};
-use crate::cluster::Cluster;
-use crate::connectivity::Path;
-use crate::ids::{ClusterId, ServiceId};
-use crate::shared_map::SharedMap;
 
 impl CallerView<'_> {
     /// Why the cluster has no usable path to `exporter`, or [`Cause::DirectLinkCut`] if a relay

@@ -1,15 +1,18 @@
 //! Health of a clusterset. One set of pure functions decides, and `isthmus status`, `check` and
 //! `explain`, the dashboard, the metrics and the alerts show the result.
 //!
-//! Reading order: [`calls`] (calls from one cluster to one service) → [`call_problem`] (unhealthy
-//! calls with the same cause) → [`federation`] (servers, clusters and certificates) and
-//! [`local_failure`] (what agents report) → [`problem`] (texts, severities and next steps).
-//! [`paths`] has the causes that concern NAT and relays.
+//! The translation does not depend on this crate, so a new problem does not rebuild it.
+//!
+//! Reading order: [`measurements`] (the report of an agent) → [`calls`] (calls from one cluster to
+//! one service) → [`call_problem`] (unhealthy calls with the same cause) → [`federation`] (servers,
+//! clusters and certificates) and [`local_failure`] (what only agents see) → [`problem`] (texts,
+//! severities and next steps). [`paths`] has the causes that concern NAT and relays.
 
 pub mod call_problem;
 pub mod calls;
 pub mod federation;
 pub mod local_failure;
+pub mod measurements;
 pub mod paths;
 pub mod problem;
 

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use federation_model::cluster::Cluster;
+use federation_model::export::Export;
+use federation_model::ids::{ClusterId, ServiceId, UnixMillis};
+use federation_model::shared_map::SharedMap;
 use serde::Serialize;
 
 use super::calls::{CallHealth, CallerView, Cause, HealthState};
-use crate::cluster::Cluster;
-use crate::export::Export;
-use crate::ids::{ClusterId, ServiceId, UnixMillis};
 use crate::measurements::ClusterSignals;
-use crate::shared_map::SharedMap;
 
 /// Maximum number of services that a problem names.
 pub const MAX_NAMED: usize = 20;

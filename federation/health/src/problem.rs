@@ -2,13 +2,13 @@
 
 mod text;
 
+use federation_model::ids::ClusterId;
 use serde::Serialize;
 
 use super::call_problem::CallProblem;
 use super::calls::HealthState;
 use super::federation::RefusedAgent;
 use super::local_failure::LocalFailure;
-use crate::ids::ClusterId;
 
 /// How urgent a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -112,7 +112,7 @@ pub struct LocalFailure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::{FederationHealth, Finding, ProxyProblems};
+    use crate::{FederationHealth, Finding, ProxyProblems};
 
     #[test]
     fn each_kind_of_local_failure_is_a_problem_with_its_code() {
