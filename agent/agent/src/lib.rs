@@ -17,9 +17,8 @@
 //! gateway.
 //!
 //! Reading order: [`config`] → [`app`] (start and planning) → [`source`] → [`federation`] (joining,
-//! publication) → [`control`] → [`load`] → [`ca`] → [`storage`] → [`status`], [`metrics`] and
-//! [`diagnostics`] → [`commands`] (`check`, `coredns`, `capture`) → [`node_capture`] → [`jwks`] →
-//! [`replicas`].
+//! publication) → [`control`] → [`load`] → [`ca`] → [`storage`] → [`status`] and [`metrics`] →
+//! [`commands`] (`check`, `coredns`, `capture`) → [`node_capture`] → [`jwks`] → [`replicas`].
 //!
 //! Tests: unit tests beside the modules; `tests/it` runs whole agents over real sockets.
 
@@ -28,7 +27,6 @@ pub mod ca;
 pub mod commands;
 pub mod config;
 pub mod control;
-pub mod diagnostics;
 pub mod federation;
 pub mod injection;
 pub mod jwks;

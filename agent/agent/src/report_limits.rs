@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::source_state::{Problem, Subject};
 use federation_health::local_failure::MAX_CAUSES;
-use federation_health::measurements::{MAX_PODS, MAX_PROXIES, MAX_RULES, ProxyState};
+use federation_health::measurements::{MAX_PODS, MAX_PROXIES, ProxyState};
 use federation_model::turns::take_turns;
 
 const MAX_PROBLEM_CHARACTERS: usize = 500;
@@ -65,18 +65,6 @@ pub(crate) fn causes(all: impl IntoIterator<Item = String>) -> Vec<String> {
         .collect()
 }
 
-/// Groups rules by their service or port. Each item has the namespace, the key of the group, and a
-/// rule.
-pub(crate) fn rules<N: Ord, K: Ord, R>(
-    all: impl IntoIterator<Item = (N, (K, R))>,
-) -> BTreeMap<K, Vec<R>> {
-    let mut groups: BTreeMap<K, Vec<R>> = BTreeMap::new();
-    for (key, rule) in take_turns(all).take(MAX_RULES) {
-        groups.entry(key).or_default().push(rule);
-    }
-    groups
-}
-
 #[cfg(test)]
 mod tests {
     use agent_objects::source_state::{Reason, Severity};
@@ -127,11 +115,5 @@ mod tests {
             )
         };
         assert!(problems(Vec::from_iter(keys().map(problem)).iter())[1].contains("shop/web"));
-
-        let listed = rules(keys().map(|(namespace, name)| (namespace, (namespace, name))));
-        assert_eq!(
-            (listed["a"].len(), listed["shop"].len()),
-            (MAX_RULES - 1, 1)
-        );
     }
 }

@@ -11,4 +11,10 @@
     reason = "tests do not print their helpers"
 )]
 
+pub mod ads;
+pub mod clusterset;
+pub mod envoy;
 pub mod fake_api;
+pub mod gateway_api;
+pub mod resources;
+pub mod routes_page;

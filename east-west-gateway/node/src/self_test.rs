@@ -68,13 +68,13 @@ fn redirect() -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use federation_testkit::namespace::in_node_namespaces;
+    use federation_testkit::namespace::in_namespaces_with_packet_edits;
 
     use super::*;
 
     #[test]
     fn self_test_fails_if_the_kernel_rejects_or_ignores_the_rules() {
-        in_node_namespaces(|| {
+        in_namespaces_with_packet_edits(|| {
             assert_eq!(run(), Ok(()));
 
             let rejected =

@@ -11,6 +11,7 @@ use federation_model::failover_inputs::FailoverInputs;
 use federation_model::ids::{ClusterId, ServiceId, UnixMillis};
 use federation_model::link_traffic::LinkCounters;
 use federation_model::traffic::{TrafficReport, TrafficStats};
+use federation_model::turns::take_turns;
 use serde::Serialize;
 
 use crate::LocalFailures;
@@ -164,5 +165,31 @@ impl Measurements {
     /// Whether the cluster has gateways, but none is connected.
     pub fn gateways_stopped(&self) -> bool {
         !self.gateways.is_empty() && self.gateways.values().all(|gateway| !gateway.connected)
+    }
+}
+
+/// Groups at most [`MAX_RULES`] rules by their service or port. The namespaces take turns. Each
+/// item has the namespace, the key of the group, and a rule.
+pub fn group_rules<N: Ord, K: Ord, R>(
+    all: impl IntoIterator<Item = (N, (K, R))>,
+) -> BTreeMap<K, Vec<R>> {
+    let mut groups: BTreeMap<K, Vec<R>> = BTreeMap::new();
+    for (key, rule) in take_turns(all).take(MAX_RULES) {
+        groups.entry(key).or_default().push(rule);
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn namespace_with_many_rules_hides_no_other_namespace() {
+        let namespaces = std::iter::repeat_n("a", 5_000).chain(["shop"]);
+        let groups = group_rules(namespaces.map(|namespace| (namespace, (namespace, "rule"))));
+
+        assert_eq!(groups["a"].len(), MAX_RULES - 1);
+        assert_eq!(groups["shop"].len(), 1);
     }
 }

@@ -1,8 +1,10 @@
 //! What the tests of several crates share. Only tests depend on this crate.
 //!
 //! - Running a test: [`eventually`], [`skip`], [`namespace`], [`addresses`], [`disks`].
-//! - Input: [`certificates`], [`certificate_table`], [`protobuf`], [`fixtures`].
-//! - Peers: [`fake_federation`]. The fake API server is in `agent-testkit`.
+//! - Certificates: [`ca`] (valid ones), [`certificates`] and [`certificate_table`] (invalid ones),
+//!   [`web`] (for DNS names).
+//! - Input: [`protobuf`], [`fixtures`].
+//! - Peers: [`http`], [`fake_federation`]. Envoy and the fake API server are in `agent-testkit`.
 
 #![allow(
     clippy::unwrap_used,
@@ -14,21 +16,26 @@
     reason = "tests do not print their helpers"
 )]
 
+mod accept_all;
 pub mod addresses;
+pub mod ca;
 pub mod certificate_table;
 pub mod certificates;
 pub mod disks;
 pub mod fake_federation;
 pub mod fixtures;
+pub mod http;
 pub mod namespace;
 pub mod protobuf;
 mod skip;
 mod wait;
+pub mod web;
 
 use std::path::PathBuf;
 
+pub use accept_all::AcceptAll;
 pub use skip::skip;
-pub use wait::{Condition, ConditionTimeout, eventually};
+pub use wait::{Condition, ConditionTimeout, DEADLINE, eventually, within_deadline};
 
 /// Returns the directory of the set-up scripts' downloads, as in `deploy/setup/common.sh`.
 pub fn cache_directory() -> PathBuf {

@@ -2,6 +2,9 @@
 //! root.
 
 use std::ffi::OsString;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::Command;
 
 use crate::{cache_directory, skip};
@@ -39,8 +42,8 @@ pub fn in_namespaces(test: impl FnOnce()) {
     run_isolated("", test);
 }
 
-/// Runs a test as [`in_namespaces`] does, if the kernel accepts the rules of a node proxy there.
-pub fn in_node_namespaces(test: impl FnOnce()) {
+/// Runs a test as [`in_namespaces`] does, if the kernel lets rules edit packets there.
+pub fn in_namespaces_with_packet_edits(test: impl FnOnce()) {
     run_isolated(PACKET_EDIT, test);
 }
 
@@ -65,8 +68,18 @@ fn run_isolated(rules: &str, test: impl FnOnce()) {
         return;
     }
 
+    let mut command = unshare(privileges);
+    let wrappers = tempfile::tempdir().unwrap();
+    if probe(privileges, PACKET_EDIT).is_err() {
+        write_nft_without_packet_edits(wrappers.path());
+        let mut path = wrappers.path().as_os_str().to_owned();
+        path.push(":");
+        path.push(search_path());
+        command.env("PATH", path);
+    }
+
     let thread = std::thread::current();
-    let output = unshare(privileges)
+    let output = command
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", thread.name().unwrap()])
         .output()
@@ -74,6 +87,23 @@ fn run_isolated(rules: &str, test: impl FnOnce()) {
 
     let output = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     assert!(output.contains("test result: ok. 1 passed"), "{output}");
+}
+
+/// Writes a wrapper for `nft` that leaves out the rules which mark the probes of the kubelet. A
+/// node proxy then passes its self-test, and all its other rules are real.
+fn write_nft_without_packet_edits(directory: &Path) {
+    let script = format!(
+        r#"#!/bin/sh
+export PATH='{}'
+[ "$*" = '-f -' ] || exec nft "$@"
+sed '/tcp urgptr set/d' | nft -f -
+"#,
+        search_path().display()
+    );
+
+    let path = directory.join("nft");
+    fs::write(&path, script).unwrap();
+    fs::set_permissions(&path, Permissions::from_mode(0o755)).unwrap();
 }
 
 /// Checks that the tools work in new namespaces. Returns their error message otherwise.

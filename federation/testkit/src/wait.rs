@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// Limits how long a broken test hangs.
+pub const DEADLINE: Duration = Duration::from_secs(60);
 /// Interval between two checks of a condition.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -60,6 +62,13 @@ pub async fn eventually<S: Condition>(
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Returns the result of a future. Panics if it takes longer than [`DEADLINE`].
+pub async fn within_deadline<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(DEADLINE, future)
+        .await
+        .expect("no result before the deadline")
 }
 
 #[cfg(test)]

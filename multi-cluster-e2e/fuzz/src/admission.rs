@@ -88,7 +88,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let pods = annotations
         .map(|all| json!({"metadata": {"annotations": all}, "spec": {"containers": [container]}}));
 
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../agent/agent/tests/golden");
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../agent/golden/cases");
     resources(&golden)
         .iter()
         .chain(&pods)

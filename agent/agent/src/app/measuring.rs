@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::replicas::Replicas;
 use crate::control::GatewayStatus;
 use crate::control::probes::{Probes, link_samples};
+use crate::report_limits;
 use crate::status::StatusPage;
 use crate::status::failures::LastingFailures;
-use crate::{diagnostics, report_limits};
 
 /// Report interval without changes.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -136,10 +136,13 @@ impl Measuring {
                 policy_problems: policy_problems(&self.status),
                 failures: failures.update(present, last),
                 pods_without_sidecar: missing.unwrap_or_default(),
-                rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
+                rules: ir
+                    .as_deref()
+                    .map(agent_diagnostics::reported)
+                    .unwrap_or_default(),
                 access: ir
                     .as_deref()
-                    .map(diagnostics::reported_access)
+                    .map(agent_diagnostics::reported_access)
                     .unwrap_or_default(),
                 demand: BTreeMap::clone(&demand),
                 drained_connections: drained_connections(&statuses),

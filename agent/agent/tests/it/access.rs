@@ -22,8 +22,13 @@ use std::sync::Arc;
 
 use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
+use agent_testkit::clusterset::port;
+use agent_testkit::resources::service;
+use agent_testkit::routes_page::RoutesPage;
 use federation_model::ExportScope;
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::{Ca, bundles};
+use federation_testkit::{DEADLINE, eventually};
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -32,11 +37,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpSocket;
 use tokio_rustls::TlsConnector;
 
-use crate::support::resources::service;
-use crate::support::routes_page::RoutesPage;
 use crate::support::sidecar::Sidecar;
-use crate::support::{Ca, DEADLINE, bundles, port};
-use federation_testkit::addresses::unused_address;
 
 /// The port for redirected connections.
 const INBOUND: u16 = 15_006;

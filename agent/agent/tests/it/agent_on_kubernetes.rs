@@ -6,16 +6,15 @@ use std::path::Path;
 
 use agent_agent::app::Agent;
 use agent_agent::config::Config;
+use agent_testkit::fake_api::{FakeApi, SERVICES, SLICES, kubeconfig};
 use federation_kit::daemon::Process;
 use federation_model::{Item, VipRanges};
-use federation_testkit::eventually;
+use federation_testkit::fake_federation::{FakeServer, Federation};
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::{Value, json};
 
-use crate::support::DEADLINE;
 use crate::support::agent::{RunningAgent, agent_config, export_state, write_token};
 use crate::support::peers::closed_address;
-use agent_testkit::fake_api::{FakeApi, SERVICES, SLICES, kubeconfig};
-use federation_testkit::fake_federation::{FakeServer, Federation};
 
 fn config(root: &Path, server: &FakeServer) -> Config {
     config_with(root, server, "")

@@ -8,12 +8,11 @@ use std::path::Path;
 use agent_agent::config::Config;
 use federation_kit::exit::Exit;
 use federation_model::{Item, VipRanges};
-use federation_testkit::eventually;
+use federation_testkit::fake_federation::{FakeServer, Federation};
+use federation_testkit::{DEADLINE, eventually};
 use tempfile::TempDir;
 
-use crate::support::DEADLINE;
 use crate::support::agent::{RunningAgent, agent_config, export_state, write_token};
-use federation_testkit::fake_federation::{FakeServer, Federation};
 
 const ECHO: &str = "
 apiVersion: v1

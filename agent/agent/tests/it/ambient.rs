@@ -14,13 +14,12 @@ use agent_ambient::{Changes, Hop, Inbound, NodeConfig, PodNetwork};
 use agent_inject::ambient::MODE_LABEL;
 use agent_ir::{Clusterset, Ir};
 use agent_policy::Semantics;
+use agent_testkit::resources::{Resources, pod, resource, service, settings};
 use agent_translate::cluster::{AmbientSettings, MeshPod};
 use agent_translate::{MeshSettings, Translation, Translator};
 use federation_model::ExportScope;
 use federation_model::testing::parse;
 use serde_json::{Value, json};
-
-use crate::support::resources::{Resources, pod, resource, service, settings};
 
 const WEB: &str = "10.0.0.1:8080";
 
@@ -53,7 +52,7 @@ impl Cluster {
     }
 
     fn translate(&self) -> Arc<Ir> {
-        self.translate_with(crate::support::config([]))
+        self.translate_with(agent_testkit::clusterset::config([]))
     }
 
     fn translate_with(&self, federation: Clusterset) -> Arc<Ir> {
@@ -166,7 +165,7 @@ fn only_pods_of_the_node_namespace_are_node_proxies() {
         ..settings()
     });
     let ir = all
-        .translate(&mut translator, crate::support::config([]))
+        .translate(&mut translator, agent_testkit::clusterset::config([]))
         .ir;
     assert_eq!(Vec::from_iter(ir.nodes.keys()), ["nodes"]);
 }

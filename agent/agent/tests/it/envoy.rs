@@ -5,23 +5,23 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_ir::Clusterset;
+use agent_testkit::clusterset::{config, egress, gateway_target, plain_target, port};
+use agent_testkit::envoy::Envoy;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_model::AppProtocol;
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::{Ca, bundles, trust_domain};
+use federation_testkit::http::http_get;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::envoy::Envoy;
 use crate::support::peers::{
-    ReceivedCall, closed_address, http_get, raw_server, remote_gateway, start_backend,
+    ReceivedCall, closed_address, raw_server, remote_gateway, start_backend,
 };
-use crate::support::{
-    Ca, DEADLINE, LocalApiServer, bundles, config, egress, gateway_target, plain_target, port,
-    trust_domain, within_deadline, workload,
-};
-use federation_testkit::addresses::unused_address;
+use crate::support::{LocalApiServer, workload};
 
 const ALL_TYPES: [&str; 5] = ["cds", "eds", "lds", "rds", "sds"];
 
@@ -114,7 +114,9 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: XdsProtocol) {
         bind_vips: true,
         ..workload()
     };
-    let envoy = Envoy::start(&agent, "client", protocol, meta, &ALL_TYPES).await;
+    let envoy = agent
+        .start_envoy("client", protocol, meta, &ALL_TYPES)
+        .await;
     envoy.wait_ready(2).await;
 
     // Envoy reaches the gateway over mTLS, with the SNI of the service and its own identity.
@@ -221,7 +223,9 @@ async fn envoy_keeps_serving_while_the_agent_restarts(protocol: XdsProtocol) {
         outbound: Some(proxy),
         ..workload()
     };
-    let envoy = Envoy::start(&agent, "client", protocol, meta, &ALL_TYPES).await;
+    let envoy = agent
+        .start_envoy("client", protocol, meta, &ALL_TYPES)
+        .await;
     envoy.wait_ready(1).await;
 
     let agent = agent.restart(&east).await;
@@ -303,7 +307,9 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
         outbound: Some(proxy),
         ..workload()
     };
-    let envoy = Envoy::start(&agent, "client", XdsProtocol::Delta, meta, &ALL_TYPES[..4]).await;
+    let envoy = agent
+        .start_envoy("client", XdsProtocol::Delta, meta, &ALL_TYPES[..4])
+        .await;
     envoy.wait_ready(1).await;
 
     for _ in 0..10 {
@@ -370,7 +376,9 @@ async fn envoy_rejects_gateways_with_an_unexpected_identity() {
         outbound: Some(proxy),
         ..workload()
     };
-    let envoy = Envoy::start(&agent, "client", XdsProtocol::Delta, meta, &ALL_TYPES).await;
+    let envoy = agent
+        .start_envoy("client", XdsProtocol::Delta, meta, &ALL_TYPES)
+        .await;
     envoy.wait_ready(1).await;
     for service in ["workload", "east"] {
         let (status, body) = get(proxy, &format!("{service}.demo.svc.clusterset.local")).await;

@@ -8,23 +8,24 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_ir::{Clusterset, ImportedPort, PortEndpoints};
+use agent_testkit::clusterset::{config, egress, gateway_target, plain_target, port};
+use agent_testkit::envoy::Envoy;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_model::AppProtocol;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::{Ca, bundles, trust_domain};
+use federation_testkit::http::http_get;
 use federation_testkit::namespace::in_network_namespace;
+use federation_testkit::within_deadline;
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::backend::{Backend, start_link};
-use crate::support::envoy::Envoy;
-use crate::support::peers::{closed_address, http_get, raw_server, remote_gateway};
-use crate::support::{
-    Ca, LocalApiServer, bundles, config, egress, gateway_target, plain_target, port, trust_domain,
-    within_deadline, workload,
-};
-use federation_testkit::addresses::unused_address;
+use crate::support::peers::{closed_address, raw_server, remote_gateway};
+use crate::support::{LocalApiServer, workload};
 
 /// The response of a gateway that reached no endpoint.
 const UNREACHED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nisthmus-unreached: unreachable\r\n\
@@ -93,14 +94,14 @@ async fn start_envoy(agent: &LocalApiServer, node: &str, proxy: SocketAddr) -> E
         ..workload()
     };
 
-    let envoy = Envoy::start(
-        agent,
-        node,
-        XdsProtocol::Delta,
-        meta,
-        &["cds", "eds", "lds", "rds"],
-    )
-    .await;
+    let envoy = agent
+        .start_envoy(
+            node,
+            XdsProtocol::Delta,
+            meta,
+            &["cds", "eds", "lds", "rds"],
+        )
+        .await;
 
     envoy
         .wait_stat("listener_manager.total_listeners_warming", 0)

@@ -6,22 +6,23 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{ExportedPort, ServicePortId};
+use agent_testkit::clusterset::{config, port};
+use agent_testkit::envoy::Envoy;
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_model::{ExportScope, Revoked};
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::{Ca, bundles, trust_domain};
+use federation_testkit::http::get_on;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use federation_trust::Identity;
 use rustls_pki_types::UnixTime;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::access::greeting::greeting_server;
 use crate::support::backend::Backend;
-use crate::support::envoy::Envoy;
-use crate::support::peers::{get_on, mtls_connect, mtls_get, start_backend};
-use crate::support::{
-    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, within_deadline, workload,
-};
-use federation_testkit::addresses::unused_address;
+use crate::support::peers::{mtls_connect, mtls_get, start_backend};
+use crate::support::{LocalApiServer, workload};
 
 fn ok(body: &str) -> (u16, String) {
     (200, body.to_owned())
@@ -75,14 +76,14 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
         inbound,
         ..workload()
     };
-    let envoy = Envoy::start(
-        &agent,
-        "server",
-        XdsProtocol::Delta,
-        meta,
-        &["cds", "lds", "rds", "sds"],
-    )
-    .await;
+    let envoy = agent
+        .start_envoy(
+            "server",
+            XdsProtocol::Delta,
+            meta,
+            &["cds", "lds", "rds", "sds"],
+        )
+        .await;
     envoy.wait_ready(3).await;
 
     let sni = port("demo/shop", 80).sni();
@@ -158,14 +159,9 @@ async fn workload_can_have_thousands_of_connections() {
         ..workload()
     };
 
-    let envoy = Envoy::start(
-        &agent,
-        "server",
-        XdsProtocol::Delta,
-        meta,
-        &["cds", "lds", "sds"],
-    )
-    .await;
+    let envoy = agent
+        .start_envoy("server", XdsProtocol::Delta, meta, &["cds", "lds", "sds"])
+        .await;
 
     envoy.wait_ready(1).await;
     let identity = east.identity("spiffe://east.lab/ns/demo/sa/client");
@@ -209,15 +205,15 @@ async fn revoked_client_receives_no_greeting_without_runtime_values() {
         ..workload()
     };
 
-    let envoy = Envoy::start_without(
-        &["layered_runtime"],
-        &agent,
-        "server",
-        XdsProtocol::Delta,
-        meta,
-        &["lds", "sds"],
-    )
-    .await;
+    let envoy = agent
+        .start_envoy_without(
+            &["layered_runtime"],
+            "server",
+            XdsProtocol::Delta,
+            meta,
+            &["lds", "sds"],
+        )
+        .await;
 
     envoy.wait_ready(1).await;
 

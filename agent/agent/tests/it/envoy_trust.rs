@@ -11,11 +11,9 @@ use std::sync::Arc;
 
 use agent_ir::Clusterset;
 use federation_model::Bundle;
-use federation_testkit::eventually;
-use time::OffsetDateTime;
-
-use crate::support::DEADLINE;
 use federation_testkit::certificate_table::{Credentials, Table};
+use federation_testkit::{DEADLINE, eventually};
+use time::OffsetDateTime;
 
 /// Invalid rows that Envoy's SPIFFE validator accepts. A CA of the identity's own trust domain has
 /// signed each, and could sign a valid one.

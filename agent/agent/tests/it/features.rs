@@ -1,10 +1,10 @@
 //! Ingress gateways, waypoints and the Secrets of DestinationRules are enabled separately.
 
+use agent_testkit::clusterset::config;
+use agent_testkit::resources::{Resources, pod, resource, service, settings};
 use agent_translate::Translator;
+use federation_testkit::ca::Ca;
 use serde_json::{Value, json};
-
-use crate::support::resources::{Resources, pod, resource, service, settings};
-use crate::support::{Ca, config};
 
 fn gateway(name: &str, class: &str, port: u16, protocol: &str) -> [Value; 2] {
     let listener = json!({"name": "main", "port": port, "protocol": protocol});

@@ -9,13 +9,16 @@ use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
 use agent_api::gateway_config::patch;
 use agent_data_plane::GatewayConfig;
 use agent_ir::{Clusterset, GatewayEncoder};
+use agent_testkit::clusterset::{config, egress, gateway_target, port};
 use federation_kit::grpc::connect_local;
 use federation_model::{AppProtocol, CaId};
+use federation_testkit::ca::Ca;
+use federation_testkit::within_deadline;
 use federation_trust::{Identity, PrivateKey};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::support::{Ca, LocalApiServer, config, egress, gateway_target, port, within_deadline};
+use crate::support::LocalApiServer;
 
 fn client(agent: &LocalApiServer) -> GatewayControlClient<Channel> {
     GatewayControlClient::new(connect_local(&agent.address))

@@ -2,8 +2,10 @@
 
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
+use agent_testkit::clusterset::config;
 use federation_kit::grpc::AUTHENTICATION_TIMEOUT;
-use federation_testkit::eventually;
+use federation_testkit::ca::Ca;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use federation_trust::{Identity, PrivateKey};
 use futures::FutureExt;
 use prometheus_client::encoding::text::encode;
@@ -14,7 +16,6 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use crate::support::tls_api::{ANY, TlsServer, start};
-use crate::support::{Ca, DEADLINE, config, within_deadline};
 
 /// A client that accepts only agents with a certificate of this CA.
 fn client(agent: &TlsServer, trusted: &Ca) -> GatewayControlClient<Channel> {

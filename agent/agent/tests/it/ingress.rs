@@ -9,11 +9,12 @@ mod untrusted_clients;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use agent_testkit::gateway_api::hosts;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use crate::routing::{SAMPLE, assert_share, call_until};
-use crate::support::ingress::{Gateway, hosts, to};
+use crate::support::ingress::{Gateway, to};
 
 #[tokio::test]
 async fn host_of_a_request_selects_its_rules() {

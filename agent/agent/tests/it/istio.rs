@@ -17,14 +17,14 @@ use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use agent_policy::Semantics;
+use agent_testkit::resources::{parse, settings};
 use agent_translate::{MeshSettings, Translator};
+use federation_testkit::within_deadline;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::resources::{parse, settings};
 use crate::support::sidecar::Sidecar;
-use crate::support::within_deadline;
 
 /// An address that belongs to no Service and to no range of pods.
 const OUTSIDE: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 7, 7));

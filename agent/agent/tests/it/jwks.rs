@@ -7,15 +7,14 @@ use std::sync::{Arc, Mutex};
 
 use agent_agent::jwks::{FetchError, Fetcher, JwksByUrl, follow};
 use agent_objects::source_state::SourceState;
+use agent_testkit::resources::Resources;
 use axum::Router;
 use axum::http::{StatusCode, Uri};
 use federation_kit::drain;
+use federation_testkit::within_deadline;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-
-use crate::support::resources::Resources;
-use crate::support::within_deadline;
 
 const KEYS: &str = r#"{"keys":[{"kty":"RSA"}]}"#;
 

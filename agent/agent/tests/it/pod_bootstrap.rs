@@ -8,8 +8,12 @@ use std::sync::Arc;
 use agent_inject::bootstrap::{
     DIRECTORY, METRICS_PORT, Pod, READY_PORT, STATUS_PORT, TOKEN_HEADER, render, secret_files,
 };
+use agent_testkit::envoy::Envoy;
 use agent_xds::bootstrap::XdsProtocol;
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::{Ca, bundles};
+use federation_testkit::http::http_get;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::bundle_set::bundle_to_pem;
@@ -22,10 +26,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 
-use crate::support::envoy::Envoy;
-use crate::support::peers::http_get;
-use crate::support::{Ca, DEADLINE, bundles, within_deadline, workload};
-use federation_testkit::addresses::unused_address;
+use crate::support::workload;
 
 /// Replaces all files at once, as a kubelet does.
 fn project(volume: &Path, token: &str, ca: &Ca) {

@@ -4,17 +4,18 @@ use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service
 use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse,
 };
+use agent_testkit::clusterset::config;
+use agent_testkit::resources::{pod, publish, resource, service};
 use agent_xds::ResourceType;
 use agent_xds::used_clusters::MAX_PRELOADED;
-use federation_testkit::eventually;
+use federation_testkit::ca::Ca;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::support::resources::{pod, publish, resource, service};
 use crate::support::tls_api::{ANY, TlsServer, start};
-use crate::support::{Ca, DEADLINE, config, within_deadline};
 use crate::xds::{node_with, text};
 
 /// The stream of a sidecar whose node claims to be the service account `admin` of `prod`.

@@ -5,11 +5,10 @@ mod collectors;
 mod edges;
 mod metrics;
 
-use federation_testkit::eventually;
+use agent_testkit::resources::resource;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::{Value, json};
 
-use crate::support::DEADLINE;
-use crate::support::resources::resource;
 use crate::support::scrape::Page;
 use crate::support::sidecar::Sidecar;
 

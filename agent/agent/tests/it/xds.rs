@@ -9,9 +9,12 @@ use agent_envoy_api::envoy::service::discovery::v3::{
 };
 use agent_envoy_api::google::rpc::Status as ErrorDetail;
 use agent_ir::Clusterset;
+use agent_testkit::clusterset::{config, egress, plain_target, port};
 use agent_xds::ResourceType;
 use federation_kit::grpc::connect_local;
 use federation_model::AppProtocol;
+use federation_testkit::ca::{Ca, trust_domain};
+use federation_testkit::within_deadline;
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
 use tokio::sync::mpsc;
@@ -19,9 +22,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use crate::support::{
-    Ca, LocalApiServer, config, egress, plain_target, port, trust_domain, within_deadline,
-};
+use crate::support::LocalApiServer;
 
 fn client(agent: &LocalApiServer) -> AggregatedDiscoveryServiceClient<Channel> {
     AggregatedDiscoveryServiceClient::new(connect_local(&agent.address))

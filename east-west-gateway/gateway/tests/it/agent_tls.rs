@@ -9,14 +9,15 @@ use std::time::Duration;
 use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Config;
 use federation_kit::grpc::LocalAddr;
+use federation_testkit::ca::Ca;
 use federation_testkit::eventually;
-use federation_trust::{DomainCa, Identity};
+use federation_trust::Identity;
 use tokio::sync::watch;
 
 use crate::backends;
 use crate::clients::{TestClient, send_and_read};
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, gateway_config, issue, new_ca, port, route};
+use crate::fixture::{DEADLINE, TestGateway, TestPki, gateway_config, port, route};
 
 const AGENT: &str = "spiffe://west.lab/isthmus/agent";
 
@@ -63,7 +64,7 @@ impl Pod {
     }
 
     /// Replaces the CA file like the kubelet: with a new directory and a renamed symlink.
-    fn put_ca(&self, ca: &DomainCa) {
+    fn put_ca(&self, Ca(ca): &Ca) {
         let generation = self.file(&format!("..{}", ca.fingerprint_hex()));
         std::fs::create_dir_all(&generation).unwrap();
         std::fs::write(generation.join("ca.pem"), ca.cert_pem()).unwrap();
@@ -209,7 +210,7 @@ async fn gateway_waits_for_ca_file_and_reports_wrong_ca() {
     );
 
     // Another CA of the same trust domain, which did not sign the agent's certificate.
-    pod.put_ca(&new_ca("west.lab"));
+    pod.put_ca(&Ca::for_domain("west.lab"));
     wait_for_problem(&gateway, "certificate").await;
     // The CA of another trust domain.
     pod.put_ca(pod.pki.ca("east.lab"));
@@ -281,12 +282,12 @@ async fn replaced_ca_file_takes_effect_immediately() {
     let gateway = pod.gateway(at).await;
     gateway.ready().await;
 
-    let next = new_ca("west.lab");
+    let next = Ca::for_domain("west.lab");
     pod.put_ca(&next);
     // The agent still has a certificate of the old CA, so the gateway disconnects.
     wait_for_problem(&gateway, "certificate").await;
     agent.kill().await;
-    let renewed = issue(&next, &AGENT.parse().unwrap());
+    let renewed = next.identity(AGENT);
     let agent = pod.agent_as(at, renewed).await;
     wait_connected(&gateway).await;
     agent.send_config("v2", &pod.config);

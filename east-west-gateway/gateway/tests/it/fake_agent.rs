@@ -138,10 +138,7 @@ impl FakeAgent {
         E: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,
     {
         let domain = config.trust.trust_domain.as_str();
-        let ca = pki.ca(domain);
-        let cert = ca.cert_pem();
-        let key = ca.key_pem();
-        let ca = Arc::new(DomainCa::load(&config.trust.trust_domain, &cert, &key).unwrap());
+        let ca = Arc::clone(&pki.ca(domain).0);
         let config = watch::Sender::new(message(version, config));
         let (reports, seen) = watch::channel(Vec::new());
         let (probed, probes) = watch::channel(Vec::new());

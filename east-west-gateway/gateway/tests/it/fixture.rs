@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{
@@ -20,10 +20,9 @@ use federation_kit::daemon::Process;
 use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::LocalAddr;
 use federation_model::{AppProtocol, Bundle, ExportScope, SpiffeId, TrustDomain};
+use federation_testkit::ca::{Ca, bundles};
 use federation_testkit::eventually;
-use federation_trust::{
-    BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity,
-};
+use federation_trust::{Identity, SharedBundles, SharedIdentity};
 use tokio::sync::watch;
 
 /// Limits the duration of a broken test.
@@ -31,7 +30,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
 /// The CA of each trust domain.
 pub(crate) struct TestPki {
-    cas: BTreeMap<TrustDomain, DomainCa>,
+    cas: BTreeMap<TrustDomain, Ca>,
     /// Lifetime of the certificates that the agent issues to its gateway.
     pub(crate) gateway_lifetime: Duration,
 }
@@ -41,36 +40,30 @@ impl TestPki {
         let domains = ["east.lab", "west.lab", "south.lab"];
         Self {
             cas: domains
-                .map(|name| (name.parse().unwrap(), new_ca(name)))
+                .map(|name| (name.parse().unwrap(), Ca::for_domain(name)))
                 .into(),
             gateway_lifetime: Duration::from_secs(3_600),
         }
     }
 
-    pub(crate) fn ca(&self, domain: &str) -> &DomainCa {
+    pub(crate) fn ca(&self, domain: &str) -> &Ca {
         &self.cas[&domain.parse().unwrap()]
     }
 
     pub(crate) fn identity(&self, id: &str) -> Identity {
-        let id: SpiffeId = id.parse().unwrap();
-        issue(&self.cas[id.trust_domain()], &id)
+        let parsed: SpiffeId = id.parse().unwrap();
+        self.cas[parsed.trust_domain()].identity(id)
     }
 
     pub(crate) fn bundles(&self) -> BTreeMap<TrustDomain, Bundle> {
         self.cas
             .iter()
-            .map(|(domain, ca)| {
-                let certificates = vec![ca.ca_certificate()];
-                let bundle = Bundle::new(domain.clone(), certificates, 1, 300);
-                (domain.clone(), bundle)
-            })
+            .map(|(domain, ca)| (domain.clone(), ca.bundle()))
             .collect()
     }
 
     pub(crate) fn shared_bundles(&self) -> SharedBundles {
-        let (set, problems) = BundleSet::from_bundles(self.bundles().values());
-        assert_eq!(problems, []);
-        SharedBundles::new(set)
+        bundles(self.cas.values())
     }
 
     /// The configuration of a gateway without exports and imports.
@@ -92,20 +85,6 @@ impl TestPki {
             ..empty
         }
     }
-}
-
-pub(crate) fn new_ca(domain: &str) -> DomainCa {
-    DomainCa::create(&domain.parse().unwrap(), lifetime()).unwrap()
-}
-
-pub(crate) fn issue(ca: &DomainCa, id: &SpiffeId) -> Identity {
-    let key = PrivateKey::generate().unwrap();
-    let csr = federation_trust::csr::verify_csr(&key.csr().unwrap().0).unwrap();
-    Identity::new(ca.issue(&csr, id, lifetime()).unwrap(), &key).unwrap()
-}
-
-pub(crate) fn lifetime() -> Lifetime {
-    Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600))
 }
 
 pub(crate) fn shared(identity: Identity) -> SharedIdentity {

@@ -7,11 +7,12 @@ use agent_data_plane::client_rules::{
 };
 use east_west_gateway_route::RefusalReason;
 use federation_model::Revoked;
+use federation_testkit::ca::Ca;
 
 use crate::backends;
 use crate::clients::TestClient;
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{TestGateway, TestPki, issue, new_ca, port, route};
+use crate::fixture::{TestGateway, TestPki, port, route};
 
 /// The clients of a principal.
 fn clients(principal: &str) -> ClientRule {
@@ -90,10 +91,7 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     let gateway = TestGateway::start(&agent.address, directory.path()).await;
     gateway.ready().await;
 
-    let partner = issue(
-        &new_ca("partner"),
-        &"spiffe://partner/ns/shop/sa/web".parse().unwrap(),
-    );
+    let partner = Ca::for_domain("partner").identity("spiffe://partner/ns/shop/sa/web");
     let callers = [
         (
             "own cluster",

@@ -3,11 +3,12 @@
 use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
 use east_west_gateway_route::{PROBE_NAME, RefusalReason};
+use federation_testkit::ca::Ca;
 
 use crate::backends;
 use crate::clients::{Observation, TestClient, send_raw};
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{TestGateway, TestPki, issue, new_ca, port, route};
+use crate::fixture::{TestGateway, TestPki, port, route};
 
 const EAST: &str = "spiffe://east.lab/isthmus/gateway";
 
@@ -179,12 +180,12 @@ async fn all_hidden_services_are_refused_alike() {
 #[tokio::test]
 async fn unauthenticated_clients_get_same_alert_for_all_services() {
     let west = West::start().await;
-    let foreign = new_ca("partner");
-    let forged_west = new_ca("west.lab");
+    let foreign = Ca::for_domain("partner");
+    let forged_west = Ca::for_domain("west.lab");
 
     let east_ca_signs_west = {
         // The real CA of east signs an id of west.
-        let east = west.pki.ca("east.lab");
+        let east = &west.pki.ca("east.lab").0;
         let key = east.key_pem();
         let names_west = rcgen_leaf(&east.cert_pem(), &key, "spiffe://west.lab/isthmus/gateway");
         TestClient::with(&west.pki, Some(names_west))
@@ -201,10 +202,7 @@ async fn unauthenticated_clients_get_same_alert_for_all_services() {
             "an unknown CA",
             TestClient::with(
                 &west.pki,
-                Some(issue(
-                    &foreign,
-                    &"spiffe://partner/isthmus/gateway".parse().unwrap(),
-                )),
+                Some(foreign.identity("spiffe://partner/isthmus/gateway")),
             ),
             "UnknownCA",
             RefusalReason::UnknownIssuer,
@@ -213,10 +211,7 @@ async fn unauthenticated_clients_get_same_alert_for_all_services() {
             "an unknown CA with the name of west",
             TestClient::with(
                 &west.pki,
-                Some(issue(
-                    &forged_west,
-                    &"spiffe://west.lab/ns/demo/sa/a".parse().unwrap(),
-                )),
+                Some(forged_west.identity("spiffe://west.lab/ns/demo/sa/a")),
             ),
             "UnknownCA",
             RefusalReason::UnknownIssuer,

@@ -32,7 +32,6 @@ use crate::app::sidecars::SidecarTasks;
 use crate::app::source::{Source, SourceFeeds};
 use crate::config::Config;
 use crate::control::{LocalApi, LocalApiError, RequestLimits};
-use crate::diagnostics;
 use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::metrics::exported_ports::ExportedPortCollector;
@@ -152,7 +151,7 @@ impl Agent {
         registry.register_collector(Box::new(LoadCollector(loads.clone())));
         let routes = ir
             .clone()
-            .map(|ir| diagnostics::pages(ir, local_api.plain_text_clients()));
+            .map(|ir| agent_diagnostics::pages(ir, local_api.plain_text_clients()));
         let client = Arc::new(OnceLock::new());
         let request_counts = RequestCounts::default();
         let link = watch::Sender::new(None);

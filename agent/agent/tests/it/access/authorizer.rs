@@ -4,11 +4,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use agent_policy::{Authorizer, AuthorizerProtocol, HttpAuthorizer};
+use agent_testkit::clusterset::port;
+use agent_testkit::resources::settings;
 use agent_translate::{MeshSettings, Translator};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Response};
+use federation_testkit::addresses::unused_address;
 use futures::stream;
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -17,9 +20,6 @@ use tokio::net::TcpListener;
 
 use super::gateway::Edge;
 use crate::support::mesh::PORT;
-use crate::support::port;
-use crate::support::resources::settings;
-use federation_testkit::addresses::unused_address;
 
 fn ask(path: &str, provider: &str) -> Value {
     json!({

@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use agent_data_plane::ExportedPort;
 use agent_policy::{Call, Connection, ConnectionChecks, Request, Sent, Verdict};
+use agent_testkit::clusterset::port;
+use agent_testkit::resources::resource;
 use federation_model::testing::parse;
 use federation_model::{ExportScope, Revoked, SpiffeId};
-use federation_testkit::eventually;
+use federation_testkit::{DEADLINE, eventually};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -18,8 +20,6 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::{Caller, INBOUND, SNI, Target, exported_route};
-use crate::support::resources::resource;
-use crate::support::{DEADLINE, port};
 
 /// Configurations for each protocol.
 const CASES: usize = 60;

@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
+use agent_testkit::gateway_api::hosts;
 use serde_json::{Value, json};
 
-use crate::support::ingress::{Gateway, hosts, to};
+use crate::support::ingress::{Gateway, to};
 use crate::support::sidecar::Answer;
 
 const HOST: &str = "shop.example.com";

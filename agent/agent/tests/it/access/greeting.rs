@@ -2,15 +2,15 @@
 
 use std::net::SocketAddr;
 
+use agent_testkit::gateway_api::{edge, route};
+use agent_testkit::resources::resource;
+use federation_testkit::addresses::{unused_address, unused_port};
+use federation_testkit::within_deadline;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::ingress::{Gateway, edge, route, to};
-use crate::support::resources::resource;
-use crate::support::within_deadline;
-use federation_testkit::addresses::unused_address;
-use federation_testkit::addresses::unused_port;
+use crate::support::ingress::{Gateway, to};
 
 pub async fn greeting_server() -> SocketAddr {
     let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();

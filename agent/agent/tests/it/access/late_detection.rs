@@ -6,6 +6,10 @@ use std::sync::Arc;
 
 use agent_data_plane::DETECTION_TIME;
 use agent_inject::options::PodOptions;
+use agent_testkit::resources::{resource, service};
+use federation_testkit::ca::bundles;
+use federation_testkit::namespace::{in_network_namespace, shell};
+use federation_testkit::within_deadline;
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -16,10 +20,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::{INBOUND, SNI};
-use crate::support::resources::{resource, service};
 use crate::support::sidecar::Sidecar;
-use crate::support::{bundles, within_deadline};
-use federation_testkit::namespace::{in_network_namespace, shell};
 
 /// The targets of the service ports 80, 80 and 7000.
 const WEB: u16 = 3_000;

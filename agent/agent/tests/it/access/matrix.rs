@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use agent_testkit::resources::resource;
 use federation_model::Revoked;
-use federation_testkit::eventually;
+use federation_testkit::ca::Ca;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::{Value, json};
 
 use super::{Caller, Target};
-use crate::support::resources::resource;
-use crate::support::{Ca, DEADLINE};
 
 /// The statistics that count refusals, by their reason.
 const POLICY: &str = "http.*rbac.denied$";

@@ -3,22 +3,25 @@
 use std::net::SocketAddr;
 
 use agent_data_plane::ExportedPort;
+use agent_testkit::clusterset::port;
+use agent_testkit::envoy::Envoy;
+use agent_testkit::resources::resource;
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_model::ExportScope;
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::bundles;
+use federation_testkit::http::get_on;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 use super::greeting::greeting_server;
-use crate::support::envoy::Envoy;
 use crate::support::mesh::{Mesh, PORT};
-use crate::support::peers::{get_on, mtls_connect, start_backend};
-use crate::support::resources::resource;
-use crate::support::{DEADLINE, bundles, port, within_deadline, workload};
-use federation_testkit::addresses::unused_address;
+use crate::support::peers::{mtls_connect, start_backend};
+use crate::support::workload;
 
 /// The regular expression for all its encodings exceeds the default limit of Envoy.
 const PATH: &str = "/administration/customers/accounts/permissions";
@@ -68,15 +71,10 @@ impl Server {
             ..workload()
         };
 
-        let envoy = Envoy::start_without(
-            omitted,
-            &mesh.agent,
-            "shop",
-            protocol,
-            meta,
-            &["lds", "ecds", "sds"],
-        )
-        .await;
+        let envoy = mesh
+            .agent
+            .start_envoy_without(omitted, "shop", protocol, meta, &["lds", "ecds", "sds"])
+            .await;
 
         envoy.wait_ready(1).await;
         Self {

@@ -11,14 +11,13 @@ use federation_kit::grpc::connect_local;
 use federation_model::testing::{self, parse};
 use federation_model::traffic::TrafficStats;
 use federation_model::{Cluster, Item, Traffic, VipRanges};
-use federation_testkit::eventually;
+use federation_testkit::fake_federation::{FakeServer, Federation};
+use federation_testkit::http::http_get;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use tempfile::TempDir;
 
 use super::{ECHO, EXPORT, config, create_root};
 use crate::support::agent::RunningAgent;
-use crate::support::peers::http_get;
-use crate::support::{DEADLINE, within_deadline};
-use federation_testkit::fake_federation::{FakeServer, Federation};
 
 /// East has one endpoint in zone `a`, which takes 100 calls per second. West has no limit.
 async fn start() -> (Arc<Federation>, FakeServer, TempDir, RunningAgent) {

@@ -8,16 +8,16 @@ use agent_api::node::IssueRequest;
 use agent_api::node::node_control_client::NodeControlClient;
 use agent_data_plane::machine::GROUP_LABEL;
 use agent_kubernetes::connect::{ClientOptions, connect};
+use agent_testkit::fake_api::FakeApi;
 use federation_model::testing::{edge, parse};
 use federation_model::traffic::{TrafficReport, TrafficStats};
+use federation_testkit::ca::Ca;
 use federation_trust::{Identity, PrivateKey};
 use tonic::{Code, Request};
 
 use super::Cluster;
 use super::machines::machine;
-use crate::support::Ca;
 use crate::support::tls_api::{ANY, start_with_nodes};
-use agent_testkit::fake_api::FakeApi;
 
 #[tokio::test]
 async fn node_gets_certificates_only_for_its_ambient_pods() {

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use agent_inject::gateway::{GATEWAY_LABEL, MANAGED_LABEL};
 use agent_ir::{Clusterset, Ir, PodNetwork};
 use agent_policy::{Semantics, TrustDomainAliases, USE_WAYPOINT};
+use agent_testkit::clusterset::config;
+use agent_testkit::resources::{self, Resources, pod, service, settings};
 use agent_translate::cluster::{AmbientSettings, MeshPod};
 use agent_translate::{MeshSettings, Translation, Translator};
 use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use super::waypoints::ENVOY;
-use crate::support::config;
-use crate::support::resources::{self, Resources, pod, service, settings};
 
 const LABEL: &str = "istio.io/use-waypoint";
 

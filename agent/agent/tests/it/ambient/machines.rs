@@ -2,14 +2,14 @@
 
 use agent_data_plane::machine::{GROUP_LABEL, READY, TOKEN_HASH};
 use agent_objects::ObjectKey;
+use agent_testkit::clusterset::config;
+use agent_testkit::resources::Resources;
 use agent_translate::Translation;
 use agent_translate::cluster::machines::endpoint_slice;
 use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use super::Cluster;
-use crate::support::config;
-use crate::support::resources::Resources;
 
 pub(super) fn machine(name: &str, address: &str) -> Value {
     let metadata = json!({"name": name, "uid": name, "labels": {GROUP_LABEL: "db", "app": "db"}, "annotations": {TOKEN_HASH: "00", READY: "true"}});

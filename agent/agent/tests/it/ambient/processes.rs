@@ -18,24 +18,35 @@ use std::time::Instant;
 use agent_agent::control::nodes::PodConditions;
 use agent_ir::Clusterset;
 use agent_kubernetes::connect::{ClientOptions, connect};
+use agent_testkit::clusterset::config;
+use agent_testkit::fake_api::FakeApi;
+use agent_testkit::resources::{resource, service};
 use federation_model::testing::parse;
+use federation_testkit::ca::Ca;
+use federation_testkit::namespace::{in_namespaces, in_namespaces_with_packet_edits, shell};
 use federation_trust::bundle_set::bundle_to_pem;
 use serde_json::{Value, json};
 
 use self::host::{Host, NODE};
 use super::{Cluster, WEB, policy};
-use crate::support::resources::{resource, service};
 use crate::support::tls_api::{TlsServer, start_with_nodes};
-use crate::support::{Ca, config};
-use agent_testkit::fake_api::FakeApi;
-use federation_testkit::namespace::{in_node_namespaces, shell};
 
 const AGENT: &str = "127.0.0.1:15012";
 const AGENT_FOR_MACHINES: &str = "127.0.0.1:15016";
 /// The Service of `web`. Without kube-proxy, only a node proxy can resolve this address.
 const WEB_SERVICE: &str = "10.96.0.1:80";
 
+/// Runs a test in its own namespaces.
 fn isolated(test: impl AsyncFnOnce(Mesh)) {
+    in_namespaces(|| run_with_mesh(test));
+}
+
+/// Runs a test that needs the marks on the probes of the kubelet.
+fn isolated_with_probes(test: impl AsyncFnOnce(Mesh)) {
+    in_namespaces_with_packet_edits(|| run_with_mesh(test));
+}
+
+fn run_with_mesh(test: impl AsyncFnOnce(Mesh)) {
     let run = async {
         shell(&format!(
             "ip link add pods up type bridge; ip address add {NODE}/24 dev pods"
@@ -46,7 +57,7 @@ fn isolated(test: impl AsyncFnOnce(Mesh)) {
         test(Mesh::start().await).await;
     };
 
-    in_node_namespaces(|| tokio::runtime::Runtime::new().unwrap().block_on(run));
+    tokio::runtime::Runtime::new().unwrap().block_on(run);
 }
 
 /// The pods of [`Cluster`] with their two node proxies, and a host outside of the mesh.

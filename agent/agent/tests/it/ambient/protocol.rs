@@ -7,6 +7,8 @@ use agent_ambient::Changes;
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, ExportedPort, Via};
 use agent_ir::{Clusterset, RemoteEndpoint};
+use agent_testkit::clusterset::{config, egress, gateway_target, plain_target, port};
+use agent_testkit::resources::{self, service};
 use federation_model::testing::{bundle, parse};
 use federation_model::{AppProtocol, EndpointId, ExportScope, Revoked};
 use federation_testkit::fixtures;
@@ -14,8 +16,6 @@ use federation_testkit::fixtures;
 use super::machines::machine;
 use super::{WEB, waypoints};
 use crate::access::exported_route;
-use crate::support::resources::{self, service};
-use crate::support::{config, egress, gateway_target, plain_target, port};
 
 fn clusterset() -> Clusterset {
     let mut clusterset = config([]);

@@ -2,13 +2,13 @@
 
 use agent_ambient::{Hop, Inbound};
 use agent_objects::source_state::Reason;
+use agent_testkit::clusterset::config;
+use agent_testkit::resources::{Resources, resource, service, settings};
 use agent_translate::analysis::{Analyzer, Inventory};
 use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use super::{Cluster, WEB, policy};
-use crate::support::config;
-use crate::support::resources::{Resources, resource, service, settings};
 
 pub(super) const ENVOY: &str = "10.0.0.9:15008";
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use federation_model::AppProtocol;
+use federation_testkit::within_deadline;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::{Setup, service};
 use crate::support::backend::Backend;
 use crate::support::peers::raw_server;
-use crate::support::within_deadline;
 
 const HOST: &str = "host: web.demo.svc.clusterset.local";
 

@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 
 use agent_xds::envoy_stats::offered;
 use federation_model::AppProtocol;
-use federation_testkit::eventually;
+use federation_testkit::http::http_get;
 use federation_testkit::namespace::in_network_namespace;
+use federation_testkit::{DEADLINE, eventually};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{Setup, UNREACHED, service};
-use crate::support::DEADLINE;
 use crate::support::backend::Backend;
-use crate::support::peers::{closed_address, http_get, raw_server};
+use crate::support::peers::{closed_address, raw_server};
 
 #[test]
 fn attempts_without_retries_are_the_calls_of_the_clients() {

@@ -3,10 +3,20 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_testkit::clusterset::{config, port};
+use agent_testkit::envoy::Envoy;
+use agent_testkit::gateway_api::{ca_config_map, edge, route, secret, tls_listener};
+use agent_testkit::resources::resource;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_model::{ExportScope, Revoked, Serial};
-use federation_testkit::eventually;
+use federation_testkit::addresses::{unused_address, unused_port};
+use federation_testkit::ca::{Ca, trust_domain};
+use federation_testkit::certificate_table::ID;
+use federation_testkit::certificates::{TestCa, bundle, dns, unedited, uri};
+use federation_testkit::http::get_on;
+use federation_testkit::web::WebCa;
+use federation_testkit::{DEADLINE, eventually};
 use federation_trust::bundle_set::bundle_to_pem;
 use rcgen::DnType;
 use rustls::client::Resumption;
@@ -16,18 +26,10 @@ use super::guarded::{Guarded, Kind, SNI, inbound};
 use super::peer::{App, Client};
 use super::{ACCEPTED_BY_ENVOY, assert_table, now, trust, trusted_table};
 use crate::access::exported_route;
-use crate::support::certificates::WebCa;
-use crate::support::envoy::Envoy;
-use crate::support::ingress::{Gateway, ca_config_map, edge, route, secret, tls_listener, to};
+use crate::support::ingress::{Gateway, to};
 use crate::support::mesh::PORT;
-use crate::support::peers::get_on;
-use crate::support::resources::resource;
 use crate::support::sidecar::lock_sidecar_ports;
-use crate::support::{Ca, DEADLINE, LocalApiServer, config, port, trust_domain, workload};
-use federation_testkit::addresses::unused_address;
-use federation_testkit::addresses::unused_port;
-use federation_testkit::certificate_table::ID;
-use federation_testkit::certificates::{TestCa, bundle, dns, unedited, uri};
+use crate::support::{LocalApiServer, workload};
 
 /// It applies to all namespaces.
 fn policy(action: &str, source: Value) -> Value {
@@ -117,15 +119,15 @@ async fn envoy_without_policies_and_runtime_values_gives_a_client_one_identity()
         inbound: vec![inbound(listen, App::Tcp.start().await)],
         ..workload()
     };
-    let _envoy = Envoy::start_without(
-        &["layered_runtime"],
-        &agent,
-        "web",
-        XdsProtocol::Sotw,
-        meta,
-        &["lds"],
-    )
-    .await;
+    let _envoy = agent
+        .start_envoy_without(
+            &["layered_runtime"],
+            "web",
+            XdsProtocol::Sotw,
+            meta,
+            &["lds"],
+        )
+        .await;
 
     let client = Client::new(listen, SNI, &east);
     assert_table(&table, "TCP", &ACCEPTED_BY_ENVOY, async |it| {
@@ -253,7 +255,7 @@ async fn cas_with_long_names_block_no_client_of_another_cluster() {
 #[tokio::test]
 async fn client_from_outside_has_only_the_single_uri_of_a_verified_certificate() {
     const HOST: &str = "web.demo.svc.clusterset.local";
-    let web_ca = WebCa::new();
+    let web_ca = WebCa::generate();
     let [ca, stranger] = ["clients", "stranger"].map(|name| TestCa::root(name, now(), unedited));
     let without_identity = [
         ("unverified", stranger.leaf(ID, unedited)),

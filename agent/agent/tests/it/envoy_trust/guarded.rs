@@ -4,19 +4,19 @@
 use std::net::SocketAddr;
 
 use agent_policy::Semantics;
+use agent_testkit::clusterset::port;
+use agent_testkit::envoy::Envoy;
+use agent_testkit::resources::{pod, resource, settings};
 use agent_translate::{MeshSettings, Translator};
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
+use federation_testkit::addresses::{unused_address, unused_port};
 use serde_json::{Value, json};
 
 use super::peer::{App, Client};
 use crate::access::exported_route;
-use crate::support::envoy::Envoy;
 use crate::support::mesh::{Mesh, PORT};
-use crate::support::resources::{pod, resource, settings};
-use crate::support::{port, workload};
-use federation_testkit::addresses::unused_address;
-use federation_testkit::addresses::unused_port;
+use crate::support::workload;
 
 pub(super) const SNI: &str = "outbound_.15001_._.web.demo.svc.clusterset.local";
 
@@ -84,8 +84,10 @@ impl Guarded {
         } else {
             "demo/client"
         };
-        let envoy =
-            Envoy::start(&mesh.agent, node, XdsProtocol::Delta, meta, &["lds", "sds"]).await;
+        let envoy = mesh
+            .agent
+            .start_envoy(node, XdsProtocol::Delta, meta, &["lds", "sds"])
+            .await;
         envoy.wait_stat("listener_manager.workers_started", 1).await;
         let client = Client::new(listen, SNI, &mesh.east);
         Self {

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use east_west_gateway_route::{HelloParser, Progress, sni};
+use federation_testkit::namespace::in_network_namespace;
+use federation_testkit::within_deadline;
 use futures::future::join_all;
 use rustls::ClientConnection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -11,8 +13,6 @@ use tokio::net::TcpStream;
 use super::guarded::{Guarded, Kind, SNI};
 use super::peer::{App, Client};
 use crate::support::sidecar::lock_sidecar_ports;
-use crate::support::within_deadline;
-use federation_testkit::namespace::in_network_namespace;
 
 const HANDSHAKE_RECORD: u8 = 22;
 

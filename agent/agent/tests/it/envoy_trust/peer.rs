@@ -4,6 +4,10 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use federation_testkit::ca::{Ca, bundles};
+use federation_testkit::certificate_table::Credentials;
+use federation_testkit::http::get_on;
+use federation_testkit::within_deadline;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use rustls::ClientConfig;
@@ -14,10 +18,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-
-use crate::support::peers::get_on;
-use crate::support::{Ca, bundles, within_deadline};
-use federation_testkit::certificate_table::Credentials;
 
 /// What an application speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

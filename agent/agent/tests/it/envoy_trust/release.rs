@@ -3,11 +3,13 @@
 use std::process::Command;
 
 use agent_inject::bootstrap::{Pod, render};
+use agent_testkit::clusterset::config;
+use agent_testkit::envoy::{Envoy, binary};
 use agent_xds::bootstrap::XdsProtocol;
+use federation_testkit::ca::Ca;
 use serde_json::{Value, json};
 
-use crate::support::envoy::{Envoy, binary};
-use crate::support::{Ca, LocalApiServer, config, workload};
+use crate::support::{LocalApiServer, workload};
 
 /// Envoy starts with an unknown guard, and only logs it.
 fn has_removed_guard(runtime: &Value) -> bool {
@@ -45,28 +47,16 @@ async fn tested_envoy_has_the_runtime_guards_of_both_bootstraps() {
     let agent = LocalApiServer::start(&east).await;
     agent.config.set(config([("east", &east)]));
     let check = |bootstrap: &mut Value| assert!(!has_removed_guard(&bootstrap["layered_runtime"]));
-    let _envoy = Envoy::start_with(
-        check,
-        &agent,
-        "web",
-        XdsProtocol::Delta,
-        workload(),
-        &["cds"],
-    )
-    .await;
+    let _envoy = agent
+        .start_envoy_with(check, "web", XdsProtocol::Delta, workload(), &["cds"])
+        .await;
     assert!(agent_xds::release::untested(&agent.status.nodes()).is_empty());
 
     let version = json!({"version": {"major_number": 1, "minor_number": 99}});
     let edit = |bootstrap: &mut Value| bootstrap["node"]["user_agent_build_version"] = version;
-    let _later = Envoy::start_with(
-        edit,
-        &agent,
-        "later",
-        XdsProtocol::Delta,
-        workload(),
-        &["cds"],
-    )
-    .await;
+    let _later = agent
+        .start_envoy_with(edit, "later", XdsProtocol::Delta, workload(), &["cds"])
+        .await;
     assert!(
         agent_xds::release::untested(&agent.status.nodes())
             .concat()

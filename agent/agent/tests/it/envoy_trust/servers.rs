@@ -6,10 +6,17 @@ use std::sync::Arc;
 
 use agent_data_plane::{ExpectedPeer, Via};
 use agent_ir::{Clusterset, Endpoint};
+use agent_testkit::clusterset::{config, egress, port};
+use agent_testkit::envoy::Envoy;
+use agent_testkit::resources::pod;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_model::{AppProtocol, Revoked};
-use federation_testkit::eventually;
+use federation_testkit::addresses::{unused_address, unused_port};
+use federation_testkit::ca::{Ca, trust_domain};
+use federation_testkit::certificate_table::{Credentials, ID};
+use federation_testkit::certificates::{TestCa, bundle, unedited};
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use rustls::ServerConfig;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
@@ -17,17 +24,9 @@ use tokio_rustls::TlsAcceptor;
 
 use super::peer::{App, resolver};
 use super::{ACCEPTED_BY_ENVOY, assert_table, now, trust, trusted_table};
-use crate::support::envoy::Envoy;
 use crate::support::mesh::PORT;
-use crate::support::resources::pod;
 use crate::support::sidecar::Sidecar;
-use crate::support::{
-    Ca, DEADLINE, LocalApiServer, config, egress, port, trust_domain, within_deadline, workload,
-};
-use federation_testkit::addresses::unused_address;
-use federation_testkit::addresses::unused_port;
-use federation_testkit::certificate_table::{Credentials, ID};
-use federation_testkit::certificates::{TestCa, bundle, unedited};
+use crate::support::{LocalApiServer, workload};
 
 /// Envoy has no filter that sees the certificate of a server. The CA of the called trust domain has
 /// signed these rows too.
@@ -96,17 +95,17 @@ impl Service {
 }
 
 async fn start_standalone(agent: &LocalApiServer, protocol: XdsProtocol) -> Envoy {
-    Envoy::start(
-        agent,
-        "client",
-        protocol,
-        NodeMeta {
-            bind_vips: true,
-            ..workload()
-        },
-        &["lds", "sds"],
-    )
-    .await
+    agent
+        .start_envoy(
+            "client",
+            protocol,
+            NodeMeta {
+                bind_vips: true,
+                ..workload()
+            },
+            &["lds", "sds"],
+        )
+        .await
 }
 
 #[tokio::test]

@@ -1,21 +1,23 @@
 //! How a Gateway connects to services.
 
+use agent_testkit::clusterset::{egress, gateway_target, port};
+use agent_testkit::gateway_api::{ca_config_map, edge, hosts, route, secret, tls_listener};
+use agent_testkit::resources::{pod, resource, service};
 use federation_model::AppProtocol;
+use federation_testkit::addresses::unused_port;
+use federation_testkit::ca::{bundles, trust_domain};
+use federation_testkit::http::http_get;
+use federation_testkit::web::{self, WebCa};
+use federation_testkit::within_deadline;
 use federation_trust::infra;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::support::backend::Backend;
-use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{
-    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to,
-};
+use crate::support::ingress::{Gateway, to};
 use crate::support::mesh::PORT;
-use crate::support::peers::{http_get, raw_server, remote_gateway};
-use crate::support::resources::{pod, resource, service};
-use crate::support::{bundles, egress, gateway_target, port, trust_domain, within_deadline};
-use federation_testkit::addresses::unused_port;
+use crate::support::peers::{raw_server, remote_gateway};
 
 #[tokio::test]
 async fn services_get_the_http_version_that_they_speak() {
@@ -40,7 +42,7 @@ async fn services_get_the_http_version_that_they_speak() {
     );
 
     routes.push(route("GRPCRoute", "grpc.example.com", to(&[("plain", 1)])));
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     gateway.cluster.extend([
         secret("all", &ca.issue("*.example.com")),
         edge([tls_listener(number, "HTTPS", "*.example.com", "all")]),
@@ -105,9 +107,9 @@ async fn websockets_reach_a_service() {
 async fn services_with_tls_must_have_the_expected_certificate() {
     let mut gateway = Gateway::start().await;
     let number = unused_port();
-    let ca = WebCa::new();
-    let other = WebCa::new();
-    let config = certificates::server(&ca.issue("db.example.com"), &["h2", "http/1.1"]);
+    let ca = WebCa::generate();
+    let other = WebCa::generate();
+    let config = web::server(&ca.issue("db.example.com"), &["h2", "http/1.1"]);
     gateway.add_tls_service("secure", config).await;
 
     gateway.cluster.extend([

@@ -4,7 +4,10 @@ use std::io;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_policy::Certificate;
+use agent_testkit::gateway_api::{ca_config_map, edge, hosts, route, secret, tls_listener};
+use federation_testkit::addresses::unused_port;
+use federation_testkit::http::get_on;
+use federation_testkit::web::{self, Certificate, WebCa};
 use rustls::ClientConfig;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -12,12 +15,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::istio;
-use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{
-    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to,
-};
-use crate::support::peers::get_on;
-use federation_testkit::addresses::unused_port;
+use crate::support::ingress::{Gateway, to};
 
 pub(super) async fn connect(
     gateway: &Gateway,
@@ -45,7 +43,7 @@ pub(super) async fn get(stream: TlsStream<TcpStream>, host: &str) -> io::Result<
 #[tokio::test]
 async fn name_of_a_tls_connection_selects_certificate_and_rules() {
     let (mut gateway, port) = Gateway::start_http().await;
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     let listeners = [
         ("www.example.com", "www"),
         ("*.example.com", "all"),
@@ -133,8 +131,8 @@ async fn name_of_a_tls_connection_selects_certificate_and_rules() {
 #[tokio::test]
 async fn clients_need_certificates_only_if_required() {
     let (mut gateway, port) = Gateway::start_istio().await;
-    let ca = WebCa::new();
-    let other = WebCa::new();
+    let ca = WebCa::generate();
+    let other = WebCa::generate();
     let mut secret = secret("all", &ca.issue("*.example.com"));
     secret["stringData"]["ca.crt"] = ca.pem().into();
 
@@ -234,13 +232,10 @@ async fn clients_need_certificates_only_if_required() {
 async fn tls_is_forwarded_or_ends_before_a_tcp_service() {
     let (mut gateway, _) = Gateway::start_http().await;
     let port = unused_port();
-    let ca = WebCa::new();
-    let own = WebCa::new();
+    let ca = WebCa::generate();
+    let own = WebCa::generate();
     gateway
-        .add_tls_service(
-            "secure",
-            certificates::server(&own.issue("db.example.com"), &[]),
-        )
+        .add_tls_service("secure", web::server(&own.issue("db.example.com"), &[]))
         .await;
     gateway
         .add_service_with("plain", "tcp", &[("plain", "v1")])

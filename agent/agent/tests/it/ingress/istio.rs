@@ -3,15 +3,16 @@
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
+use agent_testkit::gateway_api::secret;
+use federation_testkit::addresses::unused_port;
+use federation_testkit::http::{get_on, http_get};
+use federation_testkit::web::{self, WebCa};
 use serde_json::{Value, json};
 
 use super::https::{connect, get};
-use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{Gateway, secret};
+use crate::support::ingress::Gateway;
 use crate::support::mesh::PORT;
-use crate::support::peers::{get_on, http_get};
 use crate::support::sidecar::Sidecar;
-use federation_testkit::addresses::unused_port;
 
 fn document(kind: &str, name: &str, spec: &Value) -> Value {
     json!({ "apiVersion": "networking.istio.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec })
@@ -106,7 +107,7 @@ async fn virtual_services_for_one_host_apply_together() {
 async fn https_replaces_http_and_can_need_certificates_of_clients() {
     let (mut gateway, http) = Gateway::start_istio().await;
     let https = unused_port();
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     let clients = json!({"kind": "Secret", "metadata": {"name": "all-cacert"}, "stringData": {"ca.crt": ca.pem()}});
     gateway
         .cluster
@@ -196,13 +197,10 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
 async fn connections_are_forwarded_by_name_or_port() {
     let (mut gateway, tcp) = Gateway::start_istio().await;
     let tls = unused_port();
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
 
     gateway
-        .add_tls_service(
-            "secure",
-            certificates::server(&ca.issue("db.example.com"), &[]),
-        )
+        .add_tls_service("secure", web::server(&ca.issue("db.example.com"), &[]))
         .await;
 
     let sni = |name: &str| json!({ "match": [{ "port": tls, "sniHosts": [name] }], "route": to("secure") });
@@ -287,7 +285,7 @@ async fn requests_leave_the_mesh_through_a_gateway() {
     let secure = gateway
         .add_tls_service(
             "secure",
-            certificates::server(&WebCa::new().issue("secure"), &[]),
+            web::server(&WebCa::generate().issue("secure"), &[]),
         )
         .await;
 

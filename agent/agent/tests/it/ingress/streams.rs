@@ -2,15 +2,15 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use federation_testkit::eventually;
+use agent_testkit::gateway_api::{edge, route};
+use federation_testkit::addresses::unused_address;
+use federation_testkit::http::{get_on, http_get};
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use serde_json::{Value, json};
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::routing::{SAMPLE, assert_share};
-use crate::support::ingress::{Gateway, edge, route, to};
-use crate::support::peers::{get_on, http_get};
-use crate::support::{DEADLINE, within_deadline};
-use federation_testkit::addresses::unused_address;
+use crate::support::ingress::{Gateway, to};
 
 #[tokio::test]
 async fn tcp_connections_are_distributed_by_weight() {

@@ -1,9 +1,10 @@
 //! What clients on the internet could abuse.
 
+use agent_testkit::gateway_api::hosts;
+use federation_testkit::http::http_get;
 use serde_json::{Value, json};
 
-use crate::support::ingress::{Gateway, hosts, to};
-use crate::support::peers::http_get;
+use crate::support::ingress::{Gateway, to};
 
 #[tokio::test]
 async fn clients_cannot_set_headers_of_proxies() {

@@ -1,13 +1,14 @@
 //! Mutual TLS from proxies to servers outside of the mesh.
 
+use agent_testkit::gateway_api::secret;
+use federation_testkit::web::WebCa;
+
 use super::*;
-use crate::support::certificates::WebCa;
-use crate::support::ingress::secret;
 
 #[tokio::test]
 async fn sidecar_originates_mutual_tls_from_files_or_a_secret() {
     let mut sidecar = sidecar().await;
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     let directory = tempfile::tempdir().unwrap();
     sidecar
         .add_tls_service("vault", ca.mutual_server(&ca.issue("vault.example.com")))

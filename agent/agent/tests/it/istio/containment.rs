@@ -1,14 +1,14 @@
 //! Resources that pass validation, and that Envoy rejects anyway. Here, its limit for regular
 //! expressions is below that of the agent.
 
+use agent_testkit::envoy::Envoy;
+use agent_testkit::gateway_api::{edge, hosts, secret, tls_listener};
 use agent_xds::XdsStatus;
-use federation_testkit::eventually;
+use federation_testkit::web::WebCa;
+use federation_testkit::{DEADLINE, eventually};
 
 use super::*;
-use crate::support::DEADLINE;
-use crate::support::certificates::WebCa;
-use crate::support::envoy::Envoy;
-use crate::support::ingress::{Gateway, edge, hosts, secret, tls_listener, to};
+use crate::support::ingress::{Gateway, to};
 use crate::support::mesh::Mesh;
 
 const LARGE: &str = "/[a-z]{900}[0-9]{900}";
@@ -126,7 +126,7 @@ async fn gateway_runs_without_the_rejected_routes_only() {
 #[tokio::test]
 async fn invalid_tls_settings_of_one_host_affect_no_other_host() {
     let (mut gateway, port) = Gateway::start_http().await;
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     let mut mutual = secret("mutual", &ca.issue("mutual.test"));
     let mut broken = secret("broken", &ca.issue("broken.test"));
     mutual["stringData"]["ca.crt"] = "no PEM".into();

@@ -1,8 +1,9 @@
 //! ServiceEntries, and routes for their hosts.
 
+use federation_testkit::web::{self, WebCa};
+
 use super::*;
 use crate::support::backend::serve;
-use crate::support::certificates::{self, WebCa};
 use crate::support::mesh::PORT;
 
 #[tokio::test]
@@ -53,8 +54,8 @@ Sidecar default: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}}";
 #[tokio::test]
 async fn sidecar_routes_tls_by_sni() {
     let mut sidecar = sidecar().await;
-    let ca = WebCa::new();
-    let config = || certificates::server(&ca.issue("*.vendor.example"), &[]);
+    let ca = WebCa::generate();
+    let config = || web::server(&ca.issue("*.vendor.example"), &[]);
     let origin = sidecar.add_tls_service("origin", config()).await;
     sidecar.add_tls_service("proxy", config()).await;
 

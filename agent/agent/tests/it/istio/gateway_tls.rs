@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use agent_testkit::gateway_api::{edge, hosts, secret, tls_listener};
+use federation_testkit::ca::bundles;
+use federation_testkit::web::WebCa;
 use rustls::{CipherSuite, ClientConfig, ProtocolVersion};
 use tokio_rustls::TlsConnector;
 
 use super::gateways::{EDGE, declared};
 use super::*;
-use crate::support::certificates::WebCa;
-use crate::support::ingress::{Gateway, edge, hosts, secret, tls_listener, to};
-use crate::support::{bundles, peers};
+use crate::support::ingress::{Gateway, to};
+use crate::support::peers;
 
 const HOST: &str = "shop.example.com";
 
@@ -48,7 +50,7 @@ fn secret_with_ca(namespace: &str, name: &str, ca: &WebCa) -> Value {
 #[tokio::test]
 async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
     let (mut gateway, port) = declared(json!({})).await;
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     gateway.cluster.extend(
         ["shop", "istio-ingressgateway-certs"]
             .map(|name| secret_with_ca("istio-system", name, &ca)),
@@ -99,7 +101,7 @@ async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
 #[tokio::test]
 async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
     let (mut gateway, port) = Gateway::start_http().await;
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     let mut listener = tls_listener(port, "HTTPS", HOST, "shop");
     listener["tls"]["options"] = json!({"gateway.istio.io/tls-terminate-mode": "MUTUAL"});
     let mut secret = secret_with_ca("demo", "shop", &ca);
@@ -113,7 +115,7 @@ async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
     for (certificate, succeeds) in [
         (Some(ca.issue("till")), true),
         (Some(revoked), false),
-        (Some(WebCa::new().issue("till")), false),
+        (Some(WebCa::generate().issue("till")), false),
         (None, false),
     ] {
         assert_eq!(
@@ -128,7 +130,7 @@ async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
 #[tokio::test]
 async fn gateway_authorizes_mesh_identities_and_originates_mutual_tls() {
     let (mut gateway, port) = declared(json!({})).await;
-    let ca = WebCa::new();
+    let ca = WebCa::generate();
     gateway
         .add_tls_service("vendor", ca.mutual_server(&ca.issue(HOST)))
         .await;

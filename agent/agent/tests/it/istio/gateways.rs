@@ -2,12 +2,13 @@
 
 use std::num::NonZeroU16;
 
-use jsonwebtoken::{EncodingKey, Header, jwk::Jwk};
+use agent_testkit::resources::{pod, service};
+use federation_testkit::addresses::unused_port;
+use jsonwebtoken::jwk::Jwk;
+use jsonwebtoken::{EncodingKey, Header};
 
 use super::*;
 use crate::support::ingress::Gateway;
-use crate::support::resources::{pod, service};
-use federation_testkit::addresses::unused_port;
 
 /// `$0` is the port of the server, `$1` its protocol, and `$2` has its TLS settings.
 pub(super) const EDGE: &str = "

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use agent_ir::{Backend, Clusterset, Discovery, Proxy, Role};
 use agent_objects::source_state::Reason;
 use agent_policy::{Client, TlsFiles};
+use agent_testkit::clusterset::config;
+use agent_testkit::resources::{Resources, pod, service};
 use agent_translate::Translation;
 use agent_translate::analysis::{self, Inventory};
+use federation_testkit::ca::Ca;
 
 use super::*;
-use crate::support::resources::{Resources, pod, service};
-use crate::support::{Ca, config};
 
 const CLASSES: &str = "
 GatewayClass /isthmus: {controllerName: isthmus.dev/gateway}

@@ -1,8 +1,9 @@
 //! Which rules a sidecar follows.
 
+use agent_testkit::resources::service;
+
 use super::*;
 use crate::support::mesh::PORT;
-use crate::support::resources::service;
 
 #[tokio::test]
 async fn destination_rule_comes_from_client_then_service_then_root_namespace() {

@@ -1,9 +1,12 @@
 //! Sidecar resources, and policies for the connections to a pod.
 
+use agent_testkit::clusterset::port;
+use agent_testkit::resources::service;
+use federation_testkit::ca::bundles;
+
 use super::*;
 use crate::support::backend::Backend;
-use crate::support::resources::service;
-use crate::support::{bundles, peers, port};
+use crate::support::peers;
 
 /// Forwards the port for redirected connections to an application.
 pub(super) const INGRESS: &str = "
@@ -258,7 +261,7 @@ async fn trust_domain_alias_admits_certificates_only_if_a_cluster_has_that_domai
     sidecar.translator = Translator::new(MeshSettings { aliases, ..istio() });
 
     let policy = "AuthorizationPolicy own: {rules: [{from: [{source: {namespaces: [demo]}}]}]}";
-    let old = crate::support::Ca::new("old");
+    let old = federation_testkit::ca::Ca::new("old");
 
     for owner in ["none", "federated", "cluster"] {
         let trust = std::sync::Arc::make_mut(&mut sidecar.gateways.trust);

@@ -25,7 +25,7 @@ DestinationRule store:
 
     // The kernel shows the keepalive timer as kind 2, in hundredths of a second. The default is 30
     // s.
-    federation_testkit::eventually(crate::support::DEADLINE, async || {
+    federation_testkit::eventually(federation_testkit::DEADLINE, async || {
         let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
         let peer = format!(":{:04X}", backend.port);
         let sockets = sockets

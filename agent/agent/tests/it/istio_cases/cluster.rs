@@ -9,11 +9,14 @@ use std::time::Instant;
 use agent_inject::bootstrap::METRICS_PORT;
 use agent_inject::capture;
 use agent_inject::options::PodOptions;
+use agent_testkit::envoy::Envoy;
+use agent_testkit::resources::Resources;
 use agent_translate::{MeshSettings, Translator};
 use agent_xds::{NodeMeta, NodeStatus};
 use anyhow::{Result, anyhow, bail};
 use federation_kit::netns::Network;
-use federation_testkit::eventually;
+use federation_testkit::namespace::shell;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
@@ -21,11 +24,7 @@ use super::case::Case;
 use super::credentials::Credentials;
 use super::server::{Log, Server};
 use super::topology::{Host, Proxy, Topology};
-use crate::support::DEADLINE;
-use crate::support::envoy::Envoy;
 use crate::support::mesh::Mesh;
-use crate::support::resources::Resources;
-use federation_testkit::namespace::shell;
 
 const ENVOY_UID: u32 = 1_337;
 /// The `SO_MARK` of the sockets of applications that connect.

@@ -3,21 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::Certificate;
+use agent_testkit::gateway_api::secret;
 use anyhow::{Context, Result};
+use federation_testkit::AcceptAll;
+use federation_testkit::ca::Ca;
+use federation_testkit::web::{Certificate, WebCa, chain, key, protocols};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{EncodingKey, Header};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme};
+use rustls::{ClientConfig, ServerConfig};
 use serde_json::{Value, json};
 
 use super::case::Request;
-use crate::support::Ca;
-use crate::support::certificates::{WebCa, chain, key, protocols};
-use crate::support::ingress::secret;
 
 pub struct Credentials {
     /// For the servers of all hosts. It accepts clients with a certificate of its CA, and without
@@ -30,9 +28,9 @@ pub struct Credentials {
 
 impl Credentials {
     pub fn new(mesh: &Ca) -> Self {
-        let ca = WebCa::new();
+        let ca = WebCa::generate();
 
-        let other = WebCa::new();
+        let other = WebCa::generate();
         let certificates = BTreeMap::from([
             ("shop", (ca.issue("shop.example.com"), ca.pem())),
             ("wildcard", (ca.issue("*.example.com"), ca.pem())),
@@ -149,44 +147,4 @@ pub fn token(claims: &Value, is_forged: bool) -> String {
     let mut all = json!({"iss": "https://id.example.com", "sub": "ana", "exp": 4_000_000_000_u64});
     json_patch::merge(&mut all, claims);
     jsonwebtoken::encode(&Header::default(), &all, &signing_key(is_forged)).unwrap()
-}
-
-#[derive(Debug)]
-struct AcceptAll;
-
-impl ServerCertVerifier for AcceptAll {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        rustls::crypto::aws_lc_rs::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
 }

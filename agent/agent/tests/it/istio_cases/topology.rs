@@ -7,13 +7,13 @@ use std::path::Path;
 
 use agent_agent::config::Config;
 use agent_manifests::yaml::Node;
+use agent_testkit::resources::pod;
 use agent_translate::MeshSettings;
 use anyhow::{Context, Result, anyhow};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::case::{parse_resources, text};
-use crate::support::resources::pod;
 
 /// The configuration of the agent, without the table `sidecars`.
 const AGENT: &str = "

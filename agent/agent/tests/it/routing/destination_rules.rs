@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use federation_testkit::eventually;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::{Value, json};
 
-use crate::support::DEADLINE;
-use crate::support::sidecar::Sidecar;
-
 use super::{count, destination_rule};
+use crate::support::sidecar::Sidecar;
 
 fn policy(policy: Value) -> [Value; 1] {
     [destination_rule("web", json!({"trafficPolicy": policy}))]

@@ -7,19 +7,19 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::bundles;
+use federation_testkit::web::{WebCa, server};
+use federation_testkit::within_deadline;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::{destination_rule, to, virtual_service};
 use crate::support::backend::Backend;
-use crate::support::certificates::{WebCa, server};
 use crate::support::mesh::PORT;
 use crate::support::peers::remote_gateway;
 use crate::support::sidecar::{Answer, Sidecar};
-use crate::support::{bundles, within_deadline};
-use federation_testkit::addresses::unused_address;
-
-use super::{destination_rule, to, virtual_service};
 
 const HOST: &str = "api.example.com";
 /// An address that belongs to no service.
@@ -277,7 +277,7 @@ async fn workloads_of_the_mesh_get_mtls() {
 /// Adds a server with TLS, and returns its endpoint.
 async fn tls_server(sidecar: &mut Sidecar, name: &'static str) -> Value {
     let address = sidecar
-        .add_tls_service(name, server(&WebCa::new().issue(HOST), &[]))
+        .add_tls_service(name, server(&WebCa::generate().issue(HOST), &[]))
         .await;
     endpoint(&address.ip().to_string(), address.port())
 }
@@ -328,7 +328,7 @@ async fn sidecar_connects_with_tls_if_a_destination_rule_says_so() {
 
     // Services can expect TLS too.
     sidecar
-        .add_tls_service("service", server(&WebCa::new().issue(HOST), &[]))
+        .add_tls_service("service", server(&WebCa::generate().issue(HOST), &[]))
         .await;
 
     let rule = json!({"trafficPolicy": {"tls": {"mode": "SIMPLE", "insecureSkipVerify": true}}});

@@ -1,8 +1,8 @@
 //! Routes of the Gateway API, through the Envoy of a sidecar.
 
+use agent_testkit::resources::service;
 use serde_json::{Value, json};
 
-use crate::support::resources::service;
 use crate::support::sidecar::Sidecar;
 
 /// A route of the service `web`.

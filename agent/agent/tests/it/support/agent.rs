@@ -9,12 +9,10 @@ use agent_agent::status::StatusPage;
 use federation_kit::daemon::Process;
 use federation_kit::drain::{DrainTrigger, Drained};
 use federation_kit::exit::Failure;
-use federation_testkit::eventually;
+use federation_testkit::fake_federation::{FakeServer, Federation};
+use federation_testkit::{DEADLINE, eventually};
 use federation_trust::JoinTokenText;
 use serde_json::Value;
-
-use super::DEADLINE;
-use federation_testkit::fake_federation::{FakeServer, Federation};
 
 /// A configuration with all files under `root`, and with these additional settings.
 pub fn agent_config(root: &Path, server: &FakeServer, settings: &str) -> Config {

@@ -6,19 +6,20 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use agent_objects::GATEWAY_CONTROLLER;
-use agent_policy::Certificate;
+use agent_testkit::envoy::Envoy;
+use agent_testkit::gateway_api::edge;
+use agent_testkit::resources::resource;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
+use federation_testkit::addresses::{unused_address, unused_port};
+use federation_testkit::within_deadline;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::envoy::Envoy;
 use super::mesh::{Mesh, PORT};
-use super::resources::resource;
 use super::sidecar::Answer;
-use super::{within_deadline, workload};
-use federation_testkit::addresses::{unused_address, unused_port};
+use super::workload;
 
 /// A running Gateway.
 pub struct Gateway {
@@ -40,51 +41,6 @@ impl DerefMut for Gateway {
     fn deref_mut(&mut self) -> &mut Mesh {
         &mut self.mesh
     }
-}
-
-/// The Gateway `demo/edge`. Its listeners get their names here.
-pub fn edge(listeners: impl IntoIterator<Item = Value>) -> Value {
-    let mut listeners = Vec::from_iter(listeners);
-    for (index, listener) in listeners.iter_mut().enumerate() {
-        listener["name"] = format!("l{index}").into();
-    }
-
-    resource(
-        "Gateway",
-        "edge",
-        json!({"gatewayClassName": "isthmus", "listeners": listeners}),
-    )
-}
-
-/// A listener that terminates TLS with the certificate in a Secret.
-pub fn tls_listener(port: NonZeroU16, protocol: &str, host: &str, secret: &str) -> Value {
-    json!({"port": port, "protocol": protocol, "hostname": host, "tls": {"certificateRefs": [{"name": secret}]}})
-}
-
-pub fn secret(name: &str, Certificate { chain, key }: &Certificate) -> Value {
-    json!({"kind": "Secret", "metadata": {"name": name}, "stringData": {"tls.crt": chain, "tls.key": key}})
-}
-
-/// A ConfigMap with CA certificates.
-pub fn ca_config_map(name: &str, pem: &str) -> Value {
-    json!({"kind": "ConfigMap", "metadata": {"name": name}, "data": {"ca.crt": pem}})
-}
-
-/// A route of `edge` for one host, or for `*`.
-pub fn route(kind: &str, host: &str, rules: Value) -> Value {
-    let mut spec = json!({"parentRefs": [{"name": "edge"}], "rules": rules});
-    if host != "*" {
-        spec["hostnames"] = json!([host]);
-    }
-    resource(kind, &host.replace('*', "any"), spec)
-}
-
-/// HTTPRoutes by host.
-pub fn hosts(hosts: &[(&str, Value)]) -> Vec<Value> {
-    hosts
-        .iter()
-        .map(|(host, rules)| route("HTTPRoute", host, rules.clone()))
-        .collect()
 }
 
 /// References to services with weights.
@@ -120,14 +76,15 @@ impl Gateway {
             ..workload()
         };
 
-        let envoy = Envoy::start(
-            &mesh.agent,
-            &format!("{namespace}/gateway"),
-            XdsProtocol::Delta,
-            meta,
-            &["cds", "lds"],
-        )
-        .await;
+        let envoy = mesh
+            .agent
+            .start_envoy(
+                &format!("{namespace}/gateway"),
+                XdsProtocol::Delta,
+                meta,
+                &["cds", "lds"],
+            )
+            .await;
 
         envoy.wait_ready(0).await;
         Self {

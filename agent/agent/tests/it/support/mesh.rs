@@ -10,6 +10,9 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_ir::Clusterset;
+use agent_testkit::clusterset::config;
+use agent_testkit::envoy::{Envoy, socket};
+use agent_testkit::resources::{Resources, pod, resource, service, settings};
 use agent_translate::{Translation, Translator};
 use agent_xds::{
     AdsService, MeshReceiver, MeshSender, PlaintextClients, PlaintextLog, TrafficCollector,
@@ -20,6 +23,9 @@ use axum::extract::Request;
 use federation_client::RequestCounts;
 use federation_kit::grpc::LocalIncoming;
 use federation_model::UnixMillis;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::ca::Ca;
+use federation_testkit::within_deadline;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -28,11 +34,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
+use super::LocalApiServer;
 use super::backend::serve;
-use super::envoy::Envoy;
-use super::resources::{Resources, pod, resource, service, settings};
-use super::{Ca, LocalApiServer, config, socket, within_deadline};
-use federation_testkit::addresses::unused_address;
 
 /// The port of all services: that of sidecars, because no connection is redirected.
 pub const PORT: u16 = 15_001;

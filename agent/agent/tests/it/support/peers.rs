@@ -3,25 +3,21 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use federation_model::SpiffeId;
-use federation_trust::CertificateIssuer;
+use federation_testkit::ca::Ca;
+use federation_testkit::http::get_on;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{
     ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config,
 };
-use federation_trust::{Identity, SharedBundles, SharedIdentity, verify};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use federation_trust::{CertificateIssuer, Identity, SharedBundles, SharedIdentity, verify};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::Ca;
 use super::backend::{Backend, serve};
-
-/// Limits the wait for a part of a response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A connection that a gateway received.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,47 +110,6 @@ pub async fn remote_gateway(
     });
 
     (address, calls)
-}
-
-/// Sends a GET request. Returns the status and the body of the response.
-pub async fn http_get(server: SocketAddr, host: &str, path: &str) -> io::Result<(u16, String)> {
-    get_on(TcpStream::connect(server).await?, host, path).await
-}
-
-/// Sends a GET request on an open connection.
-pub async fn get_on(
-    stream: impl AsyncRead + AsyncWrite,
-    host: &str,
-    path: &str,
-) -> io::Result<(u16, String)> {
-    let mut stream = Box::pin(stream);
-    let request = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut response = Vec::new();
-    let mut chunk = [0; 4_096];
-
-    // The test servers keep the connection open, so the length of the body shows the end.
-    loop {
-        let size = tokio::time::timeout(RESPONSE_TIMEOUT, stream.read(&mut chunk)).await??;
-        response.extend_from_slice(&chunk[..size]);
-
-        let text = String::from_utf8_lossy(&response);
-        if let Some((head, body)) = text.split_once("\r\n\r\n") {
-            let length = head
-                .lines()
-                .find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
-            if size == 0 || length.is_some_and(|length| body.len() >= length) {
-                let status = head
-                    .split(' ')
-                    .nth(1)
-                    .and_then(|status| status.parse().ok());
-                let status = status.ok_or(io::ErrorKind::InvalidData)?;
-                return Ok((status, body.to_owned()));
-            }
-        } else if size == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-    }
 }
 
 /// Sends a GET request over mTLS. `identity` is the issuing CA and the SPIFFE id; `None` sends no

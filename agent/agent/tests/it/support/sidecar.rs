@@ -10,22 +10,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_inject::scrape::ScrapeTarget;
+use agent_testkit::clusterset::{egress, gateway_target, plain_target, port};
+use agent_testkit::envoy::Envoy;
+use agent_testkit::resources;
+use agent_testkit::routes_page::RoutesPage;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_model::AppProtocol;
-use federation_testkit::addresses::{PortLock, lock_port};
+use federation_testkit::addresses::{PortLock, lock_port, unused_address};
+use federation_testkit::ca::{bundles, trust_domain};
+use federation_testkit::http::http_get;
 use federation_trust::infra;
 use serde_json::{Value, json};
 
-use super::envoy::Envoy;
 use super::mesh::{Mesh, PORT};
-use super::peers::{ReceivedCall, http_get, remote_gateway};
-use super::routes_page::RoutesPage;
+use super::peers::{ReceivedCall, remote_gateway};
 use super::scrape::add_metrics_listener;
-use super::{
-    bundles, egress, gateway_target, plain_target, port, resources, trust_domain, workload,
-};
-use federation_testkit::addresses::unused_address;
+use super::workload;
 
 /// Waits until no other test runs a sidecar, whose ports are fixed.
 pub async fn lock_sidecar_ports() -> PortLock {
@@ -138,9 +139,15 @@ impl Sidecar {
                     add_metrics_listener(bootstrap, pod, targets);
                     change(bootstrap);
                 };
-                Envoy::start_with(edit, &mesh.agent, node, XdsProtocol::Delta, meta, &types).await
+                mesh.agent
+                    .start_envoy_with(edit, node, XdsProtocol::Delta, meta, &types)
+                    .await
             }
-            None => Envoy::start(&mesh.agent, node, XdsProtocol::Delta, meta, &types).await,
+            None => {
+                mesh.agent
+                    .start_envoy(node, XdsProtocol::Delta, meta, &types)
+                    .await
+            }
         };
 
         envoy.wait_ready(2 + u64::from(telemetry.is_some())).await;

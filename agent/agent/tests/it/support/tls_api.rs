@@ -7,8 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use agent_agent::control::nodes::PodConditions;
 use agent_agent::control::{LocalApi, ReviewToken, TlsListener, TokenOwner, TokenReviewError};
+use agent_testkit::envoy::socket;
 use agent_xds::MeshSender;
 use federation_kit::grpc::connect_tls;
+use federation_testkit::ca::{Ca, bundles};
 use federation_trust::authorize::AllowOnly;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::{Identity, Lifetime, PrivateKey, SharedIdentity, csr, infra};
@@ -17,8 +19,8 @@ use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use tonic::transport::Channel;
 
+use super::LocalApiServer;
 use super::mesh::request_limits;
-use super::{Ca, LocalApiServer, bundles, socket};
 
 /// Any free port.
 pub const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);

@@ -1,12 +1,11 @@
 //! Changes of Telemetry resources while connections are open.
 
-use federation_testkit::eventually;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{apply, get, logs, start};
 use crate::support::sidecar::Sidecar;
-use crate::support::{DEADLINE, within_deadline};
 
 /// Waits until the access log has exactly these paths.
 async fn wait_logged(sidecar: &Sidecar, paths: &[&str]) {

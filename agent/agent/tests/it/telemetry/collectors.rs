@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use agent_policy::telemetry::{Collector, CollectorProtocol, LogFormat, Provider, Providers};
+use agent_testkit::clusterset::port;
+use agent_testkit::resources::settings;
 use agent_translate::{MeshSettings, Translator};
 use axum::body::Bytes;
 use axum::http::Uri;
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::{apply, get, start, telemetry};
 use crate::support::mesh::PORT;
-use crate::support::resources::settings;
 use crate::support::scrape::Page;
 use crate::support::sidecar::{Answer, Sidecar};
-use crate::support::{DEADLINE, port};
-use federation_testkit::addresses::unused_address;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 

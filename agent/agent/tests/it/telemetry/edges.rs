@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use agent_testkit::clusterset::{egress, plain_target, port};
 use axum::Router;
 use axum::extract::Path;
 use axum::routing::any;
@@ -9,7 +10,8 @@ use federation_model::AppProtocol;
 use federation_model::edge::{Edge, Security, TrafficProtocol};
 use federation_model::testing::edge;
 use federation_model::traffic::{Edges, TrafficReport, TrafficStats};
-use federation_testkit::eventually;
+use federation_testkit::addresses::unused_address;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -17,8 +19,6 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{apply, get, start, telemetry};
 use crate::support::mesh::PORT;
 use crate::support::sidecar::Sidecar;
-use crate::support::{DEADLINE, egress, plain_target, port};
-use federation_testkit::addresses::unused_address;
 
 fn to(service: &str, server: &str, protocol: TrafficProtocol, security: Security) -> Edge {
     Edge {

@@ -2,17 +2,15 @@
 
 use agent_inject::scrape::ScrapeTarget;
 use axum::routing;
-use federation_testkit::eventually;
+use federation_testkit::addresses::{unused_address, unused_port};
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{apply, get, start, telemetry, wait_sum};
-use crate::support::DEADLINE;
 use crate::support::scrape::Page;
 use crate::support::sidecar::Sidecar;
-use federation_testkit::addresses::unused_address;
-use federation_testkit::addresses::unused_port;
 
 const REQUESTS: &str = "istio_requests_total";
 

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use federation_api::federation::publish_request::Message as Request;
+use federation_testkit::http::get_on;
 use federation_trust::authorize::FederationServers;
 use federation_trust::jwks::from_jwks;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
 use crate::harness::{Federation, LONG, hello, lifetime};
 use crate::streams::Publisher;
 
-/// One GET with the profile `https_spiffe`: returns status line and body.
-async fn get(federation: &Federation, path: &str) -> (String, String) {
+/// One GET with the profile `https_spiffe`: returns the status and body.
+async fn get(federation: &Federation, path: &str) -> (u16, String) {
     let authorize = Arc::new(FederationServers {
         clusterset: Some(federation.clusterset.clone()),
     });
@@ -34,28 +34,19 @@ async fn get(federation: &Federation, path: &str) -> (String, String) {
         .await
         .unwrap();
     let name = ServerName::try_from("anything").unwrap();
-    let mut stream = TlsConnector::from(tls).connect(name, tcp).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (head.lines().next().unwrap().to_owned(), body.to_owned())
+    let stream = TlsConnector::from(tls).connect(name, tcp).await.unwrap();
+    get_on(stream, "x", path).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bundle_endpoint_is_public_and_authenticated() {
     let federation = Federation::start().await;
     let (status, body) = get(&federation, "/").await;
-    assert_eq!(status, "HTTP/1.1 200 OK");
+    assert_eq!(status, 200);
     let own = from_jwks(&federation.clusterset, &body).unwrap();
     assert_eq!(own.authorities, [federation.ca.ca_certificate()]);
-    assert_eq!(
-        get(&federation, "/absent.example").await.0,
-        "HTTP/1.1 404 Not Found"
-    );
-    assert_eq!(get(&federation, "/%00").await.0, "HTTP/1.1 404 Not Found");
+    assert_eq!(get(&federation, "/absent.example").await.0, 404);
+    assert_eq!(get(&federation, "/%00").await.0, 404);
 
     let mut east = Publisher::open(federation.agent(0, "east")).await.unwrap();
     east.commit(Request::Hello(hello("east", '1'))).await;

@@ -5,10 +5,11 @@ use federation_api::federation::publish_request::Message as Request;
 use federation_model::{Bundle, EndpointProfile, Item, ItemKey, Relationship, TrustDomain};
 use federation_server::federated_bundles::{FetchError, Fetcher};
 use federation_testkit::eventually;
+use federation_testkit::web::WebCa;
 use federation_trust::jwks::to_jwks;
 use tonic::Code;
 
-use super::partner::{MockEndpoint, MockResponse, WebCa};
+use super::partner::{MockEndpoint, MockResponse};
 use crate::harness::{Federation, LONG, hello};
 use crate::streams::Publisher;
 
@@ -109,11 +110,13 @@ async fn spiffe_endpoint_is_verified_and_limited_to_its_domain() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn web_endpoint_is_verified_by_host_name() {
-    let web = WebCa::new();
+    let web = WebCa::generate();
+    let roots = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&roots, web.pem()).unwrap();
     let domain: TrustDomain = "partner.example".parse().unwrap();
     let partner = MockEndpoint::web(&web, "localhost").await;
     let other_host = MockEndpoint::web(&web, "elsewhere").await;
-    let fetcher = Fetcher::new(Some(&web.file)).unwrap();
+    let fetcher = Fetcher::new(Some(roots.path())).unwrap();
 
     for served in [&partner, &other_host] {
         served.set_response(MockResponse::Json(to_jwks(&partner.bundle(1))));

@@ -1,20 +1,16 @@
 //! A mock of another trust domain's bundle endpoint, with a configurable response.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use federation_model::{Bundle, TrustDomain};
-use federation_trust::csr::verify_csr;
-use federation_trust::{DomainCa, Identity, PrivateKey, SharedIdentity, provider};
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use federation_testkit::ca::Ca;
+use federation_testkit::web::{WebCa, server};
+use federation_trust::{SharedIdentity, provider};
 use rustls::ServerConfig;
-use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
-
-use crate::harness::lifetime;
 
 /// The response to every request.
 #[derive(Debug, Clone)]
@@ -27,75 +23,37 @@ pub(crate) enum MockResponse {
 
 pub(crate) struct MockEndpoint {
     pub(crate) domain: TrustDomain,
-    ca: Arc<DomainCa>,
+    ca: Ca,
     host: &'static str,
     address: SocketAddr,
     response: Arc<Mutex<MockResponse>>,
 }
 
-/// A CA for host names, with its certificate in a file.
-pub(crate) struct WebCa {
-    pub(crate) file: PathBuf,
-    issuer: Issuer<'static, KeyPair>,
-    _dir: tempfile::TempDir,
-}
-
-impl WebCa {
-    pub(crate) fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-
-        let file = dir.path().join("roots.pem");
-        std::fs::write(&file, params.self_signed(&key).unwrap().pem()).unwrap();
-
-        Self {
-            file,
-            issuer: Issuer::new(params, key),
-            _dir: dir,
-        }
-    }
-}
-
 impl MockEndpoint {
     /// Starts an endpoint with the SPIFFE ID of a SPIRE server.
     pub(crate) async fn start(domain: &str) -> Self {
-        let domain: TrustDomain = domain.parse().unwrap();
-        Self::by_spiffe(Arc::new(DomainCa::create(&domain, lifetime()).unwrap())).await
+        Self::by_spiffe(Ca::for_domain(domain)).await
     }
 
     /// Starts another endpoint with the same identity.
     pub(crate) async fn same_identity(other: &Self) -> Self {
-        Self::by_spiffe(Arc::clone(&other.ca)).await
+        Self::by_spiffe(other.ca.clone()).await
     }
 
-    async fn by_spiffe(ca: Arc<DomainCa>) -> Self {
-        let key = PrivateKey::generate().unwrap();
-        let csr = verify_csr(&key.csr().unwrap().0).unwrap();
-        let id = format!("spiffe://{}/spire/server", ca.domain())
-            .parse()
-            .unwrap();
-        let chain = ca.issue(&csr, &id, lifetime()).unwrap();
-        let identity = SharedIdentity::new(Identity::new(chain, &key).unwrap());
+    async fn by_spiffe(ca: Ca) -> Self {
+        let id = format!("spiffe://{}/spire/server", ca.0.domain());
+        let identity = SharedIdentity::new(ca.identity(&id));
         let tls = builder().with_cert_resolver(Arc::new(identity));
         Self::serve(ca, "127.0.0.1", tls).await
     }
 
     /// Starts an endpoint at `localhost` with a certificate for `name`.
     pub(crate) async fn web(web: &WebCa, name: &str) -> Self {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new(vec![name.to_owned()]).unwrap();
-        let certificate = params.signed_by(&key, &web.issuer).unwrap();
-        let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        let tls = builder()
-            .with_single_cert(vec![certificate.der().clone()], key)
-            .unwrap();
-        let ca = DomainCa::create(&"partner.example".parse().unwrap(), lifetime()).unwrap();
-        Self::serve(Arc::new(ca), "localhost", tls).await
+        let tls = server(&web.issue(name), &[]);
+        Self::serve(Ca::for_domain("partner.example"), "localhost", tls).await
     }
 
-    async fn serve(ca: Arc<DomainCa>, host: &'static str, tls: ServerConfig) -> Self {
+    async fn serve(ca: Ca, host: &'static str, tls: ServerConfig) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let response = Arc::new(Mutex::new(MockResponse::Status("503 Service Unavailable")));
@@ -115,7 +73,7 @@ impl MockEndpoint {
         });
 
         Self {
-            domain: ca.domain().clone(),
+            domain: ca.0.domain().clone(),
             ca,
             host,
             address,
@@ -134,7 +92,7 @@ impl MockEndpoint {
     pub(crate) fn bundle(&self, sequence: u64) -> Bundle {
         Bundle::new(
             self.domain.clone(),
-            vec![self.ca.ca_certificate()],
+            vec![self.ca.0.ca_certificate()],
             sequence,
             60,
         )

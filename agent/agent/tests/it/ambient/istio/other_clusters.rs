@@ -9,6 +9,8 @@ use agent_exports::{ClusterFacts, derive_local_view};
 use agent_ir::waypoint::ROUTABLE_LABEL;
 use agent_ir::{BackendId, Endpoint, RemoteEndpoint};
 use agent_policy::Domain;
+use agent_testkit::clusterset::{config, egress, gateway_target, port};
+use agent_testkit::resources::{pod, service};
 use agent_translate::ExportInput;
 use federation_model::endpoint_list::EndpointClass;
 use federation_model::testing::parse;
@@ -16,8 +18,6 @@ use federation_model::{AppProtocol, EndpointId};
 use serde_json::{Value, json};
 
 use super::{cluster, in_namespace, object, policy, route, translation};
-use crate::support::resources::{pod, service};
-use crate::support::{config, egress, gateway_target, port};
 
 const SIDECAR: &str = "sidecars/till";
 const NO_PROXY: &str = "other/plain";

@@ -2,12 +2,12 @@
 
 use agent_ambient::{Hop, Inbound, NodeConfig};
 use agent_ir::Ir;
+use agent_testkit::resources::{pod, service};
 use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use super::{object, policy, route, translate};
 use crate::ambient::update;
-use crate::support::resources::{pod, service};
 
 const WAYPOINT: &str = "east.lab/ns/demo/sa/waypoint";
 

@@ -3,8 +3,11 @@
 
 use std::sync::Arc;
 
+use agent_testkit::clusterset::port;
+use agent_testkit::resources::service;
 use federation_model::testing::parse;
-use federation_testkit::eventually;
+use federation_testkit::http::get_on;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -15,9 +18,6 @@ use crate::ambient::waypoints::ENVOY;
 use crate::envoy_trust::handshakes::{assert_unfinished_handshake_ends, client_hello};
 use crate::envoy_trust::peer::{App, Client};
 use crate::envoy_trust::{ACCEPTED_BY_ENVOY, assert_table, trusted_table};
-use crate::support::peers::get_on;
-use crate::support::resources::service;
-use crate::support::{DEADLINE, port, within_deadline};
 
 const SNI: &str = "outbound_.80_._.web.demo.svc.cluster.local";
 

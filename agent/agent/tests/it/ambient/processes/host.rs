@@ -2,22 +2,21 @@
 //! control group with the pod's UID. The control group is a fake, because only root can create one.
 //! The tests on pods have real control groups.
 
-use std::io::Write;
+use std::fs;
+use std::io::{self, Write};
 use std::process::{Child, Command};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::{fs, io};
 
 use federation_kit::netns::Network;
 use federation_model::testing::parse;
-use federation_testkit::eventually;
+use federation_testkit::namespace::shell;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::kill;
-use crate::support::{DEADLINE, within_deadline};
-use federation_testkit::namespace::shell;
 
 /// The address of the bridge that connects all hosts.
 pub const NODE: &str = "10.0.0.254";

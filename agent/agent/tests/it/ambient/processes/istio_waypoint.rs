@@ -3,9 +3,11 @@
 use std::time::Instant;
 
 use agent_agent::control::LocalApi;
+use agent_testkit::envoy::{Envoy, socket};
 use agent_xds::NodeMeta;
 use federation_model::testing::parse;
-use federation_testkit::eventually;
+use federation_testkit::http::get_on;
+use federation_testkit::{DEADLINE, eventually};
 use prometheus_client::registry::Registry;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,10 +16,8 @@ use tokio::net::TcpSocket;
 use super::host::Host;
 use super::{Mesh, isolated};
 use crate::ambient::istio::{policy, route, translation};
-use crate::support::envoy::Envoy;
+use crate::support::LocalApiServer;
 use crate::support::mesh::request_limits;
-use crate::support::peers::get_on;
-use crate::support::{DEADLINE, LocalApiServer, socket};
 
 /// The Service without pods, and that of `web` with its pod.
 const API: &str = "10.96.0.2:80";

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use agent_data_plane::DETECTION_TIME;
 use federation_model::testing::parse;
-use federation_testkit::eventually;
+use federation_testkit::ca::bundles;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
@@ -17,7 +18,6 @@ use tokio_rustls::TlsAcceptor;
 use super::host::{Host, is_open};
 use super::{Mesh, WEB, WEB_SERVICE, isolated, service};
 use crate::ambient::waypoints::{ENVOY, cluster};
-use crate::support::{DEADLINE, bundles, within_deadline};
 
 const REQUEST: &str = "GET / HTTP/1.1\r\n\r\n";
 /// The beginning of the PROXY header, which only the waypoint receives.

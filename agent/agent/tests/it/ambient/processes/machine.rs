@@ -6,7 +6,8 @@ use std::process::Child;
 
 use agent_data_plane::machine::{GRANT_KEY, KEY_HASH, TOKEN_HASH, hash, secret_name};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use federation_testkit::eventually;
+use federation_testkit::namespace::shell;
+use federation_testkit::{DEADLINE, eventually};
 use serde_json::json;
 
 use super::host::{Host, NODE, wait_until_closed};
@@ -14,8 +15,6 @@ use super::{
     AGENT_FOR_MACHINES, Mesh, WEB_SERVICE, isolated, kill, policy, policy_for_account, strict,
 };
 use crate::ambient::machines::machine as workload_entry;
-use crate::support::DEADLINE;
-use federation_testkit::namespace::shell;
 
 const ADDRESS: &str = "10.0.0.20";
 /// The port of the WorkloadEntry, and another one.

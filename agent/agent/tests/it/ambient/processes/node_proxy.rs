@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use agent_policy::Semantics;
+use agent_testkit::resources::resource;
 use federation_model::revocation::Revoked;
 use federation_model::testing::parse;
-use federation_testkit::eventually;
+use federation_testkit::ca::trust_domain;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::host::{Host, LAST_WORD, RESET, is_open, wait_until_closed};
 use super::{WEB, WEB_SERVICE, isolated, kill, policy, policy_for_account, service, strict};
-use crate::support::resources::resource;
-use crate::support::{DEADLINE, trust_domain, within_deadline};
 
 const OUTSIDER: &str = "10.0.0.9:8080";
 

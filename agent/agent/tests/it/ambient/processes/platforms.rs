@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 
 use agent_agent::control::nodes::self_test_failures;
-use federation_testkit::eventually;
+use federation_testkit::{DEADLINE, eventually};
 use tokio::net::TcpStream;
 
 use super::host::{Host, NODE, is_open};
-use super::{Mesh, WEB, WEB_SERVICE, isolated, kill, shell, strict};
-use crate::support::DEADLINE;
+use super::{Mesh, WEB, WEB_SERVICE, isolated, isolated_with_probes, kill, shell, strict};
 
 async fn passes_as_kubelet() -> bool {
     let Ok(mut stream) = TcpStream::connect(WEB).await else {
@@ -28,7 +27,7 @@ fn failures(mesh: &Mesh) -> Vec<(String, String)> {
 
 #[test]
 fn only_the_kubelet_bypasses_policies_with_any_ttl() {
-    isolated(async |mut mesh| {
+    isolated_with_probes(async |mut mesh| {
         // The node proxies of this test share the rules of one node.
         kill(&mut mesh.proxies[1]);
         // As with eBPF, the NodePort is beyond the reach of the node proxy's rules. It has the

@@ -2,7 +2,6 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use agent_agent::diagnostics;
 use agent_ir::Clusterset;
 use agent_xds::{MeshReceiver, MeshSender, PlaintextClients};
 use serde_json::Value;
@@ -24,7 +23,7 @@ impl RoutesPage {
     pub async fn start(mesh: MeshReceiver) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let pages = diagnostics::pages(mesh, PlaintextClients::default());
+        let pages = agent_diagnostics::pages(mesh, PlaintextClients::default());
         tokio::spawn(async move { axum::serve(listener, pages).await.unwrap() });
 
         Self {

@@ -14,7 +14,7 @@ use agent_ir::{Ir, PortEndpoints};
 use agent_policy::{
     AuthorizationPolicy, AuthorizationRule, Decision, Domain, PolicyAction, PolicyTarget, Verdict,
 };
-use federation_health::measurements::RouteRule;
+use federation_health::measurements::{RouteRule, group_rules};
 use federation_model::{ServiceId, SpiffeId, TrustDomain};
 use federation_trust::infra::gateway_id;
 use serde_json::{Value, json};
@@ -213,7 +213,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
         }
     }
 
-    let groups = crate::report_limits::rules(rules).into_iter();
+    let groups = group_rules(rules).into_iter();
     groups
         .map(|(service, rules)| (service.clone(), rules.into_iter().map(describe).collect()))
         .collect()

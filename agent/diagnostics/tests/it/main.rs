@@ -1,22 +1,27 @@
 //! The page `/routes/NAMESPACE/SERVICE`.
 
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed helper is a failed test"
+)]
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_agent::diagnostics;
 use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
 use agent_ir::Clusterset;
 use agent_policy::Client;
+use agent_testkit::clusterset::{egress, port};
+use agent_testkit::gateway_api::{edge, route};
+use agent_testkit::resources::{parse, publish, resource};
+use agent_testkit::routes_page::RoutesPage;
 use agent_xds::MeshSender;
 use federation_health::measurements::MAX_RULES;
 use federation_model::{AppProtocol, ExportScope};
+use federation_testkit::ca::Ca;
 use serde_json::{Value, json};
-
-use crate::support::ingress::{edge, route};
-use crate::support::resources::{parse, publish, resource};
-use crate::support::routes_page::RoutesPage;
-use crate::support::{self, Ca, egress, port};
 
 const CLIENT: &str = "10.0.1.9";
 
@@ -53,7 +58,7 @@ fn cluster(more: &[Value]) -> Vec<Value> {
 }
 
 fn federation() -> Clusterset {
-    support::config([("east", &Ca::new("east")), ("west", &Ca::new("west"))])
+    agent_testkit::clusterset::config([("east", &Ca::new("east")), ("west", &Ca::new("west"))])
 }
 
 async fn page(more: &[Value]) -> RoutesPage {
@@ -302,7 +307,7 @@ fn servers_get_the_first_rules_for_the_clusterset() {
         },
     );
 
-    let reported = diagnostics::reported(&translation.ir);
+    let reported = agent_diagnostics::reported(&translation.ir);
     let first = reported.values().next().unwrap();
     assert_eq!(first[1].action, "75 % web.demo subset v1, 25 % subset v3");
     assert_eq!(
@@ -437,7 +442,7 @@ fn rules_about_exported_services_are_reported() {
 
     let resources = cluster(&[policy]);
     let reported = |config: &Clusterset| {
-        diagnostics::reported_access(
+        agent_diagnostics::reported_access(
             &publish(&MeshSender::default(), &resources, config.clone()).ir,
         )
     };

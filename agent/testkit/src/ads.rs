@@ -13,6 +13,7 @@ use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::session::{Acknowledgement, Session};
 use agent_xds::{NodeMeta, Snapshot};
 use federation_kit::grpc::LocalIncoming;
+use federation_testkit::within_deadline;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use serde_json::Value;
@@ -22,8 +23,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::envoy::Envoy;
-use super::{socket, within_deadline};
+use crate::envoy::{Envoy, socket};
 
 type Channels = (
     Streaming<DeltaDiscoveryRequest>,

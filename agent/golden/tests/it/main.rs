@@ -1,9 +1,15 @@
 //! Golden files: from the resources of two clusters to everything that the agent of one derives
 //! from them.
 //!
-//! Each YAML file in `tests/golden` is added to the `base.yaml` files above it. Its snapshot has
+//! Each YAML file in `cases` is added to the `base.yaml` files above it. Its snapshot has
 //! the outputs that it changes, and then those that differ with Istio's semantics.
 //! `INSTA_UPDATE=always` records the snapshots again.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a failed helper is a failed test"
+)]
 
 mod acceptance;
 mod agent;
@@ -21,13 +27,13 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use agent_policy::Semantics;
+use agent_testkit::resources::parse;
 use serde_json::Value;
 
 use self::difference::print_changes;
 use self::outputs::{Outputs, outputs};
-use crate::support::resources::parse;
 
-const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
+const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases");
 
 /// The resources of each file, by a name such as `sidecar/canary`.
 static CASES: LazyLock<BTreeMap<String, Vec<Value>>> =

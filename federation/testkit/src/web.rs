@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use agent_policy::Certificate;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
 };
@@ -10,13 +9,20 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
+/// A certificate with its private key, in PEM.
+#[derive(Debug, Clone)]
+pub struct Certificate {
+    pub chain: String,
+    pub key: String,
+}
+
 pub struct WebCa {
     pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
 impl WebCa {
-    pub fn new() -> Self {
+    pub fn generate() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
@@ -105,12 +111,7 @@ impl WebCa {
 
     /// A server that requires a client certificate of this CA.
     pub fn mutual_server(&self, own: &Certificate) -> ServerConfig {
-        let mut roots = RootCertStore::empty();
-        roots
-            .add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap())
-            .unwrap();
-
-        let clients = rustls::server::WebPkiClientVerifier::builder(roots.into())
+        let clients = rustls::server::WebPkiClientVerifier::builder(self.roots().into())
             .build()
             .unwrap();
         ServerConfig::builder()

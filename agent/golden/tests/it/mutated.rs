@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use agent_objects::{AnyKind, Document, TABLE_KINDS};
+use agent_testkit::resources::parse;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
-use super::{CASES, DIRECTORY, resources};
-use crate::support::resources::parse;
+use super::{CASES, resources};
 
 /// Attempted changes of one resource.
 const ATTEMPTS: usize = 12;
@@ -111,8 +111,7 @@ const NUMBERS: [i64; 16] = [
 ];
 
 pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
-    let rich =
-        parse(&std::fs::read_to_string(format!("{DIRECTORY}/../it/golden/mutated.yaml")).unwrap());
+    let rich = parse(include_str!("mutated.yaml"));
     let kinds: BTreeSet<_> = CASES
         .values()
         .flatten()

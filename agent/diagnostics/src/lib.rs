@@ -24,7 +24,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
-use federation_health::measurements::{MAX_RULES, RouteRule};
+use federation_health::measurements::{MAX_RULES, RouteRule, group_rules};
 use federation_model::{AppProtocol, ServiceId};
 use serde_json::{Value, json};
 
@@ -179,7 +179,7 @@ pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
 
     let mut reported = BTreeMap::new();
 
-    for (id, rules) in crate::report_limits::rules(rules) {
+    for (id, rules) in group_rules(rules) {
         let rules = rules.into_iter().map(|rule| RouteRule {
             source: text(&rule.source),
             clients: text(&rule.clients),

@@ -8,9 +8,10 @@ use agent_ambient::Changes;
 use agent_ir::{GatewayEncoder, Ir};
 use agent_objects::source_state::Problem;
 use agent_policy::Semantics;
-use agent_translate::analysis::Inventory;
+use agent_testkit::routes_page::RoutesPage;
+use agent_translate::Translation;
+use agent_translate::analysis::{self, Inventory};
 use agent_translate::status::RouteStatuses;
-use agent_translate::{Translation, analysis};
 use agent_xds::encoder::Encoder;
 use agent_xds::session::Acknowledgement;
 use agent_xds::{EnvoyState, MeshSender, NodeInfo, ResourceType, Snapshot};
@@ -18,7 +19,6 @@ use serde_json::{Value, json};
 
 use super::agent::{Agent, Results, decode};
 use super::render::resource;
-use crate::support::routes_page::RoutesPage;
 
 pub(super) type Outputs = BTreeMap<String, Arc<Value>>;
 type Output = (String, Value);

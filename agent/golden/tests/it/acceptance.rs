@@ -6,20 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use agent_policy::Semantics;
+use agent_testkit::ads::AdsStream;
 use agent_xds::common::secret;
 use agent_xds::resource::{ByName, Resource, Resources};
 use agent_xds::session::{Acknowledgement, Containment, Delta, Session};
 use agent_xds::{ResourceType, Snapshot};
 use federation_model::bundle::CaCertificate;
+use federation_testkit::ca::Ca;
+use federation_testkit::namespace::in_network_namespace;
+use federation_testkit::web::WebCa;
 use serde_json::Value;
 
 use super::agent::Agent;
 use super::outputs::{encode_fresh, nodes};
 use super::{CASES, generated, mutated, resources};
-use crate::support::Ca;
-use crate::support::ads::AdsStream;
-use crate::support::certificates::WebCa;
-use federation_testkit::namespace::in_network_namespace;
 
 /// Sends a snapshot, also the clusters that Envoy would request on demand. Returns Envoy's first
 /// error. Filters and secrets that nothing refers to are not sent.
@@ -87,7 +87,7 @@ fn with_certificates(mut resources: Vec<Value>, ca: &WebCa) -> Vec<Value> {
 fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
     in_network_namespace(async move {
         let ca = Ca::new("east");
-        let web_ca = WebCa::new();
+        let web_ca = WebCa::generate();
         let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
         let certificates = certificates
             .iter()

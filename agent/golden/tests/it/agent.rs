@@ -14,6 +14,7 @@ use agent_inject::ambient::MODE_LABEL;
 use agent_ir::PodNetwork;
 use agent_policy::telemetry::Provider;
 use agent_policy::{Authorizer, AuthorizerProtocol, Semantics};
+use agent_testkit::resources::{Resources, settings};
 use agent_translate::cluster::{AmbientSettings, EndpointFilter};
 use agent_translate::{ExportInput, MeshSettings, Translation, Translator};
 use federation_model::bundle::CaCertificate;
@@ -23,11 +24,9 @@ use federation_model::{
     Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Rate, Revision, Revoked, SpiffeId,
     VipRanges,
 };
+use federation_testkit::ca::trust_domain;
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::support::resources::{Resources, settings};
-use crate::support::trust_domain;
 
 /// The document `kind: Settings` of a case: inputs that are not Kubernetes resources.
 #[derive(Default, Deserialize)]
