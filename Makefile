@@ -8,8 +8,8 @@ ARGS ?=
 SEEDS ?= 1000
 # Duration of each target of `make fuzz`.
 FUZZ_SECONDS ?= 300
-# The parts of `make soak`. Those in POD_PARTS are the marker `slow` and the files of multi-cluster-e2e/pods/soak.
-POD_PARTS := slow $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
+# The parts of `make soak`. Those in POD_PARTS are the markers `slow` and `releases`, and the files of multi-cluster-e2e/pods/soak.
+POD_PARTS := slow releases $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
 PARTS ?= default-failover with-telemetry wan $(POD_PARTS) conformance gateway-conformance
 # The test binaries of the two conformance suites.
 MCS_SUITE ?= $(SUITE)

@@ -52,7 +52,7 @@ def test_policy_holds_under_both_names_and_at_the_gateway() -> None:
 
 @pytest.mark.slow
 def test_leader_writes_no_direct_service_beside_an_earlier_release() -> None:
-    """Only the label of a replica is that of an earlier release. `soak/test_releases.py` has real ones."""
+    """Only the label of a replica is that of an earlier release. `releases/test_releases.py` has real ones."""
     [follower] = set(pods_of(AGENT)) - {leader()}
     label = partial(kubectl, "-n", SYSTEM, "label", "--overwrite", f"pod/{follower}")
     direct = partial(kubectl, "-n", PLAIN, "get", "services", "-l", "isthmus.dev/direct", "-o", "jsonpath={..metadata.name}")

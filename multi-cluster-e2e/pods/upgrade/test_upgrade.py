@@ -1,4 +1,4 @@
-"""An upgrade to another image of the same programs, and the rollback of one cluster. `soak/test_releases.py` has earlier releases."""
+"""An upgrade to another image of the same programs, and the rollback of one cluster. `releases/test_releases.py` has earlier releases."""
 
 import re
 

@@ -12,11 +12,13 @@ from support.lab import DEPLOY, MESHED, STATE, SYSTEM, apply, kubectl, node_addr
 from support.load import load, set_up
 
 CLUSTERS = ("east", "west")
+PREVIOUS = "4688807e"
 # The share of the requests that an upgrade may fail. db25686 has a single agent.
-RELEASES = {"ba4e20ca": 0.0, "db25686": 0.02}
+RELEASES = {PREVIOUS: 0.0, "ba4e20ca": 0.0, "db25686": 0.02}
+OLDER = [pytest.param(commit, marks=pytest.mark.soak) for commit in RELEASES if commit != PREVIOUS]
 
 
-@pytest.fixture(scope="module", autouse=True, params=RELEASES)
+@pytest.fixture(scope="module", autouse=True, params=[PREVIOUS, *OLDER])
 def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
     checkout = run(DEPLOY / "setup/release.sh", request.param, seconds=kind.CREATE_SECONDS).stdout.strip()
     lab.create(*"--clusters east,west --workers west=1 --set gateway.drainSeconds=30 --release".split(), checkout)
