@@ -25,7 +25,7 @@ use std::time::Duration;
 use agent_dns::authoritative::AuthoritativeOptions;
 use agent_imports::VipView;
 use agent_objects::GLOBAL_NAMESPACE;
-use agent_policy::{Hostname, set_cluster_domain};
+use agent_policy::ClusterDomain;
 use agent_translate::MeshSettings;
 use agent_translate::ingress::global::GlobalHostSettings;
 use federation_client::Servers;
@@ -54,8 +54,8 @@ pub struct Config {
     pub clusterset: TrustDomain,
     /// The trust domain of this cluster's workloads and gateways.
     pub trust_domain: TrustDomain,
-    /// The DNS domain of the cluster's Services; `None`: `cluster.local`.
-    pub cluster_domain: Option<Hostname>,
+    /// The DNS domain of the cluster's Services.
+    pub cluster_domain: ClusterDomain,
     /// The network of the cluster's endpoints.
     pub network: NetworkId,
     /// The region of the cluster.
@@ -164,12 +164,7 @@ impl Config {
             path: path.to_owned(),
         })?;
 
-        let config = Self::parse_in(path, &text, &Environment::from_process())?;
-        if let Some(domain) = config.cluster_domain.clone() {
-            set_cluster_domain(domain);
-        }
-
-        Ok(config)
+        Self::parse_in(path, &text, &Environment::from_process())
     }
 
     /// Parses a text without an environment. `path` appears in errors only.
@@ -216,6 +211,7 @@ impl Config {
 
         Some(MeshSettings {
             global_hosts: self.global_hosts.clone(),
+            cluster_domain: self.cluster_domain.clone(),
             ..settings
         })
     }

@@ -71,7 +71,12 @@ impl Member {
             .filter(|(_, app)| **app == AppProtocol::Tcp)
             .map(|(port, _)| *port);
 
-        let with_host = |id: &ServiceId| (id.clone(), Domain::Cluster.host(id).into());
+        let with_host = |id: &ServiceId| {
+            (
+                id.clone(),
+                Domain::Cluster.host(id, ir.cluster_domain()).into(),
+            )
+        };
 
         Some(Self {
             id: pod.id.clone(),

@@ -107,7 +107,7 @@ pub(super) fn check(
     traffic: Traffic<'_>,
 ) -> Result<Value, String> {
     let client = client(ir, name)?;
-    let host = Domain::Cluster.host(service);
+    let host = Domain::Cluster.host(service, ir.cluster_domain());
 
     let ports = ir
         .local_ports

@@ -33,9 +33,12 @@ pub(super) fn decide(
     let export = ir.clusterset.exports.get(id);
     let own = &trust.trust_domain;
     let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
-    let request = traffic
-        .request
-        .map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
+    let request = traffic.request.map(|request| {
+        request.to(
+            &Domain::Cluster.host(&id.service, ir.cluster_domain()),
+            id.port,
+        )
+    });
 
     let call = |client, is_tcp: bool| Call {
         client,

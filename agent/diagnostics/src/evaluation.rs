@@ -1,7 +1,7 @@
 //! What happens to a request.
 
 use agent_ir::{Backend, RouteProtocol};
-use agent_policy::{Action, Client, Destination, Forward, PortRoutes, Request};
+use agent_policy::{Action, Client, ClusterDomain, Destination, Forward, PortRoutes, Request};
 use serde_json::{Value, json};
 
 use super::service::{render_rule, render_targets};
@@ -13,6 +13,7 @@ pub(super) fn evaluate<'a>(
     client: Client<'_>,
     request: &Request,
     requested: Option<&Backend>,
+    cluster_domain: &ClusterDomain,
     backend: impl Fn(&Destination, RouteProtocol) -> Option<&'a Backend>,
 ) -> Value {
     let mut skipped = Vec::new();
@@ -34,12 +35,14 @@ pub(super) fn evaluate<'a>(
                 json!({ "to": to, "share": 1_000, "status": null, "targets": render_targets(backend) }),
             ]
         }
-        _ => destinations(forward, |to| backend(to, rule?.kind.into())),
+        _ => destinations(forward, cluster_domain, |to| backend(to, rule?.kind.into())),
     };
 
     let (action, destinations) = match rule.map(|rule| rule.action.as_ref()) {
-        Some(action @ Action::Forward(forward)) => (action.to_string(), destinations(forward)),
-        Some(action) => (action.to_string(), Vec::new()),
+        Some(action @ Action::Forward(forward)) => {
+            (action.describe(cluster_domain), destinations(forward))
+        }
+        Some(action) => (action.describe(cluster_domain), Vec::new()),
         None if has_rules || requested.is_none() => (
             "respond with status 404, because no rule matches".to_owned(),
             Vec::new(),
@@ -51,12 +54,13 @@ pub(super) fn evaluate<'a>(
         }
     };
 
-    json!({ "rule": rule.map(render_rule), "skipped": skipped, "action": action, "destinations": destinations })
+    json!({ "rule": rule.map(|rule| render_rule(rule, cluster_domain)), "skipped": skipped, "action": action, "destinations": destinations })
 }
 
 /// `share` is in thousandths. `status` is what the client gets if the destination does not exist.
 pub(super) fn destinations<'a>(
     forward: &Forward,
+    cluster_domain: &ClusterDomain,
     backend: impl Fn(&Destination) -> Option<&'a Backend>,
 ) -> Vec<Value> {
     let total: u64 = forward.to.iter().map(|to| u64::from(to.weight)).sum();
@@ -64,7 +68,7 @@ pub(super) fn destinations<'a>(
     let render = used.map(|to| {
         let port = to.to.as_ref().and_then(&backend).map(render_targets);
         json!({
-            "to": to.to.as_ref().map_or_else(|| "a destination that is not allowed".to_owned(), ToString::to_string),
+            "to": to.to.as_ref().map_or_else(|| "a destination that is not allowed".to_owned(), |to| to.describe(cluster_domain)),
             "share": (u64::from(to.weight) * 1_000 + total / 2) / total,
             "status": port.is_none().then(|| forward.missing_status()),
             "targets": port.unwrap_or_default(),

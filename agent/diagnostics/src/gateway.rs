@@ -6,7 +6,8 @@ use std::num::NonZeroU16;
 
 use agent_ir::{IngressGateway, RouteProtocol};
 use agent_policy::{
-    Decrypted, Forward, Hostname, PortRoutes, Targets, TcpPort, TlsHost, WeightedDestination,
+    ClusterDomain, Decrypted, Forward, Hostname, PortRoutes, Targets, TcpPort, TlsHost,
+    WeightedDestination,
 };
 use serde_json::{Value, json};
 
@@ -19,11 +20,13 @@ pub(super) fn render(
     ingress: &IngressGateway,
     host: &Hostname,
     request: &ClientRequest,
+    cluster_domain: &ClusterDomain,
 ) -> Vec<Value> {
     let gateway = GatewayPage {
         ingress,
         host,
         request,
+        cluster_domain,
     };
 
     let tcp = ingress
@@ -45,6 +48,7 @@ struct GatewayPage<'a> {
     /// The name that the client requests.
     host: &'a Hostname,
     request: &'a ClientRequest,
+    cluster_domain: &'a ClusterDomain,
 }
 
 impl GatewayPage<'_> {
@@ -103,15 +107,23 @@ impl GatewayPage<'_> {
 
         let request = self.request.to(self.host.as_str(), port);
         let rules = rules.as_ref();
-        let result =
-            evaluation::evaluate(rules, self.request.client(), &request, None, |to, sent| {
-                self.ingress.backend(to, sent).map(AsRef::as_ref)
-            });
+        let result = evaluation::evaluate(
+            rules,
+            self.request.client(),
+            &request,
+            None,
+            self.cluster_domain,
+            |to, sent| self.ingress.backend(to, sent).map(AsRef::as_ref),
+        );
 
         self.port(
             port,
             protocol,
-            rules.0.iter().map(render_rule).collect(),
+            rules
+                .0
+                .iter()
+                .map(|rule| render_rule(rule, self.cluster_domain))
+                .collect(),
             result,
         )
     }
@@ -134,10 +146,13 @@ impl GatewayPage<'_> {
             ..Forward::default()
         };
 
-        let destinations = evaluation::destinations(&forward, |to| {
+        let destinations = evaluation::destinations(&forward, self.cluster_domain, |to| {
             self.ingress.backend(to, sent).map(AsRef::as_ref)
         });
-        let action = format!("forward the connection to {forward}");
+        let action = format!(
+            "forward the connection to {}",
+            forward.describe(self.cluster_domain)
+        );
         let result =
             json!({ "rule": null, "skipped": [], "action": action, "destinations": destinations });
         self.port(port, protocol, Vec::new(), result)

@@ -108,7 +108,9 @@ async fn gateway_page(
             format!("Isthmus manages no Gateway {namespace}/{name}"),
         )
     })?;
-    Ok(Json(gateway::render(gateway, &host, &request).into()))
+    Ok(Json(
+        gateway::render(gateway, &host, &request, ir.cluster_domain()).into(),
+    ))
 }
 
 async fn access_page(
@@ -184,7 +186,7 @@ pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
             source: text(&rule.source),
             clients: text(&rule.clients),
             conditions: text(&rule.matching),
-            action: text(&rule.action),
+            action: text(&rule.action.describe(ir.cluster_domain())),
         });
         reported.insert((id.service.clone(), id.port), rules.collect());
     }

@@ -8,7 +8,7 @@ use agent_data_plane::{ExpectedPeer, ServicePortId, Via};
 use agent_ir::{
     Backend, BackendId, ClientView, Discovery, Endpoint, ExternalPort, Ir, PortEndpoints, Routes,
 };
-use agent_policy::{Client, Domain, PortRoute, TrafficPolicy};
+use agent_policy::{Client, ClusterDomain, Domain, PortRoute, TrafficPolicy};
 use federation_model::{AppProtocol, Namespace, ServiceId};
 use serde_json::{Value, json};
 
@@ -110,9 +110,14 @@ impl ServicePage<'_> {
 
         let evaluate = |request: &ClientRequest| {
             let sent = request.to(&host, id.port.port);
-            evaluation::evaluate(&routes.rules, self.view.client, &sent, backend, |to, _| {
-                find(routes.backend(to)?)
-            })
+            evaluation::evaluate(
+                &routes.rules,
+                self.view.client,
+                &sent,
+                backend,
+                self.ir.cluster_domain(),
+                |to, _| find(routes.backend(to)?),
+            )
         };
 
         let mut page = json!({
@@ -122,7 +127,7 @@ impl ServicePage<'_> {
             "protocol": protocol,
             "targets": backend.map(render_targets),
             "sources": backend.map(|backend| self.sources(backend, &routes)).unwrap_or_default(),
-            "rules": routes.rules.0.iter().map(render_rule).collect::<Vec<_>>(),
+            "rules": routes.rules.0.iter().map(|rule| render_rule(rule, self.ir.cluster_domain())).collect::<Vec<_>>(),
             "request": self.request.map(evaluate),
         });
 
@@ -187,12 +192,12 @@ impl ServicePage<'_> {
     }
 }
 
-pub(super) fn render_rule(rule: &PortRoute) -> Value {
+pub(super) fn render_rule(rule: &PortRoute, cluster_domain: &ClusterDomain) -> Value {
     json!({
         "source": rule.source,
         "clients": rule.clients.to_string(),
         "conditions": rule.matching.to_string(),
-        "action": rule.action.to_string(),
+        "action": rule.action.describe(cluster_domain),
     })
 }
 

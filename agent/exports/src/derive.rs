@@ -75,8 +75,8 @@ fn derive_export(
         export: service_export,
         namespace_exists,
         service,
-        slices,
         drained,
+        ..
     } = objects;
     if !namespace_exists {
         let problem = format!("there is no Namespace {}", id.namespace);
@@ -87,12 +87,7 @@ fn derive_export(
     let default_spec = ServiceSpec::default();
     let spec = service.spec.as_ref().unwrap_or(&default_spec);
     let kind = export_kind(spec)?;
-    let ports = ports::ports(spec, kind)?;
-    if kind == ExportKind::ClusterSetIp && ports.iter().all(|port| port.protocol == Protocol::Sctp)
-    {
-        let problem = "gateways do not forward SCTP, and the Service has no other port";
-        return Err(invalid_field("spec.ports", problem));
-    }
+    let ports = forwardable_ports(spec, kind)?;
 
     let (options, error) = match (
         annotations::parse(service_export, service, facts),
@@ -109,26 +104,8 @@ fn derive_export(
         &service_export.exported_annotations,
     )?;
 
-    let usable = usable(spec, kind);
-    let parse = |protocol| {
-        endpoints::parse(
-            slices.as_deref(),
-            &ports,
-            facts.zone.as_ref(),
-            usable,
-            drained,
-            protocol,
-        )
-    };
-
-    let endpoints = parse(Protocol::Tcp)?;
-    let has_udp = ports.iter().any(|port| port.protocol == Protocol::Udp);
-
-    let udp = if has_udp {
-        parse(Protocol::Udp)?
-    } else {
-        ServiceEndpoints::default()
-    };
+    let tcp = parse_endpoints(objects, facts, &ports, usable(spec, kind), Protocol::Tcp)?;
+    let udp = parse_endpoints(objects, facts, &ports, usable(spec, kind), Protocol::Udp)?;
 
     let mut export = Export {
         cluster: facts.cluster.clone(),
@@ -147,9 +124,9 @@ fn derive_export(
         annotations: service_export.exported_annotations.clone(),
         scope: options.scope.clone(),
         mtls: options.mtls.clone(),
-        localities: endpoints.localities,
+        localities: tcp.localities,
         endpoints: match kind {
-            ExportKind::Headless => endpoints.endpoints,
+            ExportKind::Headless => tcp.endpoints,
             ExportKind::ClusterSetIp => Vec::new(),
         },
         endpoint_list: None,
@@ -159,14 +136,10 @@ fn derive_export(
     let capacity = annotations::capacity(service_export, service, &export);
     export.capacity = capacity.clone().unwrap_or_default();
 
-    let warning = warnings::warning(
-        &export,
-        &facts.trust_domain,
-        [endpoints.unused, capacity.err()],
-    );
+    let warning = warnings::warning(&export, &facts.trust_domain, [tcp.unused, capacity.err()]);
 
     let mut export = LocalExport {
-        backends: endpoints.backends,
+        backends: tcp.backends,
         udp_backends: udp.backends,
         withheld_udp_backends: udp.withheld,
         is_mtls_automatic: options.is_mtls_automatic,
@@ -188,6 +161,41 @@ fn derive_export(
         error,
         warning,
     })
+}
+
+fn forwardable_ports(
+    spec: &ServiceSpec,
+    kind: ExportKind,
+) -> Result<Vec<ServicePort>, InvalidExport> {
+    let ports = ports::ports(spec, kind)?;
+    if kind == ExportKind::ClusterSetIp && ports.iter().all(|port| port.protocol == Protocol::Sctp)
+    {
+        let problem = "gateways do not forward SCTP, and the Service has no other port";
+        return Err(invalid_field("spec.ports", problem));
+    }
+
+    Ok(ports)
+}
+
+fn parse_endpoints(
+    objects: &ExportObjects,
+    facts: &ClusterFacts,
+    ports: &[ServicePort],
+    usable: Usable,
+    protocol: Protocol,
+) -> Result<ServiceEndpoints, InvalidExport> {
+    if protocol == Protocol::Udp && ports.iter().all(|port| port.protocol != protocol) {
+        return Ok(ServiceEndpoints::default());
+    }
+
+    endpoints::parse(
+        objects.slices.as_deref(),
+        ports,
+        facts.zone.as_ref(),
+        usable,
+        &objects.drained,
+        protocol,
+    )
 }
 
 /// The ports of a Service with a cluster IP.

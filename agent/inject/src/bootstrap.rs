@@ -80,25 +80,9 @@ pub struct Pod {
 
 /// Renders the configuration as JSON.
 pub fn render(settings: &Settings, pod: &Pod) -> String {
-    let probes = &pod.probes;
-    let is_gateway = pod.is_gateway;
     let mut metadata = json!({ "pod_ips": "$(POD_IPS)" });
-    let mut more = json!({});
-
-    if is_gateway {
+    if pod.is_gateway {
         as_object(&mut metadata).insert("gateway".to_owned(), true.into());
-
-        // Clients on the internet can open more connections than fit into memory.
-        let limit = json!({
-            "@type": "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
-            "max_active_downstream_connections": MAX_CONNECTIONS,
-        });
-
-        let monitor = json!({ "name": "envoy.resource_monitors.global_downstream_max_connections", "typed_config": limit });
-        as_object(&mut more).insert(
-            "overload_manager".to_owned(),
-            json!({ "resource_monitors": [monitor] }),
-        );
     }
 
     // The agent must send the first configuration before Envoy is ready, however long that takes.
@@ -107,30 +91,6 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         "cluster_name": AGENT,
         "retry_policy": { "retry_back_off": { "base_interval": "0.2s", "max_interval": "5s" } },
     } });
-
-    let metrics = if settings.telemetry {
-        metrics::listener(&pod.scrape_targets)
-    } else {
-        http_listener(
-            "metrics",
-            METRICS_PORT,
-            &manager(ADMIN, metrics::ALL_STATS, Vec::new()),
-        )
-    };
-
-    let mut listeners = status::listeners(pod, settings.telemetry);
-    listeners.push(with_loopback(metrics, METRICS_PORT));
-
-    let admin = if settings.telemetry {
-        metrics::with_buffer_limit(admin_cluster())
-    } else {
-        admin_cluster()
-    };
-
-    let mut clusters = vec![agent_cluster(settings), admin];
-    listeners.extend(probes::listeners(probes));
-    clusters.extend(probes::clusters(probes).chain(metrics::clusters(&pod.scrape_targets)));
-    clusters.extend(status::cluster(pod));
 
     let mut bootstrap = json!({
         "node": {
@@ -141,18 +101,7 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         },
         "layered_runtime": { "layers": [{
             "name": "limits",
-            "static_layer": {
-                // By default, Envoy rejects regular expressions with more than 100 instructions.
-                // The agent limits their size.
-                "re2.max_program_size.error_level": 100_000,
-                // Policies decide before a TCP connection reaches the application.
-                "envoy.reloadable_features.tcp_proxy_delay_route_selection": true,
-                // By default, Envoy closes a connection on which half of 500 requests were canceled
-                // early, as hedging clients do.
-                "overload.premature_reset_total_stream_count": if is_gateway { 500 } else { u32::MAX },
-                // Request limits for each client.
-                "envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value": true,
-            },
+            "static_layer": runtime_flags(settings, pod.is_gateway),
         }] },
         // Most clusters of a sidecar are never used. Their traffic counters would need 23 KB each.
         "deferred_stat_options": { "enable_deferred_creation_stats": true },
@@ -181,28 +130,86 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
             "lds_config": ads,
         },
         "static_resources": {
-            "listeners": listeners,
-            "clusters": clusters,
+            "listeners": static_listeners(settings, pod),
+            "clusters": static_clusters(settings, pod),
         },
     });
 
-    as_object(&mut bootstrap).append(as_object(&mut more));
-
-    if settings.istio_semantics
-        && let Some(flags) = bootstrap.pointer_mut("/layered_runtime/layers/0/static_layer")
-    {
-        // Envoy then removes the fragment before policies and routes see the path.
-        as_object(flags).insert(
-            "envoy.reloadable_features.http_reject_path_with_fragment".to_owned(),
-            false.into(),
-        );
+    if pod.is_gateway {
+        as_object(&mut bootstrap).insert("overload_manager".to_owned(), overload_manager());
     }
-
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);
     }
 
     bootstrap.to_string()
+}
+
+fn static_listeners(settings: &Settings, pod: &Pod) -> Vec<Value> {
+    let metrics = if settings.telemetry {
+        metrics::listener(&pod.scrape_targets)
+    } else {
+        http_listener(
+            "metrics",
+            METRICS_PORT,
+            &manager(ADMIN, metrics::ALL_STATS, Vec::new()),
+        )
+    };
+
+    let mut listeners = status::listeners(pod, settings.telemetry);
+    listeners.push(with_loopback(metrics, METRICS_PORT));
+    listeners.extend(probes::listeners(&pod.probes));
+    listeners
+}
+
+fn static_clusters(settings: &Settings, pod: &Pod) -> Vec<Value> {
+    let admin = if settings.telemetry {
+        metrics::with_buffer_limit(admin_cluster())
+    } else {
+        admin_cluster()
+    };
+
+    let mut clusters = vec![agent_cluster(settings), admin];
+
+    clusters.extend(probes::clusters(&pod.probes).chain(metrics::clusters(&pod.scrape_targets)));
+    clusters.extend(status::cluster(pod));
+    clusters
+}
+
+fn runtime_flags(settings: &Settings, is_gateway: bool) -> Value {
+    let mut flags = json!({
+        // By default, Envoy rejects regular expressions with more than 100 instructions.
+        // The agent limits their size.
+        "re2.max_program_size.error_level": 100_000,
+        // Policies decide before a TCP connection reaches the application.
+        "envoy.reloadable_features.tcp_proxy_delay_route_selection": true,
+        // By default, Envoy closes a connection on which half of 500 requests were canceled
+        // early, as hedging clients do.
+        "overload.premature_reset_total_stream_count": if is_gateway { 500 } else { u32::MAX },
+        // Request limits for each client.
+        "envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value": true,
+    });
+
+    if settings.istio_semantics {
+        // Envoy then removes the fragment before policies and routes see the path.
+        as_object(&mut flags).insert(
+            "envoy.reloadable_features.http_reject_path_with_fragment".to_owned(),
+            false.into(),
+        );
+    }
+
+    flags
+}
+
+fn overload_manager() -> Value {
+    // Clients on the internet can open more connections than fit into memory.
+    let limit = json!({
+        "@type": "type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig",
+        "max_active_downstream_connections": MAX_CONNECTIONS,
+    });
+
+    let monitor = json!({ "name": "envoy.resource_monitors.global_downstream_max_connections", "typed_config": limit });
+    json!({ "resource_monitors": [monitor] })
 }
 
 fn agent_cluster(settings: &Settings) -> Value {

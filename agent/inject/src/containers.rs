@@ -42,44 +42,6 @@ pub(crate) fn capture(image: &str, options: &PodOptions, user: ProxyUser) -> Con
 pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::Pod) -> Container {
     let is_gateway = pod.is_gateway;
 
-    let field = |name: &str, path: &str| {
-        let field_ref = Some(v1::ObjectFieldSelector {
-            field_path: path.into(),
-            api_version: None,
-        });
-        let value_from = Some(v1::EnvVarSource {
-            field_ref,
-            ..Default::default()
-        });
-
-        v1::EnvVar {
-            name: name.into(),
-            value: None,
-            value_from,
-        }
-    };
-
-    let mut env = vec![
-        field("POD_NAME", "metadata.name"),
-        field("POD_IP", "status.podIP"),
-        field("POD_IPS", "status.podIPs"),
-    ];
-
-    if settings.telemetry {
-        env.extend([
-            field("POD_NAMESPACE", "metadata.namespace"),
-            field("SERVICE_ACCOUNT", "spec.serviceAccountName"),
-        ]);
-    }
-
-    let probe = |port, period, failures| v1::Probe {
-        http_get: Some(http_get("/ready", port)),
-        period_seconds: Some(period),
-        timeout_seconds: Some(PROBE_TIMEOUT_SECONDS),
-        failure_threshold: Some(failures),
-        ..Default::default()
-    };
-
     let started_port = if is_gateway {
         bootstrap::READY_PORT
     } else {
@@ -92,6 +54,37 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
         settings.resources.of_sidecar(options)
     };
 
+    Container {
+        name: PROXY.into(),
+        image: Some(settings.proxy_image.clone()),
+        restart_policy: (!is_gateway).then(|| "Always".into()),
+        command: Some(vec!["envoy".into()]),
+        args: Some(proxy_args(settings, options, pod)),
+        env: Some(proxy_env(settings)),
+        ports: Some(vec![v1::ContainerPort {
+            name: Some("isthmus-metrics".into()),
+            container_port: bootstrap::METRICS_PORT.into(),
+            ..Default::default()
+        }]),
+        // The other containers start when Envoy has its first configuration, and connections are
+        // redirected.
+        startup_probe: Some(ready_probe(started_port, 1, 600)),
+        // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
+        readiness_probe: Some(ready_probe(bootstrap::READY_PORT, 2, 3)),
+        liveness_probe: Some(ready_probe(bootstrap::READY_PORT, 10, 6)),
+        resources: Some(resources),
+        security_context: Some(security_context(settings.user, None)),
+        volume_mounts: Some(vec![v1::VolumeMount {
+            name: VOLUME.into(),
+            mount_path: bootstrap::DIRECTORY.into(),
+            read_only: Some(true),
+            ..Default::default()
+        }]),
+        ..Default::default()
+    }
+}
+
+fn proxy_args(settings: &Settings, options: &PodOptions, pod: &bootstrap::Pod) -> Vec<String> {
     let args: [&[&str]; _] = [
         &["--config-yaml", &bootstrap::render(settings, pod)],
         &[
@@ -113,32 +106,49 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
         &["--component-log-level", "misc:error"],
     ];
 
-    Container {
-        name: PROXY.into(),
-        image: Some(settings.proxy_image.clone()),
-        restart_policy: (!is_gateway).then(|| "Always".into()),
-        command: Some(vec!["envoy".into()]),
-        args: Some(args.concat().into_iter().map(String::from).collect()),
-        env: Some(env),
-        ports: Some(vec![v1::ContainerPort {
-            name: Some("isthmus-metrics".into()),
-            container_port: bootstrap::METRICS_PORT.into(),
-            ..Default::default()
-        }]),
-        // The other containers start when Envoy has its first configuration, and connections are
-        // redirected.
-        startup_probe: Some(probe(started_port, 1, 600)),
-        // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
-        readiness_probe: Some(probe(bootstrap::READY_PORT, 2, 3)),
-        liveness_probe: Some(probe(bootstrap::READY_PORT, 10, 6)),
-        resources: Some(resources),
-        security_context: Some(security_context(settings.user, None)),
-        volume_mounts: Some(vec![v1::VolumeMount {
-            name: VOLUME.into(),
-            mount_path: bootstrap::DIRECTORY.into(),
-            read_only: Some(true),
-            ..Default::default()
-        }]),
+    args.concat().into_iter().map(String::from).collect()
+}
+
+fn proxy_env(settings: &Settings) -> Vec<v1::EnvVar> {
+    let mut env = vec![
+        env_from_field("POD_NAME", "metadata.name"),
+        env_from_field("POD_IP", "status.podIP"),
+        env_from_field("POD_IPS", "status.podIPs"),
+    ];
+
+    if settings.telemetry {
+        env.extend([
+            env_from_field("POD_NAMESPACE", "metadata.namespace"),
+            env_from_field("SERVICE_ACCOUNT", "spec.serviceAccountName"),
+        ]);
+    }
+
+    env
+}
+
+fn env_from_field(name: &str, path: &str) -> v1::EnvVar {
+    let field_ref = Some(v1::ObjectFieldSelector {
+        field_path: path.into(),
+        api_version: None,
+    });
+    let value_from = Some(v1::EnvVarSource {
+        field_ref,
+        ..Default::default()
+    });
+
+    v1::EnvVar {
+        name: name.into(),
+        value: None,
+        value_from,
+    }
+}
+
+fn ready_probe(port: u16, period_seconds: i32, failures: i32) -> v1::Probe {
+    v1::Probe {
+        http_get: Some(http_get("/ready", port)),
+        period_seconds: Some(period_seconds),
+        timeout_seconds: Some(PROBE_TIMEOUT_SECONDS),
+        failure_threshold: Some(failures),
         ..Default::default()
     }
 }

@@ -139,12 +139,7 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
 
     let mut translated = Annotations::new();
     if settings.istio_annotations {
-        let declines = |texts: &Annotations| {
-            texts
-                .get(istio::INJECT)
-                .is_some_and(|value| value == "false")
-        };
-        if declines(&annotations) || declines(&texts(pod, "labels")) {
+        if declines_injection(&annotations) || declines_injection(&texts(pod, "labels")) {
             return Err(NotInjected::Declined);
         }
 
@@ -180,10 +175,11 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     scrape_targets
         .take_if(|all| has_status_port && all.iter().any(|it| it.port == bootstrap::STATUS_PORT));
 
-    let scrape = scrape_targets
-        .as_ref()
-        .map(|_| scrape::annotations())
-        .unwrap_or_default();
+    let scrape = if scrape_targets.is_some() {
+        scrape::annotations()
+    } else {
+        Default::default()
+    };
 
     let for_bootstrap = bootstrap::Pod {
         is_gateway: false,
@@ -193,13 +189,31 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         scrape_targets: scrape_targets.unwrap_or_default(),
     };
 
+    add_containers(pod, settings, &options, &for_bootstrap);
+    // The agent reads only our names.
+    add_metadata(pod, settings, translated.into_iter().chain(scrape));
+    Ok(())
+}
+
+fn declines_injection(texts: &Annotations) -> bool {
+    texts
+        .get(istio::INJECT)
+        .is_some_and(|value| value == "false")
+}
+
+fn add_containers(
+    pod: &mut Value,
+    settings: &Settings,
+    options: &PodOptions,
+    for_bootstrap: &bootstrap::Pod,
+) {
     // The pod stays JSON, because the typed Pod drops fields that k8s-openapi does not know.
     let spec = object(pod, "spec");
     let capture = settings
         .capture_image
         .as_ref()
-        .map(|image| containers::capture(image, &options, settings.user));
-    let mut proxy = json!(containers::proxy(settings, &options, &for_bootstrap));
+        .map(|image| containers::capture(image, options, settings.user));
+    let mut proxy = json!(containers::proxy(settings, options, for_bootstrap));
     array(as_object(&mut proxy), "volumeMounts").extend(options.mounts.clone());
 
     // First, so that other init containers can use the network.
@@ -211,21 +225,23 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
             .chain([proxy]),
     );
 
-    add_volumes(spec, settings, &options);
+    add_volumes(spec, settings, options);
+}
+
+fn add_metadata(
+    pod: &mut Value,
+    settings: &Settings,
+    annotations: impl Iterator<Item = (String, String)>,
+) {
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
 
-    // The agent reads only our names.
-    let version = settings
-        .version
-        .clone()
-        .map(|version| (VERSION_ANNOTATION.to_owned(), version));
-
-    for (annotation, value) in translated.into_iter().chain(scrape).chain(version) {
+    for (annotation, value) in annotations {
         object(metadata, "annotations").insert(annotation, value.into());
     }
-
-    Ok(())
+    if let Some(version) = &settings.version {
+        object(metadata, "annotations").insert(VERSION_ANNOTATION.to_owned(), json!(version));
+    }
 }
 
 /// Whether the proxy listens on Istio's status port. It leaves the port to a container that

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_policy::{
-    BackendTls, Certificate, Domain, HashKey, Source, TrafficPolicy, UpstreamBehavior,
+    BackendTls, Certificate, ClusterDomain, Domain, HashKey, Source, TrafficPolicy,
+    UpstreamBehavior,
 };
 use federation_model::Namespace;
 
@@ -30,12 +31,14 @@ pub struct BackendId {
     pub address: Option<IpAddr>,
     /// For an external host: the namespace whose ServiceEntry applies. `None`: the client decides.
     pub entry_namespace: Option<Namespace>,
+    /// Completes the name of a local Service. Imported and external services have the default.
+    pub cluster_domain: ClusterDomain,
 }
 
 impl BackendId {
     /// The DNS name of the service.
     pub fn host(&self) -> String {
-        self.domain.host(&self.port.service)
+        self.domain.host(&self.port.service, &self.cluster_domain)
     }
 }
 

@@ -7,14 +7,17 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_policy::{Destination, Domain, ExternalHost, HashKey};
+use agent_policy::{ClusterDomain, Destination, Domain, ExternalHost, HashKey};
 use federation_model::{AppProtocol, Namespace, ServiceId};
 
 use crate::{BackendId, ClientHashing};
 
 /// All services, without their endpoints.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Catalog(pub BTreeMap<(Domain, ServiceId), CatalogEntry>);
+pub struct Catalog {
+    pub services: BTreeMap<(Domain, ServiceId), CatalogEntry>,
+    pub cluster_domain: ClusterDomain,
+}
 
 /// A local, imported or external service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -65,21 +68,24 @@ pub enum Unresolved {
 impl Catalog {
     /// A service.
     pub fn get(&self, domain: Domain, id: &ServiceId) -> Option<&CatalogEntry> {
-        self.0.get(&(domain, id.clone()))
+        self.services.get(&(domain, id.clone()))
     }
 
     /// The TCP ports of local and imported services, in the order of their ids.
     pub fn ports(&self) -> impl Iterator<Item = (BackendId, AppProtocol, &CatalogEntry)> {
         let services = self
-            .0
+            .services
             .iter()
             .filter(|((domain, _), _)| *domain != Domain::External);
 
-        services.flat_map(|((domain, service), entry)| {
-            entry
-                .tcp
-                .iter()
-                .map(move |(port, app)| (entry.id(*domain, service, *port, None), *app, entry))
+        services.flat_map(move |((domain, service), entry)| {
+            entry.tcp.iter().map(move |(port, app)| {
+                (
+                    self.backend_id(entry, *domain, service, *port, None),
+                    *app,
+                    entry,
+                )
+            })
         })
     }
 
@@ -150,7 +156,7 @@ impl Catalog {
                 let entry = self
                     .get(domain, service)
                     .filter(|entry| entry.tcp.contains_key(port))?;
-                Some(entry.id(domain, service, *port, None))
+                Some(self.backend_id(entry, domain, service, *port, None))
             })
     }
 
@@ -163,7 +169,7 @@ impl Catalog {
         namespace: Option<&Namespace>,
     ) -> Result<BackendId, Unresolved> {
         let id = if domain == Domain::External {
-            to.service.external_id()
+            to.service.external_id(&self.cluster_domain)
         } else {
             Some(to.service.id.clone())
         };
@@ -202,7 +208,7 @@ impl Catalog {
             return Err(Unresolved::Subset);
         }
 
-        let mut id = entry.id(domain, &id, port, to.subset.clone());
+        let mut id = self.backend_id(entry, domain, &id, port, to.subset.clone());
 
         // The routes of a Service also apply to clients that do not get the ServiceEntries of its
         // namespace.
@@ -221,11 +227,10 @@ impl Catalog {
 
         Ok(id)
     }
-}
 
-impl CatalogEntry {
-    fn id(
+    fn backend_id(
         &self,
+        entry: &CatalogEntry,
         domain: Domain,
         service: &ServiceId,
         port: NonZeroU16,
@@ -238,8 +243,12 @@ impl CatalogEntry {
                 port,
             },
             subset,
-            address: self.addresses.first().copied(),
+            address: entry.addresses.first().copied(),
             entry_namespace: None,
+            cluster_domain: match domain {
+                Domain::Cluster => self.cluster_domain.clone(),
+                Domain::Clusterset | Domain::External => ClusterDomain::default(),
+            },
         }
     }
 }

@@ -7,7 +7,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::{CompletedDrain, ExportedPort, GatewayPaths, ServicePortId, Trust};
-use agent_policy::{Domain, TrafficPolicy};
+use agent_policy::{ClusterDomain, Domain, TrafficPolicy};
 use federation_model::{ClusterId, DrainScope};
 
 use crate::{Backend, BackendId, ClusterLocality, PortEndpoints, Priority};
@@ -107,6 +107,7 @@ impl ImportedPort {
             subset: None,
             address,
             entry_namespace: None,
+            cluster_domain: ClusterDomain::default(),
         };
 
         let backend = Backend::new(id, self.port.clone(), TrafficPolicy::default());

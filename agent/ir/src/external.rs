@@ -6,7 +6,8 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::{
-    Client, Clients, Domain, EntryPort, ExternalHost, Hostname, Sidecar, Source, matches_labels,
+    Client, Clients, ClusterDomain, Domain, EntryPort, ExternalHost, Hostname, Sidecar, Source,
+    matches_labels,
 };
 use federation_model::Namespace;
 
@@ -156,6 +157,7 @@ impl<'a> ClientView<'a> {
             subset: None,
             address: None,
             entry_namespace: None,
+            cluster_domain: ClusterDomain::default(),
         })
     }
 

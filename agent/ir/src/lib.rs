@@ -30,6 +30,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_data_plane::{ServicePortId, Trust, Via};
+use agent_policy::ClusterDomain;
 
 pub use ambient::{AmbientNode, AmbientNodes, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError};
@@ -113,6 +114,11 @@ impl Ir {
     /// The local cluster, and the trust domains of all clusters.
     pub fn trust(&self) -> &Arc<Trust> {
         &self.clusterset.trust
+    }
+
+    /// The DNS domain of the local Services.
+    pub fn cluster_domain(&self) -> &ClusterDomain {
+        &self.catalog.cluster_domain
     }
 
     /// The ingress gateway with this Deployment.

@@ -54,6 +54,7 @@ impl Routes {
         let rules = PortRoutes::merge(resources, port.port.port);
         let aliases = aliases.iter().map(|(service, resources)| AliasRoutes {
             service: service.clone(),
+            cluster_domain: catalog.cluster_domain.clone(),
             rules: PortRoutes::merge(resources, port.port.port),
         });
 

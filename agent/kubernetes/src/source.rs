@@ -27,6 +27,7 @@ mod watch;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use agent_objects::ClusterDomain;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_model::ServiceId;
@@ -56,6 +57,7 @@ pub struct SourceOptions {
     pub gateway_service: Option<ServiceId>,
     /// Whether sidecars need all Services and the pods with a sidecar.
     pub sidecars: bool,
+    pub cluster_domain: ClusterDomain,
     /// The file of the snapshot.
     pub snapshot: PathBuf,
 }
@@ -168,6 +170,7 @@ impl KubernetesSource {
                     out,
                     rediscover,
                     streaming: true,
+                    cluster_domain: self.options.cluster_domain.clone(),
                 }
                 .run(),
             );

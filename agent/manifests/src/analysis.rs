@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use agent_objects::source_state::{Problem, Reason};
 use agent_objects::{GLOBAL_NAMESPACE, PeerAuthentication, Table};
 use agent_policy::{ISTIO_ROOT, RootNamespaces};
-use agent_translate::analysis::AnalysisFinding;
 use agent_translate::workloads::peer_authentication::PeerPolicies;
 use agent_translate::{MeshSettings, analysis};
 
@@ -50,7 +49,7 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
         let contents = match yaml::documents(bytes) {
             Ok(mut documents) => {
                 documents.retain(|document| document.get("kind").is_some());
-                Contents::of(&documents)
+                Contents::of(&documents, &settings.cluster_domain)
             }
             Err(error) => error.into(),
         };
@@ -103,23 +102,26 @@ pub(crate) fn add_implied_roots(settings: &mut MeshSettings) {
 }
 
 /// Adds the position of its field to a finding.
-fn locate(finding: AnalysisFinding, found: &[(&str, Vec<Found>)]) -> Option<Problem> {
-    let AnalysisFinding {
-        kind,
-        key,
-        field,
-        severity,
-        reason,
-        message,
-    } = finding;
-    let is_concerned = |found: &&Found| found.id.kind == kind.title() && found.id.key == key;
+fn locate(finding: Problem, found: &[(&str, Vec<Found>)]) -> Option<Problem> {
+    let (kind, key) = finding.resource()?;
+    let is_concerned = |found: &&Found| found.id.kind == kind.title() && found.id.key == *key;
 
     // The first definition applies.
     let (file, object) = found
         .iter()
         .find_map(|(file, objects)| Some((file, objects.iter().find(is_concerned)?)))?;
-    let error = Diagnostic::at(object.document.as_ref()?, &field, message);
-    Some(Diagnostic { reason, ..error }.into_problem(severity, file))
+    let error = Diagnostic::at(
+        object.document.as_ref()?,
+        finding.field.as_ref()?,
+        finding.message,
+    );
+    Some(
+        Diagnostic {
+            reason: finding.reason,
+            ..error
+        }
+        .into_problem(finding.severity, file),
+    )
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use agent_objects::LocalObjects;
 use agent_objects::source_state::{Problem, Reason, Severity};
+use agent_objects::{FieldPath, LocalObjects};
 
 use crate::object::{Found, ObjectId};
 
@@ -40,7 +40,7 @@ pub fn merge<'a>(
                         object: None,
                         line: Some(position.line),
                         column: Some(position.column),
-                        field: Some("metadata.name".to_owned()),
+                        field: Some(FieldPath::of(&["metadata", "name"])),
                         message: format!(
                             "{id} is already defined at {first}:{line}, which is used"
                         ),

@@ -9,6 +9,7 @@ use agent_objects::{
     AnyKind, AnyObject, Document, FILE_KINDS, FieldPath, Finding, KINDS, ObjectKey, Step, Verdict,
     fail_closed, fields, is_security_policy,
 };
+use agent_policy::ClusterDomain;
 use serde_json::Value;
 
 use crate::yaml::{self, Diagnostic, Node, Position};
@@ -54,10 +55,10 @@ pub struct Contents {
 
 impl Contents {
     /// Reads every document of a file.
-    pub fn of(documents: &[Node]) -> Self {
+    pub fn of(documents: &[Node], cluster_domain: &ClusterDomain) -> Self {
         let mut contents = Self::default();
         for document in documents {
-            contents.add(document, document, &FieldPath::default());
+            contents.add(document, document, &FieldPath::default(), cluster_domain);
         }
         contents.errors.truncate(limits::MAX_PROBLEMS_PER_FILE);
         contents.warnings.truncate(limits::MAX_PROBLEMS_PER_FILE);
@@ -65,9 +66,9 @@ impl Contents {
     }
 
     /// Reads a file.
-    pub fn parse(bytes: &[u8]) -> Self {
+    pub fn parse(bytes: &[u8], cluster_domain: &ClusterDomain) -> Self {
         match yaml::documents(bytes) {
-            Ok(documents) => Self::of(&documents),
+            Ok(documents) => Self::of(&documents, cluster_domain),
             // Without its zero bytes, UTF-16 is readable enough.
             Err(error) => Self {
                 replacements: unreadable::deny_all(
@@ -101,7 +102,13 @@ impl Contents {
     }
 
     /// Reads `node`: a whole document, or an item of a List at `base`.
-    fn add(&mut self, document: &Node, node: &Node, base: &FieldPath) {
+    fn add(
+        &mut self,
+        document: &Node,
+        node: &Node,
+        base: &FieldPath,
+        cluster_domain: &ClusterDomain,
+    ) {
         let read = match type_of(node) {
             Ok(Type::Object(kind)) => {
                 let value = as_stored(node);
@@ -116,19 +123,26 @@ impl Contents {
                         )
                     });
 
-                read(kind, node, value)
+                read(kind, node, value, cluster_domain)
                     .inspect(|_| self.warnings.extend(ignored))
                     .inspect_err(|finding| {
                         if finding.verdict != Verdict::Unused {
                             let replacement = fail_closed(&kind.resource, &as_stored(node));
                             self.replacements
-                                .extend(replacement.and_then(|value| read(kind, node, value).ok()));
+                                .extend(replacement.and_then(|value| {
+                                    read(kind, node, value, cluster_domain).ok()
+                                }));
                         }
                     })
             }
             Ok(Type::List(items)) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.add(document, item, &base.clone().key("items").index(index));
+                    self.add(
+                        document,
+                        item,
+                        &base.clone().key("items").index(index),
+                        cluster_domain,
+                    );
                 }
                 return;
             }
@@ -213,11 +227,16 @@ const COMPARED_KINDS: [&str; 12] = [
     "Service",
 ];
 
-fn read(kind: &AnyKind, node: &Node, mut value: Value) -> Result<Found, Finding> {
+fn read(
+    kind: &AnyKind,
+    node: &Node,
+    mut value: Value,
+    cluster_domain: &ClusterDomain,
+) -> Result<Found, Finding> {
     let is_security_policy = is_security_policy(&kind.resource);
 
     loop {
-        match decode(kind, &value) {
+        match decode(kind, &value, cluster_domain) {
             Ok((key, object)) => {
                 let kind = kind.resource.title();
                 let document = if COMPARED_KINDS.contains(&kind) {
@@ -244,8 +263,12 @@ fn read(kind: &AnyKind, node: &Node, mut value: Value) -> Result<Found, Finding>
     }
 }
 
-fn decode(kind: &AnyKind, value: &Value) -> Result<(ObjectKey, AnyObject), Finding> {
-    let mut document = Document::from_value(value)?;
+fn decode(
+    kind: &AnyKind,
+    value: &Value,
+    cluster_domain: &ClusterDomain,
+) -> Result<(ObjectKey, AnyObject), Finding> {
+    let mut document = Document::from_value(value)?.with_cluster_domain(cluster_domain);
     if kind.resource.namespaced {
         document = document.with_default_namespace();
     }

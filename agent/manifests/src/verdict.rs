@@ -11,9 +11,9 @@ use std::fmt;
 
 use agent_objects::source_state::Reason;
 use agent_objects::{LocalObjects, fields};
-use agent_policy::Semantics;
+use agent_policy::{ClusterDomain, Semantics};
 use agent_translate::MeshSettings;
-use agent_translate::analysis::{AnalysisFinding, check_files};
+use agent_translate::analysis::check_files;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -97,7 +97,7 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
         BTreeMap::new();
 
     for (position, object) in objects.iter().enumerate() {
-        let (comparison, found) = decode(object);
+        let (comparison, found) = decode(object, &settings.cluster_domain);
         comparisons.push(comparison);
 
         let Some(Found {
@@ -124,23 +124,19 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
                 continue;
             };
 
-            let AnalysisFinding {
-                kind,
-                key,
-                field,
-                message,
-                ..
-            } = finding;
+            let (Some((kind, key)), Some(field)) = (finding.resource(), &finding.field) else {
+                continue;
+            };
 
             let position = positions.get(&ObjectId {
                 kind: kind.title(),
-                key,
+                key: key.clone(),
             });
 
             if let Some(Some(comparison)) =
                 position.and_then(|position| comparisons.get_mut(*position))
             {
-                comparison.add(verdict, format!("{field}: {message}"));
+                comparison.add(verdict, format!("{field}: {}", finding.message));
             }
         }
     }
@@ -149,10 +145,10 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
 }
 
 /// What the object alone shows, and its decoded form if the translation needs it.
-fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
+fn decode(object: &Value, cluster_domain: &ClusterDomain) -> (Option<Comparison>, Option<Found>) {
     let api = text(object, "/apiVersion");
     let kind = text(object, "/kind");
-    let read = || Contents::parse(object.to_string().as_bytes()).into_parts("");
+    let read = || Contents::parse(object.to_string().as_bytes(), cluster_domain).into_parts("");
 
     if !is_mesh_api(api) {
         return (
@@ -180,7 +176,10 @@ fn decode(object: &Value) -> (Option<Comparison>, Option<Found>) {
     {
         Some(problem) if problem.reason == Reason::NotRead => return (None, None),
         Some(problem) => {
-            let field = problem.field.iter().filter(|field| *field != "kind");
+            let field = problem
+                .field
+                .iter()
+                .filter(|field| field.to_string() != "kind");
             let field: String = field.map(|field| format!("{field}: ")).collect();
 
             let effect = if api.starts_with("security.") {

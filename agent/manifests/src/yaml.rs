@@ -17,7 +17,7 @@ pub(crate) use tree::Position;
 pub struct Diagnostic {
     pub(crate) reason: Reason,
     pub(crate) position: Option<Position>,
-    pub(crate) field: Option<String>,
+    pub(crate) field: Option<FieldPath>,
     pub(crate) message: String,
 }
 
@@ -27,7 +27,7 @@ impl Diagnostic {
         Self {
             reason: Reason::Field,
             position: Some(document.position_of(path)),
-            field: (!path.steps().is_empty()).then(|| path.to_string()),
+            field: (!path.steps().is_empty()).then(|| path.clone()),
             message: message.to_string(),
         }
     }

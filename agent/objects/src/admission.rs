@@ -3,6 +3,7 @@
 //! Istio and other controllers read the same kinds, and accept more than the agent supports. So
 //! only what is certainly invalid for them too is rejected. All other findings are warnings.
 
+use agent_policy::ClusterDomain;
 use serde_json::Value;
 
 use crate::fields::NOT_SUPPORTED;
@@ -47,7 +48,7 @@ pub struct Objection {
 }
 
 /// Validates a resource. `None` if it is valid, or not for the agent.
-pub fn review(object: &Value) -> Option<Objection> {
+pub fn review(object: &Value, cluster_domain: &ClusterDomain) -> Option<Objection> {
     let (group, _version) = object.get("apiVersion")?.as_str()?.split_once('/')?;
     let name = object.get("kind")?.as_str()?;
     let mut kinds = TABLE_KINDS.iter().map(|table| &table.kind);
@@ -56,9 +57,10 @@ pub fn review(object: &Value) -> Option<Objection> {
     // As from a watch: the API server has validated the metadata.
     let key = Document::from_value(object).ok()?.key().clone();
     let json = object.to_string();
-    let finding = (kind.decode)(&Document::from_json(key, &json))
-        .err()
-        .filter(|finding| finding.verdict == Verdict::Invalid || kind.resource.is_of_istio())?;
+    let finding =
+        (kind.decode)(&Document::from_json(key, &json).with_cluster_domain(cluster_domain))
+            .err()
+            .filter(|finding| finding.verdict == Verdict::Invalid || kind.resource.is_of_istio())?;
 
     let is_certain = group == "isthmus.dev"
         || (kind.resource.is_of_istio()
@@ -96,6 +98,7 @@ mod tests {
         let metadata = json!({ "namespace": "shop", "name": "web" });
         review(
             &json!({ "apiVersion": resource.api_version("v1"), "kind": kind, "metadata": metadata, "spec": spec }),
+            &ClusterDomain::default(),
         )
     }
 

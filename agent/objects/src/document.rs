@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::fmt;
 use std::str::FromStr;
 
+use agent_policy::ClusterDomain;
 use federation_model::ids::InvalidId;
 use federation_model::{Namespace, ServiceId};
 use serde::Deserialize;
@@ -20,6 +21,7 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 pub struct Document<'a> {
     key: ObjectKey,
     body: Body<'a>,
+    cluster_domain: ClusterDomain,
 }
 
 #[derive(Debug)]
@@ -30,14 +32,15 @@ enum Body<'a> {
     Value(&'a Value),
 }
 
-/// Why an object cannot be used.
+/// What a decoder finds in a field: by default, why the object cannot be used. A source adds the
+/// location, and reports a [`Problem`](crate::source_state::Problem).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct Finding<V = Verdict> {
     pub field: FieldPath,
     /// What is wrong with it.
     pub message: String,
     /// What that means for the object.
-    pub verdict: Verdict,
+    pub verdict: V,
 }
 
 /// What a [`Finding`] means for its object.
@@ -70,6 +73,14 @@ impl Finding {
         }
     }
 
+    /// Prepends the path of the part of the object that has the field.
+    pub(crate) fn below(self, parent: FieldPath) -> Self {
+        Self {
+            field: parent.join(self.field),
+            ..self
+        }
+    }
+
     fn of_serde(error: &serde_path_to_error::Error<serde_json::Error>) -> Self {
         let mut message = error.inner().to_string();
 
@@ -86,7 +97,7 @@ impl Finding {
     }
 }
 
-impl fmt::Display for Finding {
+impl<V> fmt::Display for Finding<V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.field.steps().is_empty() {
             f.write_str(&self.message)
@@ -120,6 +131,7 @@ impl<'a> Document<'a> {
         Self {
             key,
             body: Body::Json(json, OnceCell::new()),
+            cluster_domain: ClusterDomain::default(),
         }
     }
 
@@ -131,6 +143,7 @@ impl<'a> Document<'a> {
         let mut document = Self {
             key: ObjectKey::default(),
             body: Body::Value(value),
+            cluster_domain: ClusterDomain::default(),
         };
 
         let Identified { metadata } = document.parse()?;
@@ -172,6 +185,7 @@ impl<'a> Document<'a> {
         Document {
             key: self.key.clone(),
             body: Body::Value(tree),
+            cluster_domain: self.cluster_domain.clone(),
         }
     }
 
@@ -193,6 +207,17 @@ impl<'a> Document<'a> {
     /// As [`parse`](Self::parse).
     pub fn spec<T: DeserializeOwned>(&self) -> Result<T, Finding> {
         self.parse().map(|WithSpec { spec }| spec)
+    }
+
+    /// Sets the domain in which hosts name the Services of the cluster, beside `cluster.local`.
+    #[must_use]
+    pub fn with_cluster_domain(mut self, cluster_domain: &ClusterDomain) -> Self {
+        self.cluster_domain = cluster_domain.clone();
+        self
+    }
+
+    pub(crate) fn cluster_domain(&self) -> &ClusterDomain {
+        &self.cluster_domain
     }
 
     /// Uses the namespace `default` if the object names none, as `kubectl` does.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use serde::{Serialize, Serializer};
 use serde_path_to_error::Segment;
 
 /// Steps from the root of a resource to a field.
@@ -62,6 +63,12 @@ impl From<&serde_path_to_error::Path> for FieldPath {
             Segment::Enum { .. } | Segment::Unknown => None,
         };
         Self(path.iter().filter_map(step).collect())
+    }
+}
+
+impl Serialize for FieldPath {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 

@@ -7,7 +7,6 @@ mod table;
 mod tests;
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use serde_json::Value;
 
@@ -32,37 +31,20 @@ pub enum Status {
     Unsupported,
 }
 
-/// A field of a resource that does not have the same effect as in Istio.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FieldFinding {
-    /// The first place at which the resource has it.
-    pub field: FieldPath,
-    /// Never [`Status::Same`].
-    pub status: Status,
-    /// What differs, or what to use instead.
-    pub message: String,
-}
-
-impl fmt::Display for FieldFinding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.field, self.message)
-    }
-}
-
 /// All fields of a resource that differ from Istio, are ignored or are not supported. Empty for
-/// kinds of other APIs.
-pub fn findings(object: &Value) -> Vec<FieldFinding> {
+/// kinds of other APIs. A field that occurs several times is reported at its first place.
+pub fn findings(object: &Value) -> Vec<Finding<Status>> {
     report(object, Status::Differs)
 }
 
 /// The fields of a resource that have no effect, while its other fields apply.
-pub fn ignored(object: &Value) -> Vec<FieldFinding> {
+pub fn ignored(object: &Value) -> Vec<Finding<Status>> {
     let mut findings = report(object, Status::Ignored);
-    findings.retain(|finding| finding.status == Status::Ignored);
+    findings.retain(|finding| finding.verdict == Status::Ignored);
     findings
 }
 
-fn report(object: &Value, minimum: Status) -> Vec<FieldFinding> {
+fn report(object: &Value, minimum: Status) -> Vec<Finding<Status>> {
     let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
     if !text("apiVersion").contains(".istio.io/") {
         return Vec::new();
@@ -72,9 +54,9 @@ fn report(object: &Value, minimum: Status) -> Vec<FieldFinding> {
     let matches = Search::run(text("kind"), object, minimum).into_iter();
     matches
         .filter(|found| found.has_effect && reported.insert((found.name, found.row.text)))
-        .map(|found| FieldFinding {
+        .map(|found| Finding {
             message: found.row.message(),
-            status: found.row.status,
+            verdict: found.row.status,
             field: found.field,
         })
         .collect()

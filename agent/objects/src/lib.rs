@@ -84,6 +84,7 @@ mod service;
 mod service_export;
 pub mod source_state;
 
+pub use agent_policy::ClusterDomain;
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
 pub use endpoint_slice::{SERVICE_NAME, SERVICE_NAME_LABEL, SLICE_MANAGED_BY, Slices};
 pub use fail_closed::{fail_closed, is_security_policy};

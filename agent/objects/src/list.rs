@@ -6,6 +6,8 @@ use std::marker::PhantomData;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 
+use crate::{FieldPath, Finding};
+
 /// A list of at most `MAX` entries. Reading stops there: an entry such as `{}` needs much more
 /// memory than text.
 #[derive(Debug)]
@@ -28,6 +30,21 @@ pub(crate) fn vec<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MAX: usi
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
     List::<T, MAX>::deserialize(deserializer).map(|List(entries)| entries)
+}
+
+/// Converts the entries of the list at `path`. The first error gets the path of its entry.
+pub(crate) fn convert_each<T, U>(
+    path: &[&str],
+    entries: Vec<T>,
+    convert: impl Fn(T) -> Result<U, Finding>,
+) -> Result<Vec<U>, Finding> {
+    entries
+        .into_iter()
+        .enumerate()
+        .map(|(index, entry)| {
+            convert(entry).map_err(|finding| finding.below(FieldPath::of(path).index(index)))
+        })
+        .collect()
 }
 
 struct ListVisitor<T, const MAX: usize>(PhantomData<T>);

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use crate::{LocalObjects, ObjectKey, Resource};
+use crate::{FieldPath, LocalObjects, ObjectKey, Resource};
 
 /// The last valid objects and the current problems.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -51,7 +51,7 @@ pub struct Problem {
     pub column: Option<u64>,
     /// Path of the field: `spec.ports[0].port`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub field: Option<String>,
+    pub field: Option<FieldPath>,
     /// What is wrong.
     pub message: String,
 }
@@ -193,6 +193,29 @@ impl Problem {
         current
             .iter()
             .filter(move |problem| !known.contains(&problem.to_string()))
+    }
+
+    /// A problem in a field of a resource.
+    pub fn in_field(
+        severity: Severity,
+        reason: Reason,
+        kind: &'static Resource,
+        key: ObjectKey,
+        field: FieldPath,
+        message: String,
+    ) -> Self {
+        Self {
+            field: Some(field),
+            ..Self::of_object(severity, reason, Subject::Object(kind, key), message)
+        }
+    }
+
+    /// The kind and key of its resource. `None` for a problem of a file or of a whole kind.
+    pub fn resource(&self) -> Option<(&'static Resource, &ObjectKey)> {
+        match self.object.as_ref()? {
+            Subject::Object(kind, key) => Some((kind, key)),
+            Subject::Other(_) => None,
+        }
     }
 
     /// A problem of an object or a whole kind in an API server.

@@ -4,8 +4,8 @@
 use federation_model::ServiceId;
 
 use crate::{
-    Action, Client, HeaderChanges, HttpMatch, Pattern, PortRoute, PortRoutes, Text, ValueMatch,
-    cluster_domain,
+    Action, Client, ClusterDomain, HeaderChanges, HttpMatch, Pattern, PortRoute, PortRoutes, Text,
+    ValueMatch,
 };
 
 /// The routes of an ExternalName Service for one port of its target.
@@ -13,6 +13,7 @@ use crate::{
 pub struct AliasRoutes {
     /// The ExternalName Service.
     pub service: ServiceId,
+    pub cluster_domain: ClusterDomain,
     pub rules: PortRoutes,
 }
 
@@ -61,7 +62,7 @@ impl AliasRoutes {
             ""
         };
 
-        let domain = cluster_domain().replace('.', r"\.");
+        let domain = self.cluster_domain.as_str().replace('.', r"\.");
         Pattern::trusted(format!(
             r"(?i){name}(\.{namespace}(\.svc(\.{domain})?)?){optional}(:[0-9]+)?"
         ))

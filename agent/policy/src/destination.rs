@@ -1,12 +1,11 @@
 //! The services that rules refer to.
 
-use std::fmt;
 use std::num::NonZeroU16;
 
 use federation_model::{Namespace, ServiceId};
 use serde::{Deserialize, Serialize};
 
-use crate::{Hostname, cluster_domain};
+use crate::{ClusterDomain, Hostname};
 
 /// The DNS domain of a service. The same name can exist in both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,21 +54,28 @@ impl Hostname {
 
 impl Domain {
     /// The complete name of a service.
-    pub fn host(self, ServiceId { namespace, name }: &ServiceId) -> String {
+    pub fn host(self, id: &ServiceId, cluster_domain: &ClusterDomain) -> String {
+        let ServiceId { namespace, name } = id;
         match self {
-            Self::Cluster => format!("{name}.{namespace}.svc.{}", cluster_domain()),
+            Self::Cluster => format!("{name}.{namespace}.svc.{cluster_domain}"),
             Self::Clusterset => format!("{name}.{namespace}.svc.clusterset.local"),
-            Self::External if namespace.as_str() == NO_DOMAIN => name.to_string(),
-            Self::External => {
-                let name = if name.as_str() == ANY {
-                    "*"
-                } else {
-                    name.as_str()
-                };
-                format!("{name}.{}", namespace.as_str().replace(DOT, "."))
-            }
+            Self::External => external_host(id),
         }
     }
+}
+
+/// The name of the host with this id in [`Domain::External`]. It reverses [`Hostname::id`].
+pub fn external_host(ServiceId { namespace, name }: &ServiceId) -> String {
+    if namespace.as_str() == NO_DOMAIN {
+        return name.to_string();
+    }
+
+    let name = if name.as_str() == ANY {
+        "*"
+    } else {
+        name.as_str()
+    };
+    format!("{name}.{}", namespace.as_str().replace(DOT, "."))
 }
 
 /// A service that a resource names.
@@ -99,23 +105,23 @@ pub struct Destination {
 
 impl ServiceRef {
     /// Its complete name in each domain that it can mean.
-    pub fn hosts(&self) -> impl Iterator<Item = String> {
+    pub fn hosts(&self, cluster_domain: &ClusterDomain) -> impl Iterator<Item = String> {
         let domains = [Domain::Cluster, Domain::Clusterset, Domain::External].into_iter();
         domains
             .filter(|domain| self.domain.is_none_or(|own| own == *domain))
-            .map(|domain| domain.host(&self.id))
+            .map(|domain| domain.host(&self.id, cluster_domain))
     }
 
     /// Its name, if that is a wildcard which includes the names of Services, such as
     /// `*.shop.svc.cluster.local`.
-    pub fn service_wildcard(&self) -> Option<Hostname> {
+    pub fn service_wildcard(&self, cluster_domain: &ClusterDomain) -> Option<Hostname> {
         if self.domain != Some(Domain::External) || self.id.name.as_str() != ANY {
             return None;
         }
 
-        let host = Domain::External.host(&self.id);
+        let host = external_host(&self.id);
         let suffix = host.trim_start_matches('*');
-        let includes_services = [cluster_domain(), "clusterset.local"]
+        let includes_services = [cluster_domain.as_str(), "clusterset.local"]
             .into_iter()
             .any(|domain| {
                 let services = format!(".svc.{domain}");
@@ -130,19 +136,20 @@ impl ServiceRef {
     }
 
     /// Its id as the host of a ServiceEntry, which can also have the form of a Service's name.
-    pub fn external_id(&self) -> Option<ServiceId> {
+    pub fn external_id(&self, cluster_domain: &ClusterDomain) -> Option<ServiceId> {
         match self.domain {
             None | Some(Domain::External) => Some(self.id.clone()),
-            Some(domain) => Hostname::try_from(domain.host(&self.id)).ok()?.id(),
+            Some(domain) => Hostname::try_from(domain.host(&self.id, cluster_domain))
+                .ok()?
+                .id(),
         }
     }
-}
 
-impl fmt::Display for ServiceRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Its complete name, or `name.namespace` if the resource names no domain.
+    pub fn name(&self, cluster_domain: &ClusterDomain) -> String {
         match self.domain {
-            None => write!(f, "{}.{}", self.id.name, self.id.namespace),
-            Some(domain) => f.write_str(&domain.host(&self.id)),
+            None => format!("{}.{}", self.id.name, self.id.namespace),
+            Some(domain) => domain.host(&self.id, cluster_domain),
         }
     }
 }
@@ -163,7 +170,7 @@ mod tests {
             "a.xn--p1ai",
         ] {
             let id = Hostname::try_from(name.to_owned()).unwrap().id().unwrap();
-            assert_eq!(Domain::External.host(&id), name);
+            assert_eq!(external_host(&id), name);
         }
 
         for name in ["*", "a.b---c.com", &format!("a.{}.com", "b".repeat(70))] {

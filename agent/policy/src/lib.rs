@@ -55,12 +55,12 @@ pub use behavior::{
     DestinationBehavior, GatewayBehavior, RouteBehavior, SecurityBehavior, UpstreamBehavior,
 };
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};
-pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
+pub use cluster_domain::{ClusterDomain, DEFAULT_CLUSTER_DOMAIN};
 pub use connection_pool::{
     ConnectionLimits, Http2Pings, HttpVersion, Keepalive, ProxyProtocolVersion, RetryBudget,
     TcpTimeouts,
 };
-pub use destination::{Destination, Domain, ServiceRef};
+pub use destination::{Destination, Domain, ServiceRef, external_host};
 pub use destination_rule::{
     Balancing, DestinationRule, HashKey, OutlierDetection, RuleHost, Subset, TrafficPolicy,
     WarmUpCurve,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use federation_model::Namespace;
 
 use crate::{
-    Client, Clients, DestinationBehavior, DestinationRule, RootNamespaces, RuleHost, Semantics,
-    Source, TrafficPolicy, matches_labels,
+    Client, Clients, ClusterDomain, DestinationBehavior, DestinationRule, RootNamespaces, RuleHost,
+    Semantics, Source, TrafficPolicy, matches_labels,
 };
 
 /// The DestinationRules of a cluster.
@@ -66,7 +66,12 @@ impl ClientClass {
 
 impl DestinationRules {
     /// Indexes rules. Of those with the same age, the earlier one takes precedence.
-    pub fn new(mut entries: Vec<RuleEntry>, root: RootNamespaces, semantics: Semantics) -> Self {
+    pub fn new(
+        mut entries: Vec<RuleEntry>,
+        root: RootNamespaces,
+        semantics: Semantics,
+        cluster_domain: &ClusterDomain,
+    ) -> Self {
         let behavior = semantics.destinations();
         let mut all = Self {
             root,
@@ -85,7 +90,7 @@ impl DestinationRules {
 
             let (hosts, expands) = match &entry.rule.host {
                 RuleHost::Service(service) => (
-                    service.hosts().collect(),
+                    service.hosts(cluster_domain).collect(),
                     behavior.expands_service_wildcards,
                 ),
                 RuleHost::Wildcard(host) => (vec![host.to_string()], true),

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use agent_ir::Imports;
 use agent_objects::ObjectKey;
-use agent_policy::{Domain, ENVOY_ADMIN_PORT};
+use agent_policy::{ClusterDomain, Domain, ENVOY_ADMIN_PORT};
 use federation_model::ServiceId;
 
 use crate::cluster::MeshObjects;
@@ -121,10 +121,11 @@ impl<'a> AddressOwners<'a> {
         namespace: &str,
         address: &str,
         usage: AddressUse,
+        cluster_domain: &ClusterDomain,
     ) -> Result<(), Conflict> {
         match address.parse() {
             Ok(address) => self.claim_ip(namespace, address, usage),
-            Err(_) => self.claim_name(namespace, address, usage),
+            Err(_) => self.claim_name(namespace, address, usage, cluster_domain),
         }
     }
 
@@ -178,13 +179,21 @@ impl<'a> AddressOwners<'a> {
     }
 
     /// The agent does not know what other names resolve to.
-    fn claim_name(&self, namespace: &str, name: &str, usage: AddressUse) -> Result<(), Conflict> {
+    fn claim_name(
+        &self,
+        namespace: &str,
+        name: &str,
+        usage: AddressUse,
+        cluster_domain: &ClusterDomain,
+    ) -> Result<(), Conflict> {
         let is_foreign = |(domain, id): (Domain, ServiceId)| {
             id.namespace.as_str() != namespace && self.services.contains(&(domain, &id))
         };
 
         match usage {
-            AddressUse::Destination if service_named(name).is_some_and(is_foreign) => {
+            AddressUse::Destination
+                if service_named(name, cluster_domain).is_some_and(is_foreign) =>
+            {
                 Err(Conflict::Service)
             }
             AddressUse::Endpoint(_) if name.starts_with("unix://") || name == "localhost" => {
@@ -207,7 +216,10 @@ fn is_local(address: IpAddr) -> bool {
 }
 
 /// The Service or import with this complete name.
-pub(crate) fn service_named(host: &str) -> Option<(Domain, ServiceId)> {
+pub(crate) fn service_named(
+    host: &str,
+    cluster_domain: &ClusterDomain,
+) -> Option<(Domain, ServiceId)> {
     let mut labels = host.split('.');
     let id = ServiceId {
         name: labels.next()?.parse().ok()?,
@@ -215,7 +227,7 @@ pub(crate) fn service_named(host: &str) -> Option<(Domain, ServiceId)> {
     };
     let domain = [Domain::Cluster, Domain::Clusterset]
         .into_iter()
-        .find(|domain| domain.host(&id) == host)?;
+        .find(|domain| domain.host(&id, cluster_domain) == host)?;
     Some((domain, id))
 }
 
@@ -298,7 +310,9 @@ mod tests {
             ("shop", "::1", Machine, Some(Conflict::Client)),
         ] {
             assert_eq!(
-                owners.claim(namespace, address, usage).err(),
+                owners
+                    .claim(namespace, address, usage, &ClusterDomain::default())
+                    .err(),
                 expected,
                 "{namespace} {address} {usage:?}"
             );

@@ -26,7 +26,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 
 use agent_ir::CatalogEntry;
-use agent_objects::source_state::{Problem, Reason, Severity, Subject};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource,
     VirtualService,
@@ -35,6 +35,7 @@ use agent_policy::envoy_filter::EnvoyFilter;
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     DestinationRule, DestinationRules, Domain, RootNamespaces, RuleEntry, ServiceEntry, ServiceRef,
+    external_host,
 };
 use federation_model::Namespace;
 use k8s_openapi::api::core::v1::Service;
@@ -48,22 +49,6 @@ use crate::routing::service_entries;
 pub(crate) use self::hidden_rules::{includes_path, includes_text};
 pub use external_hosts::narrowed_service_entries;
 pub use inventory::Inventory;
-
-/// A validation error in a mesh resource.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AnalysisFinding {
-    /// The kind of the resource.
-    pub kind: &'static Resource,
-    /// Its namespace and name.
-    pub key: ObjectKey,
-    pub field: FieldPath,
-    /// An error if requests fail.
-    pub severity: Severity,
-    /// One of [`Reason::OF_ROUTES`].
-    pub reason: Reason,
-    /// The cause and the next step.
-    pub message: String,
-}
 
 /// Checks the resources of a cluster again when they or the services change.
 #[derive(Debug)]
@@ -85,11 +70,7 @@ impl Analyzer {
     }
 
     /// The findings; `None` if nothing changed that they depend on.
-    pub fn update(
-        &mut self,
-        objects: &LocalObjects,
-        inventory: Inventory,
-    ) -> Option<Vec<AnalysisFinding>> {
+    pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<Problem>> {
         let mut resources = LocalObjects {
             istio_gateways: objects.istio_gateways.clone(),
             authorization_policies: objects.authorization_policies.clone(),
@@ -124,12 +105,12 @@ impl Analyzer {
     }
 }
 
-/// Checks all resources.
+/// Checks all resources. Each problem has a resource and a field, and is an error if requests fail.
 pub fn check(
     objects: &LocalObjects,
     inventory: &Inventory,
     settings: &MeshSettings,
-) -> Vec<AnalysisFinding> {
+) -> Vec<Problem> {
     let mut resolved = Cow::Borrowed(objects);
     inventory.aliases.resolve(&mut resolved, settings);
 
@@ -156,6 +137,33 @@ pub fn check(
         findings.append(&mut checker.findings);
     };
 
+    check_each_kind(objects, &mut check);
+    for (id, first) in &inventory.ignored_endpoints {
+        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
+            checker.warn(
+                Reason::AddressInUse,
+                FieldPath::of(&["endpoints"]),
+                ignored_endpoints_message(*first),
+            );
+        });
+    }
+
+    undeclared_protocol::check(objects, inventory, &mut check);
+    access::check(objects, check);
+    findings.extend(
+        servers::by_selector(&objects.istio_gateways, settings)
+            .filter_map(|server| server.finding()),
+    );
+    findings.extend(root_namespace::check(objects, settings));
+    findings.extend_from_slice(&inventory.left_out);
+    findings
+}
+
+/// Runs the checks of routing resources, EnvoyFilters and Telemetries.
+fn check_each_kind(
+    objects: &LocalObjects,
+    check: &mut impl FnMut(&'static Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
+) {
     for (key, service) in &objects.virtual_services {
         check(&VirtualService::RESOURCE, key, &|checker| {
             checker.virtual_service(service, false);
@@ -206,30 +214,10 @@ pub fn check(
             checker.telemetry(telemetry)
         });
     }
-
-    for (id, first) in &inventory.ignored_endpoints {
-        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
-            checker.warn(
-                Reason::AddressInUse,
-                FieldPath::of(&["endpoints"]),
-                ignored_endpoints_message(*first),
-            );
-        });
-    }
-
-    undeclared_protocol::check(objects, inventory, &mut check);
-    access::check(objects, check);
-    findings.extend(
-        servers::by_selector(&objects.istio_gateways, settings)
-            .filter_map(|server| server.finding()),
-    );
-    findings.extend(root_namespace::check(objects, settings));
-    findings.extend_from_slice(&inventory.left_out);
-    findings
 }
 
 /// Checks the resources in files. The cluster can have other services.
-pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
+pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Problem> {
     check(
         objects,
         &Inventory::without_federation(objects, None, settings),
@@ -247,21 +235,14 @@ struct Checker<'a> {
     settings: &'a MeshSettings,
     rules: &'a DestinationRules,
     entries: &'a service_entries::Entries<'a>,
-    findings: Vec<AnalysisFinding>,
+    findings: Vec<Problem>,
 }
 
 impl<'a> Checker<'a> {
     fn add(&mut self, severity: Severity, reason: Reason, field: FieldPath, message: String) {
         let kind = self.kind;
         let key = self.key.clone();
-        let finding = AnalysisFinding {
-            kind,
-            key,
-            field,
-            severity,
-            reason,
-            message,
-        };
+        let finding = Problem::in_field(severity, reason, kind, key, field, message);
 
         // A rule can apply to sidecars and to several gateways.
         if !self.findings.contains(&finding) {
@@ -287,7 +268,11 @@ impl<'a> Checker<'a> {
     fn entries(&self, service: &ServiceRef) -> impl Iterator<Item = (Domain, &'a CatalogEntry)> {
         let ids = domains(service)
             .map(|domain| (domain, service.id.clone()))
-            .chain(service.external_id().map(|id| (Domain::External, id)));
+            .chain(
+                service
+                    .external_id(&self.settings.cluster_domain)
+                    .map(|id| (Domain::External, id)),
+            );
         ids.filter_map(|(domain, id)| Some((domain, self.inventory.catalog.get(domain, &id)?)))
     }
 
@@ -303,7 +288,8 @@ impl<'a> Checker<'a> {
         let message = match service.domain {
             Some(Domain::External) => {
                 format!(
-                    "there is no known ServiceEntry with the host {service}; create it or correct the name"
+                    "there is no known ServiceEntry with the host {}; create it or correct the name",
+                    external_host(&service.id)
                 )
             }
             _ => format!(
@@ -312,7 +298,7 @@ impl<'a> Checker<'a> {
             ),
         };
 
-        let is_known = |finding: &AnalysisFinding| {
+        let is_known = |finding: &Problem| {
             finding.message == message
                 && (finding.severity == severity || severity == Severity::Warning)
         };
@@ -325,7 +311,7 @@ impl<'a> Checker<'a> {
     /// The complete names of a service, each with the namespace of its Service or ServiceEntry.
     fn owners(&self, service: &ServiceRef) -> Vec<(String, Namespace)> {
         let entries = service
-            .external_id()
+            .external_id(&self.settings.cluster_domain)
             .and_then(|id| self.entries.get(&id))
             .into_iter()
             .flatten();
@@ -333,8 +319,12 @@ impl<'a> Checker<'a> {
         let external: Vec<_> = entries
             .filter_map(|(key, host, _)| Some((host.to_string(), key.namespace.parse().ok()?)))
             .collect();
-        let local =
-            domains(service).map(|domain| (domain.host(&service.id), service.id.namespace.clone()));
+        let local = domains(service).map(|domain| {
+            (
+                domain.host(&service.id, &self.settings.cluster_domain),
+                service.id.namespace.clone(),
+            )
+        });
 
         if external.is_empty() {
             local.collect()
@@ -355,7 +345,7 @@ impl<'a> Checker<'a> {
 /// For messages: `Service shop/web`, or `host api.example.com`.
 fn name_of(service: &ServiceRef) -> String {
     match service.domain {
-        Some(Domain::External) => format!("host {service}"),
+        Some(Domain::External) => format!("host {}", external_host(&service.id)),
         _ => format!("Service {}", service.id),
     }
 }
@@ -378,25 +368,5 @@ fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
         "none".to_owned()
     } else {
         items.join(", ")
-    }
-}
-
-impl From<AnalysisFinding> for Problem {
-    /// For an object of the API server.
-    fn from(finding: AnalysisFinding) -> Self {
-        let AnalysisFinding {
-            kind,
-            key,
-            field,
-            severity,
-            reason,
-            message,
-        } = finding;
-
-        let field = Some(field.to_string());
-        Self {
-            field,
-            ..Self::of_object(severity, reason, Subject::Object(kind, key), message)
-        }
     }
 }

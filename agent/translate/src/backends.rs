@@ -201,6 +201,7 @@ impl Context<'_> {
             None,
             self.workloads,
             cluster,
+            &self.settings.cluster_domain,
         ))
     }
 

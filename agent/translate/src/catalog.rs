@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_ir::{Catalog, CatalogEntry, ClientHashing, Imports};
-use agent_policy::{Client, DestinationRules, Domain, Routing, RuleEntry};
+use agent_policy::{Client, DestinationRules, Domain, Routing, RuleEntry, external_host};
 use federation_model::Namespace;
 
 use super::MeshSettings;
@@ -49,7 +49,7 @@ pub(crate) fn catalog(
         add_rules(
             entry,
             &routing.destination_rules,
-            &domain.host(id),
+            &domain.host(id, &settings.cluster_domain),
             &[&id.namespace],
         );
 
@@ -82,12 +82,15 @@ pub(crate) fn catalog(
         add_rules(
             entry,
             &routing.destination_rules,
-            &Domain::External.host(id),
+            &external_host(id),
             &owners,
         );
     }
 
-    Catalog(services)
+    Catalog {
+        services,
+        cluster_domain: settings.cluster_domain.clone(),
+    }
 }
 
 /// Adds the subsets of all clients. Only the rule for all clients sets the keys for consistent

@@ -14,7 +14,7 @@ use agent_ir::{PodNetwork, TopologyHints};
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
 use federation_model::export::Protocol;
 use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, Zone};
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 
 mod ambient;
 pub(crate) mod endpoints;
@@ -198,80 +198,29 @@ impl MeshService {
         };
 
         if spec.type_.as_deref() == Some("ExternalName") {
-            let host = spec
-                .external_name
-                .as_deref()
-                .unwrap_or_default()
-                .trim_end_matches('.')
-                .to_owned();
-
-            let ports = spec
-                .ports
-                .iter()
-                .flatten()
-                .filter_map(|port| NonZeroU16::new(port.port.try_into().ok()?));
-
-            let external_name = Some(ExternalName {
-                host,
-                ports: ports.collect(),
-            });
             return Ok(Some(Self {
-                external_name,
+                external_name: Some(external_name(spec)),
                 ..Self::default()
             }));
         }
 
         let all = cluster_ip_ports(spec)?;
-        let ports = |protocol: Protocol| -> Result<Vec<MeshPort>, InvalidExport> {
-            let backends = service_backends(spec, &all, slices, protocol)?;
-            let ports = all.iter().filter(|port| port.protocol == protocol);
-
-            let addresses = |port, ready| {
-                backends
-                    .iter()
-                    .filter(|it| (it.port, it.ready) == (port, ready))
-                    .map(|it| it.address)
-                    .collect()
-            };
-
-            let port = |port: &ServicePort| MeshPort {
-                port: port.port,
-                name: port.name.clone(),
-                app: port.application_protocol(),
-                endpoints: addresses(port.port, true),
-                unready: addresses(port.port, false),
-                zones: backends
-                    .iter()
-                    .filter_map(|it| Some((it.address.ip(), it.zone.clone()?)))
-                    .collect(),
-            };
-
-            Ok(ports.map(port).collect())
-        };
-
         let has_udp = all.iter().any(|port| port.protocol == Protocol::Udp);
         let udp = if has_udp {
-            ports(Protocol::Udp)?
+            mesh_ports(spec, &all, slices, Protocol::Udp)?
         } else {
             Vec::new()
         };
 
-        let ports = ports(Protocol::Tcp)?;
+        let ports = mesh_ports(spec, &all, slices, Protocol::Tcp)?;
         let sticky = spec.session_affinity.as_deref() == Some("ClientIP");
         let node_local = spec.internal_traffic_policy.as_deref() == Some("Local");
 
-        let is_grpc_web = |port: &&ServicePort| {
-            let declared = port
-                .app_protocol
-                .as_deref()
-                .or_else(|| port.name.as_ref().map(PortName::as_str));
-            port.protocol == Protocol::Tcp
-                && declared.is_some_and(|name| name.to_ascii_lowercase().starts_with("grpc-web"))
-        };
+        if ports.is_empty() && udp.is_empty() {
+            return Ok(None);
+        }
 
-        let has_ports = !(ports.is_empty() && udp.is_empty());
-
-        Ok(has_ports.then_some(Self {
+        Ok(Some(Self {
             addresses,
             ports,
             udp,
@@ -280,7 +229,7 @@ impl MeshService {
             hints: topology::hints(slices),
             grpc_web: all
                 .iter()
-                .filter(is_grpc_web)
+                .filter(|port| is_grpc_web(port))
                 .map(|port| port.port)
                 .collect(),
             selector: spec.selector.clone().unwrap_or_default(),
@@ -288,6 +237,68 @@ impl MeshService {
             external_name: None,
         }))
     }
+}
+
+fn external_name(spec: &ServiceSpec) -> ExternalName {
+    let host = spec
+        .external_name
+        .as_deref()
+        .unwrap_or_default()
+        .trim_end_matches('.')
+        .to_owned();
+
+    let ports = spec
+        .ports
+        .iter()
+        .flatten()
+        .filter_map(|port| NonZeroU16::new(port.port.try_into().ok()?));
+
+    ExternalName {
+        host,
+        ports: ports.collect(),
+    }
+}
+
+/// The ports of one protocol, with their endpoints.
+fn mesh_ports(
+    spec: &ServiceSpec,
+    all: &[ServicePort],
+    slices: &Slices,
+    protocol: Protocol,
+) -> Result<Vec<MeshPort>, InvalidExport> {
+    let backends = service_backends(spec, all, slices, protocol)?;
+    let ports = all.iter().filter(|port| port.protocol == protocol);
+
+    let addresses = |port, ready| {
+        backends
+            .iter()
+            .filter(|it| (it.port, it.ready) == (port, ready))
+            .map(|it| it.address)
+            .collect()
+    };
+
+    let port = |port: &ServicePort| MeshPort {
+        port: port.port,
+        name: port.name.clone(),
+        app: port.application_protocol(),
+        endpoints: addresses(port.port, true),
+        unready: addresses(port.port, false),
+        zones: backends
+            .iter()
+            .filter_map(|it| Some((it.address.ip(), it.zone.clone()?)))
+            .collect(),
+    };
+
+    Ok(ports.map(port).collect())
+}
+
+fn is_grpc_web(port: &ServicePort) -> bool {
+    let declared = port
+        .app_protocol
+        .as_deref()
+        .or_else(|| port.name.as_ref().map(PortName::as_str));
+    port.protocol == Protocol::Tcp
+        && declared.is_some_and(|name| name.to_ascii_lowercase().starts_with("grpc-web"))
 }
 
 #[cfg(test)]

@@ -10,7 +10,9 @@ use agent_exports::listing::EndpointLister;
 use agent_exports::{ClusterFacts, LocalView};
 use agent_ir::Workloads;
 use agent_objects::LocalObjects;
-use agent_policy::{AuthorizationPolicy, ByNamespace, Client, DestinationRules, Domain, Subset};
+use agent_policy::{
+    AuthorizationPolicy, ByNamespace, Client, ClusterDomain, DestinationRules, Domain, Subset,
+};
 
 use crate::Translator;
 use crate::cluster::MeshObjects;
@@ -79,7 +81,7 @@ impl Translator {
                 .get(objects.destination_rules.clone(), |rules| {
                     destination_rules(rules, &self.settings)
                 });
-            add_subsets(view, &rules, &workloads);
+            add_subsets(view, &rules, &workloads, &self.settings.cluster_domain);
         }
 
         share_policies(view, objects);
@@ -99,10 +101,20 @@ fn warn(warnings: &mut String, warning: &str) {
 }
 
 /// Clients of other clusters that have no endpoint list name a subset in the SNI.
-fn add_subsets(view: &mut LocalView, rules: &DestinationRules, workloads: &Workloads) {
+fn add_subsets(
+    view: &mut LocalView,
+    rules: &DestinationRules,
+    workloads: &Workloads,
+    cluster_domain: &ClusterDomain,
+) {
     for (id, own) in &mut view.exports {
-        let rule_in =
-            |domain: Domain| rules.select(&domain.host(id), &id.namespace, Client::UNKNOWN);
+        let rule_in = |domain: Domain| {
+            rules.select(
+                &domain.host(id, cluster_domain),
+                &id.namespace,
+                Client::UNKNOWN,
+            )
+        };
         let Some(entry) = rule_in(Domain::Clusterset).or_else(|| rule_in(Domain::Cluster)) else {
             continue;
         };

@@ -30,18 +30,20 @@ use std::sync::Arc;
 use agent_inject::ambient::WAYPOINT_CLASSES;
 use agent_inject::gateway::Exposure;
 use agent_objects::listener::{Listener, NamespacesFrom};
+use agent_objects::source_state::Problem;
 use agent_objects::{
     BackendTlsPolicy, Gateway, GatewayClass, Kind, ListenerSet, LocalObjects, ObjectKey, ParentRef,
 };
-use agent_policy::{GatewayTarget, Ingress};
-use federation_model::Namespace;
+use agent_policy::{ClusterDomain, GatewayTarget, Ingress};
+use federation_model::{Namespace, ServiceId};
 use serde_json::Value;
 
+use self::attachment::GatewayRoute;
 use self::backend_tls::{BackendPolicies, TargetPorts};
 use self::contents::Contents;
 use self::global::{GlobalGateway, GlobalHostSettings};
 use self::grants::Grants;
-use crate::analysis::AnalysisFinding;
+use self::listeners::PlannedListener;
 use crate::cluster::RouteKey;
 use crate::status::conditions::Cause;
 
@@ -66,6 +68,7 @@ pub struct Input<'a> {
     pub exposure: &'a Exposure,
     /// Which Gateways publish global hosts.
     pub global_hosts: &'a GlobalHostSettings,
+    pub cluster_domain: &'a ClusterDomain,
 }
 
 /// The Envoys of a Gateway in the API server.
@@ -98,7 +101,7 @@ pub struct Ingresses {
     /// The Gateways with global hosts, the oldest first.
     pub global: Vec<GlobalGateway>,
     /// Validation errors in global hosts, and in Istio Gateways, which have no status.
-    pub problems: Vec<AnalysisFinding>,
+    pub problems: Vec<Problem>,
 }
 
 /// The status that an object should have.
@@ -195,9 +198,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         namespaces,
         ports,
         contents,
-        states,
-        exposure,
-        global_hosts,
+        ..
     } = input;
 
     let planner = IngressPlanner {
@@ -214,7 +215,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
     let mut planned = Ingresses::default();
 
     for route in &routes {
-        let refs = planner.check_destinations(route);
+        let refs = planner.check_destinations(route, input.cluster_domain);
         planned.routes.insert(
             route.key.clone(),
             RouteResult {
@@ -225,88 +226,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
     }
 
     for (key, gateway) in owned_gateways(objects) {
-        let sets = planner.listener_sets(objects, (key, gateway));
-        let allowed: Vec<(&ObjectKey, &[Listener])> = sets
-            .iter()
-            .filter(|(.., is_allowed)| *is_allowed)
-            .map(|(key, set, _)| (*key, set.spec.listeners.as_slice()))
-            .collect();
-
-        let mut listeners = planner.listeners((key, gateway), &allowed);
-        let owners: BTreeSet<_> = std::iter::once(("Gateway", key))
-            .chain(sets.iter().map(|(key, ..)| ("ListenerSet", *key)))
-            .collect();
-
-        for route in &routes {
-            for parent in route.parents {
-                let (kind, owner) = attachment::owner(parent, &route.key.1.namespace);
-                if !owners.contains(&(kind, &owner)) {
-                    continue;
-                }
-                let result = planner.attach(route, parent, &mut listeners);
-                if let Some(found) = planned.routes.get_mut(&route.key) {
-                    found.accepted.push((parent.clone(), result));
-                }
-            }
-        }
-
-        // A new leader has not seen the Envoys yet. It must not remove the addresses from the
-        // status.
-        let state = &states
-            .get(key)
-            .cloned()
-            .unwrap_or_else(|| EnvoyState::from_status(&gateway.state.status));
-        planned
-            .global
-            .extend(GlobalGateway::new((key, gateway), &listeners, global_hosts));
-
-        let (certificate, refs) = planner.client_certificate((key, gateway));
-        let (pods, topology, parameters) =
-            deployment::of_gateway((key, gateway), contents, exposure);
-        planned.statuses.extend(status::of_gateway(
-            (key, gateway),
-            [&parameters, &refs],
-            &sets,
-            &listeners,
-            state,
-        ));
-
-        let ingress = Ingress {
-            topology,
-            ..planner.ingress(certificate, &listeners)
-        };
-        let attached = listeners.iter().flat_map(|listener| &listener.routes);
-        let services = attached.flat_map(|attached| build::destinations(&attached.route.rules));
-        let services: BTreeSet<_> = services.map(|to| to.service.id.clone()).collect();
-
-        let policies = planner
-            .backends
-            .results
-            .iter()
-            .filter(|(_, policy)| !policy.services.is_disjoint(&services));
-
-        let sources = std::iter::once((&Gateway::RESOURCE, key.clone()))
-            .chain(
-                allowed
-                    .iter()
-                    .map(|(key, _)| (&ListenerSet::RESOURCE, (*key).clone())),
-            )
-            .chain(policies.map(|(key, _)| (&BackendTlsPolicy::RESOURCE, key.clone())))
-            .collect();
-
-        let target = GatewayTarget::new(&key.name, pods.labels.clone());
-        let mut gateway = PlannedGateway {
-            services,
-            sources,
-            ..PlannedGateway::managed(pods, target)
-        }
-        .with(ingress);
-
-        if parameters.is_err() {
-            gateway.pods = None;
-        }
-
-        planned.gateways.insert(key.clone(), gateway);
+        planner.add_gateway(&input, (key, gateway), &routes, &mut planned);
     }
 
     for (key, policy) in &objects.backend_tls_policies {
@@ -330,6 +250,122 @@ pub fn plan(input: Input<'_>) -> Ingresses {
 }
 
 impl<'a> IngressPlanner<'a> {
+    /// Plans the listeners, pods and statuses of one Gateway.
+    fn add_gateway(
+        &self,
+        input: &Input<'a>,
+        (key, gateway): (&'a ObjectKey, &'a Gateway),
+        routes: &[Arc<GatewayRoute<'a>>],
+        planned: &mut Ingresses,
+    ) {
+        let sets = self.listener_sets(input.objects, (key, gateway));
+        let allowed: Vec<(&ObjectKey, &[Listener])> = sets
+            .iter()
+            .filter(|(.., is_allowed)| *is_allowed)
+            .map(|(key, set, _)| (*key, set.spec.listeners.as_slice()))
+            .collect();
+
+        let mut listeners = self.listeners((key, gateway), &allowed);
+        let owners: BTreeSet<_> = std::iter::once(("Gateway", key))
+            .chain(sets.iter().map(|(key, ..)| ("ListenerSet", *key)))
+            .collect();
+
+        self.attach_routes(routes, &owners, &mut listeners, planned);
+
+        // A new leader has not seen the Envoys yet. It must not remove the addresses from the
+        // status.
+        let state = &input
+            .states
+            .get(key)
+            .cloned()
+            .unwrap_or_else(|| EnvoyState::from_status(&gateway.state.status));
+        planned.global.extend(GlobalGateway::new(
+            (key, gateway),
+            &listeners,
+            input.global_hosts,
+        ));
+
+        let (certificate, refs) = self.client_certificate((key, gateway));
+        let (pods, topology, parameters) =
+            deployment::of_gateway((key, gateway), input.contents, input.exposure);
+        planned.statuses.extend(status::of_gateway(
+            (key, gateway),
+            [&parameters, &refs],
+            &sets,
+            &listeners,
+            state,
+        ));
+
+        let ingress = Ingress {
+            topology,
+            ..self.ingress(certificate, &listeners)
+        };
+        let attached = listeners.iter().flat_map(|listener| &listener.routes);
+        let services = attached.flat_map(|attached| build::destinations(&attached.route.rules));
+        let services: BTreeSet<_> = services.map(|to| to.service.id.clone()).collect();
+
+        let sources = self.sources(key, &allowed, &services);
+
+        let target = GatewayTarget::new(&key.name, pods.labels.clone());
+        let mut gateway = PlannedGateway {
+            services,
+            sources,
+            ..PlannedGateway::managed(pods, target)
+        }
+        .with(ingress);
+
+        if parameters.is_err() {
+            gateway.pods = None;
+        }
+
+        planned.gateways.insert(key.clone(), gateway);
+    }
+
+    /// Attaches the routes whose parent is one of `owners`, and records the result for each parent.
+    fn attach_routes(
+        &self,
+        routes: &[Arc<GatewayRoute<'a>>],
+        owners: &BTreeSet<(&str, &ObjectKey)>,
+        listeners: &mut [PlannedListener<'a>],
+        planned: &mut Ingresses,
+    ) {
+        for route in routes {
+            for parent in route.parents {
+                let (kind, owner) = attachment::owner(parent, &route.key.1.namespace);
+                if !owners.contains(&(kind, &owner)) {
+                    continue;
+                }
+                let result = self.attach(route, parent, listeners);
+                if let Some(found) = planned.routes.get_mut(&route.key) {
+                    found.accepted.push((parent.clone(), result));
+                }
+            }
+        }
+    }
+
+    /// The Gateway, its ListenerSets, and the BackendTLSPolicies of its services.
+    fn sources(
+        &self,
+        key: &ObjectKey,
+        allowed: &[(&ObjectKey, &[Listener])],
+        services: &BTreeSet<ServiceId>,
+    ) -> BTreeSet<RouteKey> {
+        let policies = self
+            .backends
+            .results
+            .iter()
+            .filter(|(_, policy)| !policy.services.is_disjoint(services));
+
+        std::iter::once((&Gateway::RESOURCE, key.clone()))
+            .chain(
+                allowed
+                    .iter()
+                    .map(|(key, _)| (&ListenerSet::RESOURCE, (*key).clone())),
+            )
+            .chain(policies.map(|(key, _)| (&BackendTlsPolicy::RESOURCE, key.clone())))
+            .collect()
+    }
+
     /// The ListenerSets for a Gateway, the oldest first, and whether the Gateway allows them.
     fn listener_sets(
         &self,

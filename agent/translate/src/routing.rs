@@ -79,6 +79,25 @@ pub(crate) fn routing(
         ..Routing::default()
     };
 
+    let resources = virtual_services
+        .into_iter()
+        .chain(gateway_api_routes(objects));
+    for (service, resources) in by_service(resources, hosts, settings) {
+        let owner = service.1.namespace.as_str();
+        routing
+            .http
+            .insert(service.clone(), scope::http(&resources, owner, settings));
+        routing.tcp.insert(
+            service.clone(),
+            scope::service_streams(&resources, owner, settings),
+        );
+    }
+
+    routing.tcp.retain(|_, rules| !rules.is_empty());
+    routing
+}
+
+fn gateway_api_routes(objects: &LocalObjects) -> impl Iterator<Item = Attached<'_>> {
     let http = objects
         .http_routes
         .iter()
@@ -88,18 +107,25 @@ pub(crate) fn routing(
         .iter()
         .map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
 
-    let routes = http.chain(grpc).map(|(kind, key, routes)| Attached {
+    http.chain(grpc).map(|(kind, key, routes)| Attached {
         key,
         kind,
         routes: routes.clone().into(),
         ports: None,
         streams: Vec::new(),
         wildcard: None,
-    });
+    })
+}
 
+/// Groups resources by the services that they name, or that their wildcards cover.
+fn by_service<'a>(
+    resources: impl Iterator<Item = Attached<'a>>,
+    hosts: &RouteHosts,
+    settings: &MeshSettings,
+) -> BTreeMap<(Domain, ServiceId), Vec<Attached<'a>>> {
     let mut by_service: BTreeMap<(Domain, ServiceId), Vec<_>> = BTreeMap::new();
 
-    for resource in virtual_services.into_iter().chain(routes) {
+    for resource in resources {
         for parent in &resource.routes.parents {
             for domain in domains(&parent.service) {
                 let ports = parent.port.map(|port| BTreeSet::from([port]));
@@ -114,7 +140,7 @@ pub(crate) fn routing(
                 );
             }
 
-            let Some(wildcard) = parent.service.service_wildcard() else {
+            let Some(wildcard) = parent.service.service_wildcard(&settings.cluster_domain) else {
                 continue;
             };
 
@@ -128,19 +154,7 @@ pub(crate) fn routing(
         }
     }
 
-    for (service, resources) in by_service {
-        let owner = service.1.namespace.as_str();
-        routing
-            .http
-            .insert(service.clone(), scope::http(&resources, owner, settings));
-        routing.tcp.insert(
-            service.clone(),
-            scope::service_streams(&resources, owner, settings),
-        );
-    }
-
-    routing.tcp.retain(|_, rules| !rules.is_empty());
-    routing
+    by_service
 }
 
 /// The routes for ExternalName Services. They apply to the same clients as routes of their
@@ -194,7 +208,12 @@ pub fn destination_rules(
             rule: Arc::clone(rule),
         })
     });
-    DestinationRules::new(entries.collect(), settings.root.clone(), settings.semantics)
+    DestinationRules::new(
+        entries.collect(),
+        settings.root.clone(),
+        settings.semantics,
+        &settings.cluster_domain,
+    )
 }
 
 /// A resource can name a service several times, with different ports.

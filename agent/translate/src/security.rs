@@ -10,6 +10,7 @@ use std::sync::Arc;
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::waypoint::Waypoints;
 use agent_ir::{Policies, Workloads};
+use agent_objects::source_state::Problem;
 use agent_objects::{LocalObjects, Table};
 use agent_policy::{
     AuthorizationPolicy, ByNamespace, HttpSettings, RootNamespaces, SecurityPolicies,
@@ -17,7 +18,6 @@ use agent_policy::{
 use federation_model::{Namespace, TrustDomain};
 
 use self::quota::{Admitted, Classes};
-use crate::analysis::AnalysisFinding;
 use crate::ingress::Ingresses;
 use crate::{Input, Translator};
 
@@ -95,7 +95,7 @@ impl Translator {
         workloads: &Workloads,
         ingresses: &Ingresses,
         waypoints: &Waypoints,
-    ) -> (Arc<Policies>, Vec<AnalysisFinding>) {
+    ) -> (Arc<Policies>, Vec<Problem>) {
         let all = self.security_policies(
             input.objects,
             input.shared_policies,
@@ -113,43 +113,7 @@ impl Translator {
         }
         let all = agent_ir::memo::reuse(last.as_ref().map(|last| &last.all), all);
 
-        let mut classes: BTreeMap<Namespace, Classes> = BTreeMap::new();
-        for pod in workloads
-            .iter()
-            .filter(|pod| pod.mode.has_proxy() || pod.mode.is_ambient())
-        {
-            let of_namespace = classes.entry(pod.namespace.clone()).or_default();
-            *of_namespace.entry(pod.class()).or_default() += usize::from(pod.mode.is_ambient());
-        }
-        for class in ingresses
-            .gateways
-            .iter()
-            .filter_map(crate::ingress::backends::class)
-        {
-            classes
-                .entry(class.target().0.clone())
-                .or_default()
-                .insert(class, 0);
-        }
-        for class in waypoints
-            .values()
-            .flat_map(|waypoint| waypoint.routed.values())
-        {
-            *classes
-                .entry(class.target().0.clone())
-                .or_default()
-                .entry(class.clone())
-                .or_default() += 1;
-        }
-        // A JWKS can be much larger than its policy, and an Envoy can connect before its pod is
-        // known.
-        for namespace in all
-            .tokens
-            .keys()
-            .filter_map(|namespace| namespace.parse().ok())
-        {
-            classes.entry(namespace).or_default();
-        }
+        let classes = classes_by_namespace(&all, workloads, ingresses, waypoints);
         let known = last.as_deref().filter(|last| last.all == all);
         let inputs = classes
             .into_iter()
@@ -180,4 +144,52 @@ impl Translator {
             });
         (policies, findings)
     }
+}
+
+/// The classes of all workloads whose proxies enforce policies.
+fn classes_by_namespace(
+    all: &SecurityPolicies,
+    workloads: &Workloads,
+    ingresses: &Ingresses,
+    waypoints: &Waypoints,
+) -> BTreeMap<Namespace, Classes> {
+    let mut classes: BTreeMap<Namespace, Classes> = BTreeMap::new();
+    for pod in workloads
+        .iter()
+        .filter(|pod| pod.mode.has_proxy() || pod.mode.is_ambient())
+    {
+        let of_namespace = classes.entry(pod.namespace.clone()).or_default();
+        *of_namespace.entry(pod.class()).or_default() += usize::from(pod.mode.is_ambient());
+    }
+    for class in ingresses
+        .gateways
+        .iter()
+        .filter_map(crate::ingress::backends::class)
+    {
+        classes
+            .entry(class.target().0.clone())
+            .or_default()
+            .insert(class, 0);
+    }
+    for class in waypoints
+        .values()
+        .flat_map(|waypoint| waypoint.routed.values())
+    {
+        *classes
+            .entry(class.target().0.clone())
+            .or_default()
+            .entry(class.clone())
+            .or_default() += 1;
+    }
+    // A JWKS can be much larger than its policy, and an Envoy can connect before its pod is
+    // known.
+    for namespace in all
+        .tokens
+        .keys()
+        .filter_map(|namespace| namespace.parse().ok())
+    {
+        classes.entry(namespace).or_default();
+    }
+
+    classes
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_inject::gateway::Exposure;
 use agent_policy::telemetry::Providers;
-use agent_policy::{Authorizer, PathNormalization, RootNamespaces, Semantics, TrustDomainAliases};
+use agent_policy::{
+    Authorizer, ClusterDomain, PathNormalization, RootNamespaces, Semantics, TrustDomainAliases,
+};
 use federation_model::Namespace;
 
 use crate::cluster::AmbientSettings;
@@ -15,6 +17,8 @@ use crate::ingress::global::GlobalHostSettings;
 /// The mesh-wide settings of the agent.
 #[derive(Debug, Clone, Default)]
 pub struct MeshSettings {
+    /// The DNS domain of the Services. The resources must be decoded with the same domain.
+    pub cluster_domain: ClusterDomain,
     /// The root namespaces.
     pub root: RootNamespaces,
     /// The system namespace. `None` disables ingress gateways and waypoints.
@@ -81,3 +85,6 @@ impl From<RootNamespaces> for MeshSettings {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

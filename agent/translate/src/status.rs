@@ -10,6 +10,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_ir::{Catalog, Origin, Unresolved};
+use agent_objects::source_state::Problem;
 use agent_objects::{
     GATEWAY_CONTROLLER, Gateway, GrpcRoute, Kind, ListenerSet, ObjectKey, ParentRef,
     ROUTE_CONTROLLER, RouteObject, UdpRoute,
@@ -20,7 +21,6 @@ use serde_json::Value;
 
 use self::conditions::{Cause, with_times};
 use crate::Translation;
-use crate::analysis::AnalysisFinding;
 use crate::cluster::RouteKey;
 use crate::ingress::Ingresses;
 use crate::ingress::attachment::owner;
@@ -32,7 +32,7 @@ pub use self::rejections::Rejections;
 pub struct RouteStatuses<'a> {
     catalog: &'a Catalog,
     ingresses: &'a Ingresses,
-    left_out: &'a [AnalysisFinding],
+    left_out: &'a [Problem],
     rejections: Option<&'a Rejections>,
     /// The GRPCRoute for a port of a service, by the namespace of the route.
     grpc: BTreeMap<(&'a Arc<str>, &'a ServiceRef, NonZeroU16), &'a ObjectKey>,
@@ -178,7 +178,7 @@ impl<'a> RouteStatuses<'a> {
         let over_quota = self
             .left_out
             .iter()
-            .find(|finding| finding.kind == *kind && finding.key == *key);
+            .find(|finding| finding.resource() == Some((*kind, key)));
         let message = route
             .problem
             .clone()
@@ -275,7 +275,7 @@ impl<'a> RouteStatuses<'a> {
 
         Some(format!(
             "the ServiceEntry for {} applies only to another namespace: create one in {own}",
-            to.service
+            to.service.name(&self.catalog.cluster_domain)
         ))
     }
 

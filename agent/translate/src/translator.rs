@@ -10,6 +10,7 @@ use agent_ir::{
     AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir,
     RevokedIds, RouteTable, Routes, Workloads,
 };
+use agent_objects::source_state::Problem;
 use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
 use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
 use agent_policy::telemetry::{Providers, Telemetries, Telemetry};
@@ -20,7 +21,6 @@ use agent_policy::{
 use federation_model::{ClusterId, ServiceId, TrustDomain};
 
 use crate::MeshSettings;
-use crate::analysis::AnalysisFinding;
 use crate::backends::client_tls::{self, SecretErrors};
 use crate::backends::headless::HeadlessPods;
 use crate::catalog::catalog;
@@ -68,7 +68,7 @@ pub struct Translation {
     /// Why the Secrets of DestinationRules cannot be used.
     pub(crate) secret_errors: SecretErrors,
     /// The resources and the parts of ServiceEntries that the IR leaves out.
-    pub(crate) left_out: Vec<AnalysisFinding>,
+    pub(crate) left_out: Vec<Problem>,
     /// What Telemetry resources can name.
     pub(crate) providers: Arc<Providers>,
 }
@@ -161,7 +161,7 @@ impl Translator {
             ..input
         };
         let objects = &*objects;
-        let hosts = RouteHosts::new(objects, mesh, &clusterset.imports, settings.semantics);
+        let hosts = RouteHosts::new(objects, mesh, &clusterset.imports, settings);
         let key = (routing_resources(objects), hosts);
         let routing = self
             .routing
@@ -169,7 +169,7 @@ impl Translator {
         let workloads = self.workloads(objects, mesh, &trust.trust_domain);
         let key = (mesh.clone(), workloads.clone(), trust.cluster.clone());
         let local_ports = self.local_ports.get(key, |(mesh, all, cluster)| {
-            workloads::local_ports(mesh, all, cluster)
+            workloads::local_ports(mesh, all, cluster, &settings.cluster_domain)
         });
         let key = ((mesh.clone(), clusterset.clone()), routing.clone());
         let catalog = self.catalog.get(key, |_| {

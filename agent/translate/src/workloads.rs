@@ -15,7 +15,7 @@ use agent_ir::{
     Clusterset, DataPlaneMode, Endpoint, PortEndpoints, TargetPorts, Topology, Workload, Workloads,
 };
 use agent_objects::ObjectKey;
-use agent_policy::Domain;
+use agent_policy::{ClusterDomain, Domain};
 use federation_model::{AppProtocol, ClusterId, ServiceId, TrustDomain};
 
 use self::peer_authentication::PeerPolicies;
@@ -172,6 +172,7 @@ pub(crate) fn local_ports(
     mesh: &MeshObjects,
     workloads: &Workloads,
     cluster: &ClusterId,
+    cluster_domain: &ClusterDomain,
 ) -> LocalPorts {
     let mut ports = LocalPorts::new();
     for (id, service) in &mesh.services {
@@ -184,7 +185,15 @@ pub(crate) fn local_ports(
                 None
             };
 
-            let endpoints = local_port(id, service, port, through, workloads, cluster);
+            let endpoints = local_port(
+                id,
+                service,
+                port,
+                through,
+                workloads,
+                cluster,
+                cluster_domain,
+            );
             ports.insert(
                 ServicePortId {
                     service: id.clone(),
@@ -213,8 +222,9 @@ pub(crate) fn local_port(
     through: Option<IpAddr>,
     workloads: &Workloads,
     cluster: &ClusterId,
+    cluster_domain: &ClusterDomain,
 ) -> PortEndpoints {
-    let host = Domain::Cluster.host(id);
+    let host = Domain::Cluster.host(id, cluster_domain);
     let endpoint = |address: SocketAddr| {
         let workload = workloads.at(address.ip()).cloned();
         let identity = workload

@@ -187,37 +187,13 @@ impl OutboundBuilder {
         let backends = view.layers().common;
         let fixed = capture::clusters().map(|cluster| Upstream::inline(&cluster));
 
-        // Envoy does not request the clusters of mirrors and authorizers on demand.
-        let routes = view.routes().values().chain(
-            view.external_ports()
-                .iter()
-                .filter_map(|port| port.routes.as_ref()),
-        );
-
-        let external = view.external_ports().iter().flat_map(|port| &port.backends);
-        let with_files: BTreeSet<_> = external
-            .filter(reads_files)
-            .map(|backend| &backend.id)
-            .collect();
-        let mut eager: BTreeSet<_> = ir.authorizers.values().map(upstream::name).collect();
+        let mut eager = self.update_eager_clusters(ir, view);
         eager.extend(fixed.iter().map(|upstream| upstream.name.clone()));
-        self.local_mirrors.clear();
 
-        for id in routes
-            .flat_map(|routes| routes.mirrors())
-            .filter(|id| !with_files.contains(id))
-        {
-            let names = match &id.entry_namespace {
-                Some(namespace) => self.local_mirrors.entry(namespace.clone()).or_default(),
-                None => &mut eager,
-            };
-            names.insert(upstream::name(id));
-        }
-
-        let room =
+        let remaining =
             MAX_PRELOADED.checked_sub(backends.keys().filter(|id| id.subset.is_none()).count());
-        let pods = room.map(|room| {
-            pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room)
+        let pods = remaining.map(|remaining| {
+            pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, remaining)
         });
         let input = (backends.clone(), eager, pods.unwrap_or_default());
 
@@ -245,7 +221,7 @@ impl OutboundBuilder {
             );
 
             let mut eager = eager.clone();
-            if room.is_some() {
+            if remaining.is_some() {
                 eager.extend(clusters.keys().cloned());
             }
             for name in backends
@@ -268,6 +244,38 @@ impl OutboundBuilder {
         self.shared
             .resources_mut(ResourceType::Endpoint)
             .advance(endpoints);
+    }
+
+    /// The clusters of mirrors and authorizers, which Envoy does not request on demand. A mirror
+    /// for the ServiceEntry of one namespace goes to `local_mirrors` instead.
+    fn update_eager_clusters(&mut self, ir: &Ir, view: ClientView<'_>) -> BTreeSet<String> {
+        let routes = view.routes().values().chain(
+            view.external_ports()
+                .iter()
+                .filter_map(|port| port.routes.as_ref()),
+        );
+
+        let external = view.external_ports().iter().flat_map(|port| &port.backends);
+        let with_files: BTreeSet<_> = external
+            .filter(reads_files)
+            .map(|backend| &backend.id)
+            .collect();
+        let mut eager: BTreeSet<_> = ir.authorizers.values().map(upstream::name).collect();
+
+        self.local_mirrors.clear();
+
+        for id in routes
+            .flat_map(|routes| routes.mirrors())
+            .filter(|id| !with_files.contains(id))
+        {
+            let names = match &id.entry_namespace {
+                Some(namespace) => self.local_mirrors.entry(namespace.clone()).or_default(),
+                None => &mut eager,
+            };
+            names.insert(upstream::name(id));
+        }
+
+        eager
     }
 
     fn nearby_endpoints(&mut self, client: &[Topology]) -> ResourceSet {

@@ -41,17 +41,7 @@ impl StandaloneBuilder {
         node: &NodeMeta,
     ) -> Snapshot {
         let ports = self.ports.get(Arc::clone(&ir.clusterset), |clusterset| {
-            let none = Arc::default();
-            let without_endpoints = |port: &PortEndpoints| PortEndpoints {
-                priorities: Arc::clone(&none),
-                ..port.clone()
-            };
-
-            clusterset
-                .imports
-                .iter()
-                .map(|(id, import)| (id.clone(), without_endpoints(&import.port)))
-                .collect()
+            ports_without_endpoints(clusterset)
         });
 
         let listeners = self
@@ -74,26 +64,7 @@ impl StandaloneBuilder {
         ]);
         snapshot.share(ResourceType::Listener, &listeners);
 
-        for served in &node.inbound {
-            let service = ir
-                .catalog
-                .get(Domain::Cluster, &served.service_port().service);
-            let declared = service.and_then(|service| service.tcp.get(&served.port).copied());
-            let app = if ir.has_mesh {
-                Some(declared.unwrap_or(AppProtocol::Tcp))
-            } else {
-                None
-            };
-
-            let listener = inbound::listener(&ir.clusterset, served, app);
-            let clusters = inbound::clusters(served, app)
-                .map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
-            snapshot.add(
-                ResourceType::Listener,
-                [(listener.name.clone(), Resource::new(&listener))].into(),
-            );
-            snapshot.add(ResourceType::Cluster, clusters.into());
-        }
+        add_inbound(&mut snapshot, ir, node);
 
         if let Some(address) = node.outbound {
             let listener = outbound::http_listener(address, ir.has_mesh);
@@ -102,35 +73,44 @@ impl StandaloneBuilder {
                 [(OUTBOUND_HTTP.to_owned(), Resource::new(&listener))].into(),
             );
 
-            let client = if view.routes().is_empty() {
-                ClientKey::default()
-            } else {
-                (
-                    node.namespace.clone(),
-                    node.labels.clone().unwrap_or_default(),
-                )
-            };
-
-            let routes = self.routes.get(
-                (Arc::clone(&ports), Arc::clone(view.routes())),
-                client,
-                |(namespace, labels)| {
-                    routes(
-                        &ports,
-                        view,
-                        Client {
-                            namespace: namespace.as_ref(),
-                            labels,
-                        },
-                        ir.has_mesh,
-                    )
-                },
-            );
-
+            let routes = self.outbound_routes(ir, view, node, &ports);
             snapshot.share(ResourceType::Route, &routes);
         }
 
         snapshot
+    }
+
+    fn outbound_routes(
+        &mut self,
+        ir: &Ir,
+        view: ClientView<'_>,
+        node: &NodeMeta,
+        ports: &Arc<Ports>,
+    ) -> Arc<Resources> {
+        let client = if view.routes().is_empty() {
+            ClientKey::default()
+        } else {
+            (
+                node.namespace.clone(),
+                node.labels.clone().unwrap_or_default(),
+            )
+        };
+
+        self.routes.get(
+            (Arc::clone(ports), Arc::clone(view.routes())),
+            client,
+            |(namespace, labels)| {
+                routes(
+                    ports,
+                    view,
+                    Client {
+                        namespace: namespace.as_ref(),
+                        labels,
+                    },
+                    ir.has_mesh,
+                )
+            },
+        )
     }
 
     /// The clusters and endpoints of imported services, of the destinations of their routes, and of
@@ -228,3 +208,41 @@ fn routes(ports: &Ports, view: ClientView<'_>, client: Client<'_>, has_mesh: boo
 
 #[cfg(test)]
 pub(crate) mod tests;
+
+fn ports_without_endpoints(clusterset: &Clusterset) -> Ports {
+    let none = Arc::default();
+    let without_endpoints = |port: &PortEndpoints| PortEndpoints {
+        priorities: Arc::clone(&none),
+        ..port.clone()
+    };
+
+    clusterset
+        .imports
+        .iter()
+        .map(|(id, import)| (id.clone(), without_endpoints(&import.port)))
+        .collect()
+}
+
+/// Adds the listener and the clusters for each port that the Envoy serves.
+fn add_inbound(snapshot: &mut Snapshot, ir: &Ir, node: &NodeMeta) {
+    for served in &node.inbound {
+        let service = ir
+            .catalog
+            .get(Domain::Cluster, &served.service_port().service);
+        let declared = service.and_then(|service| service.tcp.get(&served.port).copied());
+        let app = if ir.has_mesh {
+            Some(declared.unwrap_or(AppProtocol::Tcp))
+        } else {
+            None
+        };
+
+        let listener = inbound::listener(&ir.clusterset, served, app);
+        let clusters = inbound::clusters(served, app)
+            .map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
+        snapshot.add(
+            ResourceType::Listener,
+            [(listener.name.clone(), Resource::new(&listener))].into(),
+        );
+        snapshot.add(ResourceType::Cluster, clusters.into());
+    }
+}

@@ -26,6 +26,7 @@ use agent_envoy_api::envoy::config::listener::v3::{self as lds, FilterChain, Lis
 use agent_envoy_api::envoy::data::accesslog::v3::AccessLogType;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_policy::ClusterDomain;
 use agent_policy::telemetry::{Mode, Signals};
 use federation_model::ClusterId;
 use prost::{Message, Name};
@@ -132,7 +133,11 @@ fn metadata(key: &str, value: &str) -> Metadata {
 }
 
 /// Gives a listener the filter chains of all `versions`. New connections use those of the last one.
-pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resource {
+pub(crate) fn instrument(
+    listener: &Resource,
+    versions: &[&Settings],
+    cluster_domain: &ClusterDomain,
+) -> Resource {
     let decoded = Listener::decode(listener.body.value.as_slice()).ok();
 
     // The inbound listener has already counted the connections of the late detection.
@@ -155,7 +160,7 @@ pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resourc
 
     for settings in versions {
         for chain in &listener.filter_chains {
-            let instrumented = instrument_chain(chain.clone(), settings, mode);
+            let instrumented = instrument_chain(chain.clone(), settings, mode, cluster_domain);
             selected.insert(chain.name.clone(), instrumented.name.clone());
             chains.insert(instrumented.name.clone(), instrumented);
         }
@@ -170,7 +175,12 @@ pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resourc
 }
 
 /// The new name contains the hash of the proxy, so settings that do not affect a chain share it.
-fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> FilterChain {
+fn instrument_chain(
+    mut chain: FilterChain,
+    settings: &Settings,
+    mode: Mode,
+    cluster_domain: &ClusterDomain,
+) -> FilterChain {
     let (signals, destination) = match (mode, chain.name.as_str()) {
         // These connections pass through a second listener, which knows their destination.
         (_, external::TLS) => return chain,
@@ -205,12 +215,13 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
             settings,
             client,
             AccessLogType::DownstreamEnd,
+            cluster_domain,
         ));
 
         manager.tracing = signals
             .tracing
             .as_ref()
-            .map(|tracing| tracing::config(tracing, settings));
+            .map(|tracing| tracing::config(tracing, settings, cluster_domain));
     });
 
     edit(proxy, |proxy: &mut TcpProxy| {
@@ -237,6 +248,7 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
             settings,
             client,
             AccessLogType::TcpConnectionEnd,
+            cluster_domain,
         ));
     });
 

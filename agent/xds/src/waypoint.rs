@@ -7,7 +7,7 @@ mod routing;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_envoy_api::envoy::config::listener::v3::Listener;
+use agent_envoy_api::envoy::config::listener::v3::{FilterChain, Listener};
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::ServerNameInput;
 use agent_ir::memo::MemoTable;
@@ -20,7 +20,7 @@ use self::pod::PodResources;
 use crate::common::listener::{HANDSHAKE_TIMEOUT, any_address, listener_filter};
 use crate::common::matcher::{chain, prefixes, tree};
 use crate::common::messages::{KEEPALIVE, duration};
-use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+use crate::resource::{ByName, Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::security::forwarded;
 use crate::upstream::{ClientKind, Upstream};
 use crate::{http, upstream};
@@ -53,6 +53,8 @@ impl WaypointBuilder {
         waypoint: &Waypoint,
         ipv6: bool,
     ) -> Snapshot {
+        let filters = self.policy_filters(ir, waypoint);
+
         let settings = ir.policies.all.http;
         let ids = waypoint
             .pods
@@ -61,6 +63,42 @@ impl WaypointBuilder {
         let pods = self.pods.update(ids, |uid, (id, settings)| {
             PodResources::new(uid, id, *settings)
         });
+        let backends = backends(ir, namespace, waypoint);
+        let upstreams = self.upstreams.update(backends, |name, backend| {
+            Upstream::new(name.clone(), backend, ClientKind::Sidecar)
+        });
+        let routed = upstreams.iter().map(|(_, upstream)| upstream.as_ref());
+        let [clusters, endpoints] =
+            upstream::by_type(routed.chain(pods.iter().flat_map(|(_, pod)| &pod.clusters)));
+
+        let tunnels = pods
+            .iter()
+            .map(|(uid, pod)| (pod_name(uid), pod.tunnel.clone()));
+        let chains: Vec<_> = tunnels.chain(routing::chains(waypoint)).collect();
+        let entry = entry_listener(chains, ipv6);
+        let listeners = pods.iter().map(|(_, pod)| pod.listener.clone()).chain([(
+            LISTENER.to_owned(),
+            Resource::new(&http::settings::apply(entry, settings)),
+        )]);
+        let resources = [
+            (ResourceType::Listener, listeners.collect()),
+            (
+                ResourceType::Route,
+                [(
+                    routing::NAME.to_owned(),
+                    Resource::new(&routing::routes(ir, namespace, waypoint)),
+                )]
+                .into(),
+            ),
+            (ResourceType::Cluster, clusters),
+            (ResourceType::Endpoint, endpoints),
+            (ResourceType::Extension, filters),
+        ];
+        Snapshot::new(resources.map(|(kind, by_name)| (kind, Resources::shared(by_name))))
+    }
+
+    /// The filters that enforce the policies of each pod and of each routed port.
+    fn policy_filters(&mut self, ir: &Ir, waypoint: &Waypoint) -> ResourceSet {
         let of_pods = waypoint
             .pods
             .iter()
@@ -82,65 +120,41 @@ impl WaypointBuilder {
             encode(ir, policies, key)
         });
 
-        let authorizers = ir.authorizers.values().filter_map(|id| {
-            Some((
-                upstream::name(id),
-                ir.provider_backend(id)?.as_ref().clone(),
-            ))
-        });
-        let backends: BTreeMap<_, _> = routing::backends(ir, namespace, waypoint)
-            .chain(authorizers)
-            .collect();
-        let upstreams = self.upstreams.update(backends, |name, backend| {
-            Upstream::new(name.clone(), backend, ClientKind::Sidecar)
-        });
-        let routed = upstreams.iter().map(|(_, upstream)| upstream.as_ref());
-        let [clusters, endpoints] =
-            upstream::by_type(routed.chain(pods.iter().flat_map(|(_, pod)| &pod.clusters)));
+        filters
+            .iter()
+            .flat_map(|(_, filters)| ByName::clone(filters))
+            .collect()
+    }
+}
 
-        let tunnels = pods
-            .iter()
-            .map(|(uid, pod)| (pod_name(uid), pod.tunnel.clone()));
-        let chains: Vec<_> = tunnels.chain(routing::chains(waypoint)).collect();
-        let by_name = chains
-            .iter()
-            .map(|(name, selected)| (name.clone(), chain(&selected.name)));
-        let matcher = tree(&ServerNameInput {}, prefixes(by_name), None);
-        let entry = Listener {
-            name: LISTENER.to_owned(),
-            address: Some(any_address(PORT, ipv6)),
-            listener_filters: vec![listener_filter("tls_inspector", &TlsInspector {})],
-            listener_filters_timeout: Some(duration(HANDSHAKE_TIMEOUT)),
-            filter_chain_matcher: Some(matcher),
-            filter_chains: chains.into_iter().map(|(_, selected)| selected).collect(),
-            tcp_keepalive: Some(KEEPALIVE),
-            ..Listener::default()
-        };
-        let listeners = pods.iter().map(|(_, pod)| pod.listener.clone()).chain([(
-            LISTENER.to_owned(),
-            Resource::new(&http::settings::apply(entry, settings)),
-        )]);
-        let resources = [
-            (ResourceType::Listener, listeners.collect()),
-            (
-                ResourceType::Route,
-                [(
-                    routing::NAME.to_owned(),
-                    Resource::new(&routing::routes(ir, namespace, waypoint)),
-                )]
-                .into(),
-            ),
-            (ResourceType::Cluster, clusters),
-            (ResourceType::Endpoint, endpoints),
-            (
-                ResourceType::Extension,
-                filters
-                    .iter()
-                    .flat_map(|(_, filters)| ByName::clone(filters))
-                    .collect(),
-            ),
-        ];
-        Snapshot::new(resources.map(|(kind, by_name)| (kind, Resources::shared(by_name))))
+/// The backends of routes and authorizers, by the names of their clusters.
+fn backends(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> BTreeMap<String, Backend> {
+    let authorizers = ir.authorizers.values().filter_map(|id| {
+        Some((
+            upstream::name(id),
+            ir.provider_backend(id)?.as_ref().clone(),
+        ))
+    });
+    routing::backends(ir, namespace, waypoint)
+        .chain(authorizers)
+        .collect()
+}
+
+/// Selects a filter chain by the prefix of the SNI.
+fn entry_listener(chains: Vec<(String, FilterChain)>, ipv6: bool) -> Listener {
+    let by_name = chains
+        .iter()
+        .map(|(name, selected)| (name.clone(), chain(&selected.name)));
+    let matcher = tree(&ServerNameInput {}, prefixes(by_name), None);
+    Listener {
+        name: LISTENER.to_owned(),
+        address: Some(any_address(PORT, ipv6)),
+        listener_filters: vec![listener_filter("tls_inspector", &TlsInspector {})],
+        listener_filters_timeout: Some(duration(HANDSHAKE_TIMEOUT)),
+        filter_chain_matcher: Some(matcher),
+        filter_chains: chains.into_iter().map(|(_, selected)| selected).collect(),
+        tcp_keepalive: Some(KEEPALIVE),
+        ..Listener::default()
     }
 }
 

@@ -23,7 +23,6 @@ use std::path::Path;
 use agent_manifests::istio::is_mesh_api;
 use agent_manifests::verdict::{self, Comparison, Verdict};
 use agent_objects::source_state::Problem;
-use agent_policy::Hostname;
 use agent_translate::MeshSettings;
 use federation_model::Namespace;
 use serde::Serialize;
@@ -123,6 +122,11 @@ impl Installation {
             .collect();
         MeshSettings {
             root,
+            cluster_domain: self
+                .values
+                .text("/clusterDomain")
+                .parse()
+                .unwrap_or_default(),
             ..MeshSettings::default()
         }
     }
@@ -176,12 +180,6 @@ impl Migration {
                     }
                 }
             }
-        }
-
-        if let Ok(domain) =
-            Hostname::try_from(installation.values.text("/clusterDomain").to_owned())
-        {
-            agent_policy::set_cluster_domain(domain);
         }
 
         let services = sources

@@ -32,7 +32,7 @@ pub(crate) fn check(input: &[u8]) -> bool {
     };
     if object.get("kind").is_some() {
         let _ = fields::ignored(&object);
-        return admission::review(&object)
+        return admission::review(&object, &Default::default())
             .is_none_or(|objection| !objection.finding.to_string().is_empty());
     }
 

@@ -68,11 +68,7 @@ impl AnalysisTask {
                 checks = again;
                 in_resources = findings.unwrap_or(in_resources);
 
-                let findings = in_resources
-                    .iter()
-                    .cloned()
-                    .chain(in_gateways)
-                    .map(Problem::from);
+                let findings = in_resources.iter().cloned().chain(in_gateways);
 
                 let all: Vec<Problem> = findings.chain(of_envoys).collect();
                 if reported.as_ref() != Some(&all) {

@@ -10,6 +10,7 @@ use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{capture_failures, machines, missing_sidecars};
 use agent_objects::source_state::SourceState;
+use agent_policy::ClusterDomain;
 use federation_kit::build_info;
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
@@ -42,6 +43,7 @@ pub(super) struct SidecarTasks {
     /// The namespace of the agent.
     system: Namespace,
     webhook: InjectionServer,
+    cluster_domain: ClusterDomain,
     settings: Settings,
     /// The DNS name of the agent's Service.
     service: String,
@@ -128,6 +130,7 @@ impl SidecarTasks {
             translations: mesh.translations.clone(),
             namespaces: watch::Sender::default(),
             webhook,
+            cluster_domain: config.cluster_domain.clone(),
             settings,
             service,
             has_replicas: kubernetes.replica.is_some(),
@@ -229,7 +232,11 @@ impl SidecarTasks {
             ),
         );
 
-        tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
+        tasks.spawn_fallible(
+            "injection",
+            self.webhook
+                .run(client.clone(), self.cluster_domain, drain.clone()),
+        );
         tasks.spawn(
             "sidecar events",
             pod_events::run(client.clone(), self.without_sidecar),

@@ -57,6 +57,7 @@ impl Source {
                 let options = SourceOptions {
                     gateway_service: Some(kubernetes.gateway_service.clone()),
                     sidecars: kubernetes.sidecars.is_some(),
+                    cluster_domain: config.cluster_domain.clone(),
                     snapshot: data.file("objects.snapshot"),
                 };
 
@@ -85,7 +86,7 @@ impl Source {
                 let (source, state) =
                     FilesSource::open(directory, Some(data.file("manifests"))).or_exit(Exit::Io)?;
                 Ok((
-                    Self::Files(Box::new(source)),
+                    Self::Files(Box::new(source.with_cluster_domain(&config.cluster_domain))),
                     SourceFeeds {
                         state,
                         kubernetes: None,

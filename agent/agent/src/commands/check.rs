@@ -78,7 +78,7 @@ pub(super) async fn run(args: &CheckArgs) -> ExitCode {
         }
 
         steps::permissions(&client, kubernetes, &mut report).await;
-        source::kubernetes(&client, kubernetes, &mut report).await;
+        source::kubernetes(&client, kubernetes, &config.cluster_domain, &mut report).await;
         steps::membership(&client, &config, kubernetes, &mut report).await;
     } else {
         source::files(&config, &mut report).await;

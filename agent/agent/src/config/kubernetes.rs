@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
 use agent_mcs::PortRange;
-use agent_policy::RootNamespaces;
+use agent_policy::{ClusterDomain, RootNamespaces};
 use agent_translate::MeshSettings;
 use agent_translate::cluster::AmbientSettings;
 use federation_model::{Namespace, ServiceId};
@@ -92,6 +92,8 @@ impl KubernetesConfig {
         };
 
         MeshSettings {
+            // It is a key of the whole configuration: `Config::mesh_settings` sets it.
+            cluster_domain: ClusterDomain::default(),
             root,
             ingress_namespace: sidecars.ingress.is_some().then(|| self.namespace.clone()),
             ingress: sidecars.ingress.unwrap_or_default(),

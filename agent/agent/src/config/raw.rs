@@ -296,7 +296,7 @@ impl Raw {
             cluster,
             clusterset,
             trust_domain,
-            cluster_domain: self.cluster_domain,
+            cluster_domain: self.cluster_domain.map(Into::into).unwrap_or_default(),
             network: network?,
             region: region?,
             zone: zone?,

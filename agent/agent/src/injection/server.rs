@@ -8,6 +8,7 @@ use agent_inject::{Settings, inject};
 use agent_kubernetes::Client;
 use agent_kubernetes::pod_events::PodWithoutSidecar;
 use agent_kubernetes::webhook_ca::IstioValidator;
+use agent_policy::ClusterDomain;
 use agent_translate::Translation;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
@@ -122,6 +123,7 @@ impl InjectionServer {
     pub async fn run(
         self,
         client: Client,
+        cluster_domain: ClusterDomain,
         drain: DrainWatcher,
     ) -> Result<(), tonic::transport::Error> {
         let router = Router::new()
@@ -129,7 +131,7 @@ impl InjectionServer {
             .route("/ambient", post(review_ambient))
             .route(
                 "/validate",
-                post(validate).with_state(IstioValidator::new(client)),
+                post(validate).with_state((IstioValidator::new(client), cluster_domain)),
             )
             .layer(DefaultBodyLimit::max(MAX_BODY))
             .layer(from_fn_with_state(
@@ -166,8 +168,11 @@ async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>)
     ))
 }
 
-async fn validate(State(istio): State<IstioValidator>, Json(review): Json<Value>) -> Response {
-    to_response(validation::respond(&review, istio.may_exist()).await)
+async fn validate(
+    State((istio, cluster_domain)): State<(IstioValidator, ClusterDomain)>,
+    Json(review): Json<Value>,
+) -> Response {
+    to_response(validation::respond(&review, istio.may_exist(), &cluster_domain).await)
 }
 
 fn to_response(review: Option<Value>) -> Response {

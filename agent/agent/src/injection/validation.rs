@@ -2,12 +2,17 @@
 
 use agent_objects::admission::{self, Objection};
 use agent_objects::{fields, is_security_policy};
+use agent_policy::ClusterDomain;
 use serde_json::{Value, json};
 
 /// The response to a review; `None` if it is not one. `has_istio` says whether an Istio in the
 /// cluster validates its kinds. It can know newer fields, so nothing of these kinds is rejected
 /// then.
-pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> Option<Value> {
+pub async fn respond(
+    review: &Value,
+    has_istio: impl Future<Output = bool>,
+    cluster_domain: &ClusterDomain,
+) -> Option<Value> {
     let request = review.get("request")?;
     let uid = request.get("uid")?.as_str()?;
     let object = request.get("object")?;
@@ -17,7 +22,7 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
         .get("oldObject")
         .is_some_and(|old| old.is_object() && old.get("spec") == object.get("spec"));
 
-    let response = match admission::review(object) {
+    let response = match admission::review(object, cluster_domain) {
         None => {
             let ignored = fields::ignored(object).into_iter();
             let warnings: Vec<_> = ignored
@@ -71,7 +76,9 @@ mod tests {
         });
 
         let review = json!({ "request": { "uid": "1", "object": rule } });
-        let response = &respond(&review, async { false }).await.unwrap()["response"];
+        let response = &respond(&review, async { false }, &ClusterDomain::default())
+            .await
+            .unwrap()["response"];
         let warning = response["warnings"][0].as_str().unwrap();
         assert!(
             response["allowed"] == true && warning.contains("backendUtilization: has no effect"),
@@ -97,7 +104,9 @@ mod tests {
             ("STRIKT", None, true, (true, true)),
         ] {
             let review = json!({ "request": { "uid": "1", "object": policy(mode), "oldObject": old.map(policy) } });
-            let response = &respond(&review, async { has_istio }).await.unwrap()["response"];
+            let response = &respond(&review, async { has_istio }, &ClusterDomain::default())
+                .await
+                .unwrap()["response"];
             assert_eq!(
                 (response["allowed"] == true, response["warnings"].is_array()),
                 expected,

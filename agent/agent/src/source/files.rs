@@ -19,6 +19,7 @@ mod watcher;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use agent_policy::ClusterDomain;
 use federation_kit::drain::DrainWatcher;
 use tokio::sync::{Notify, watch};
 
@@ -61,6 +62,13 @@ impl FilesSource {
             },
             states,
         ))
+    }
+
+    /// Sets the domain with which the files are decoded.
+    #[must_use]
+    pub fn with_cluster_domain(mut self, cluster_domain: &ClusterDomain) -> Self {
+        self.reader.cluster_domain = cluster_domain.clone();
+        self
     }
 
     /// Reads the directory at once and after every change, until the drain. Events during a scan

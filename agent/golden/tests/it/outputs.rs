@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use agent_ambient::Changes;
 use agent_ir::{GatewayEncoder, Ir};
-use agent_objects::source_state::Problem;
 use agent_policy::Semantics;
 use agent_testkit::routes_page::RoutesPage;
 use agent_translate::Translation;
@@ -118,7 +117,7 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
 
     let findings = findings
         .into_iter()
-        .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())));
+        .map(|finding| format!("{:?}: {finding}", finding.severity));
 
     let others = [
         vec![("analyze".to_owned(), findings.collect())],

@@ -13,6 +13,7 @@ fn id() -> BackendId {
         subset: None,
         address: None,
         entry_namespace: None,
+        cluster_domain: agent_policy::ClusterDomain::default(),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use agent_mcs::observed::Capabilities;
-use agent_objects::{Document, Finding, ObjectKey, RouteObject, fail_closed};
+use agent_objects::{ClusterDomain, Document, Finding, ObjectKey, RouteObject, fail_closed};
 use serde_json::Value;
 
 use super::kinds::{Insert, KindRef};
@@ -74,8 +74,13 @@ pub(super) struct Item {
 }
 
 impl Item {
-    pub(super) fn decode(kind: KindRef, key: ObjectKey, json: &str) -> Self {
-        let document = Document::from_json(key.clone(), json);
+    pub(super) fn decode(
+        kind: KindRef,
+        key: ObjectKey,
+        json: &str,
+        cluster_domain: &ClusterDomain,
+    ) -> Self {
+        let document = Document::from_json(key.clone(), json).with_cluster_domain(cluster_domain);
         let decoded = kind.decode(&document);
         let route = RouteObject::read(kind.resource(), &document, decoded.as_ref().err());
 

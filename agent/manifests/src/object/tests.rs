@@ -4,14 +4,20 @@ use super::*;
 use crate::yaml;
 
 fn contents(text: &str) -> Contents {
-    Contents::of(&yaml::documents(text.as_bytes()).unwrap())
+    Contents::of(
+        &yaml::documents(text.as_bytes()).unwrap(),
+        &ClusterDomain::default(),
+    )
 }
 
 fn text(error: &Diagnostic) -> String {
     let line = error.position.map_or(0, |position| position.line);
     format!(
         "{line} {}: {}",
-        error.field.as_deref().unwrap_or("-"),
+        error
+            .field
+            .as_ref()
+            .map_or_else(|| "-".to_owned(), ToString::to_string),
         error.message
     )
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use agent_objects::DEFAULT_NAMESPACE;
+use agent_policy::ClusterDomain;
 
 use super::{Contents, Found, SECURITY_API};
 use crate::{limits, yaml};
@@ -37,7 +38,9 @@ pub(super) fn deny_all(text: &str) -> Vec<Found> {
             "metadata": { "name": "unreadable-file", "namespace": namespace },
             "spec": { "action": "DENY", "rules": [{}] },
         });
-        Contents::of(&yaml::documents(policy.to_string().as_bytes()).unwrap_or_default()).objects
+        let documents = yaml::documents(policy.to_string().as_bytes()).unwrap_or_default();
+        // The policy names no host.
+        Contents::of(&documents, &ClusterDomain::default()).objects
     };
 
     namespaces
@@ -79,7 +82,7 @@ mod tests {
                 errors,
                 replacements,
                 ..
-            } = Contents::parse(text.as_bytes());
+            } = Contents::parse(text.as_bytes(), &ClusterDomain::default());
 
             let closed: Vec<&str> = replacements
                 .iter()

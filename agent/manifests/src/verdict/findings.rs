@@ -1,9 +1,8 @@
 //! Which findings of the translation are differences from Istio.
 
-use agent_objects::source_state::Reason;
+use agent_objects::source_state::{Problem, Reason};
 use agent_objects::{FieldPath, Kind};
 use agent_policy::ServiceEntry;
-use agent_translate::analysis::AnalysisFinding;
 
 use super::Verdict;
 
@@ -39,14 +38,12 @@ const ALSO_IN_ISTIO: [Reason; 13] = [
 ];
 
 /// `None` if the finding is no difference. A reason that is not listed here is one.
-pub(super) fn verdict(finding: &AnalysisFinding) -> Option<Verdict> {
-    let AnalysisFinding {
-        kind,
-        field,
-        reason,
-        message,
-        ..
+pub(super) fn verdict(finding: &Problem) -> Option<Verdict> {
+    let Problem {
+        reason, message, ..
     } = finding;
+    let (kind, _) = finding.resource()?;
+    let field = finding.field.as_ref()?;
 
     match reason {
         Reason::QuotaExceeded => Some(Verdict::Unsupported),
@@ -57,7 +54,7 @@ pub(super) fn verdict(finding: &AnalysisFinding) -> Option<Verdict> {
         Reason::InvalidDelegate if message.contains("more than") => Some(Verdict::Unsupported),
         // Istio combines the endpoints of ServiceEntries with the same host and port.
         Reason::SameHost
-            if **kind == ServiceEntry::RESOURCE
+            if *kind == ServiceEntry::RESOURCE
                 && *field != FieldPath::of(&["spec", "addresses"]) =>
         {
             Some(Verdict::Differs)

@@ -22,7 +22,7 @@ fn decode<K: Kind>(spec: &Value) -> Result<K, Finding> {
 fn statuses<K: Kind>(spec: &Value) -> Vec<String> {
     findings(&resource::<K>(spec))
         .iter()
-        .map(|found| format!("{:?} {}", found.status, found.field))
+        .map(|found| format!("{:?} {}", found.verdict, found.field))
         .collect()
 }
 

@@ -6,7 +6,8 @@ mod stream_routes;
 use std::fmt::Debug;
 
 use agent_policy::{
-    Action, Clients, Domain, Forward, HttpRoutes, Path, PathRewrite, RedirectPort, Request, Text,
+    Action, Clients, ClusterDomain, Domain, Forward, HttpRoutes, Path, PathRewrite, RedirectPort,
+    Request, Text,
 };
 use serde_json::{Value, json};
 
@@ -96,7 +97,7 @@ fn parents_decide_services_and_clients() {
             .routes
             .parents
             .iter()
-            .map(|parent| parent.service.to_string())
+            .map(|parent| parent.service.name(&ClusterDomain::default()))
             .collect();
 
         let services: Vec<_> = services.into_iter().map(str::to_owned).collect();

@@ -77,7 +77,7 @@ impl Kind for DestinationRule {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
         let host = match (
-            Host::try_from(spec.host.clone()),
+            Host::parse(&spec.host, document.cluster_domain()),
             Hostname::try_from(spec.host),
         ) {
             (Ok(host), _) => RuleHost::Service(host.into_service(&namespace)),

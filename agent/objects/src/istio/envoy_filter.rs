@@ -7,6 +7,7 @@ mod matching;
 mod routes;
 mod value;
 
+use agent_policy::ClusterDomain;
 use agent_policy::envoy_filter::{EnvoyFilter, Operation, Patch, PatchContext, Position};
 use serde::Deserialize;
 use serde_json::Value;
@@ -15,7 +16,7 @@ use self::matching::Match;
 use super::selection::{self, TargetRef, selection};
 use super::workload_entry::Selector;
 use super::{Manifest, resource};
-use crate::list::List;
+use crate::list::{List, convert_each};
 use crate::{Document, FieldPath, Finding, Kind, Resource, Verdict};
 
 #[derive(Default, Deserialize)]
@@ -78,7 +79,7 @@ struct Change {
 
 impl ConfigPatch {
     /// Errors have a field below that of the patch.
-    fn into_patch(self) -> Result<Patch, Finding> {
+    fn into_patch(self, cluster_domain: &ClusterDomain) -> Result<Patch, Finding> {
         let Self {
             apply_to,
             matching,
@@ -86,32 +87,19 @@ impl ConfigPatch {
         } = self;
 
         if !matching.includes_this_version() {
-            let context = matching.context;
-            let operation = Operation::OtherVersion;
-            let clusters = Vec::new();
-
             return Ok(Patch {
-                context,
+                context: matching.context,
                 port: None,
                 sni: None,
                 proxy: None,
-                operation,
-                clusters,
+                operation: Operation::OtherVersion,
+                clusters: Vec::new(),
             });
         }
 
-        let error = |field: &[&str], message: &str| Finding::new(FieldPath::of(field), message);
-        let anchor = matching.anchor(apply_to);
-        let position = match operation.as_str() {
-            "INSERT_FIRST" => Some(Position::First),
-            "INSERT_BEFORE" => Some(anchor.map_or(Position::First, Position::Before)),
-            "INSERT_AFTER" => Some(anchor.map_or(Position::Last, Position::After)),
-            "ADD" => Some(Position::Last),
-            _ => None,
-        };
-
+        let position = position(&operation, matching.anchor(apply_to));
         let invalid = |message: String| error(&["patch", "value"], &message);
-        let clusters = value::clusters(&value).map_err(invalid)?;
+        let clusters = value::clusters(&value, cluster_domain).map_err(invalid)?;
         let context = matching.context;
         let mut port = matching.port();
 
@@ -136,9 +124,11 @@ impl ConfigPatch {
                     .route_configuration
                     .routes(context)
                     .map_err(|message| error(&["match"], message))?;
-                port = routes
-                    .port
-                    .take_if(|_| context == PatchContext::SidecarInbound);
+                port = if context == PatchContext::SidecarInbound {
+                    routes.port.take()
+                } else {
+                    None
+                };
                 routes::fields(value, apply_to, context)
                     .map(|it| Operation::MergeRoutes(routes, it))
             }
@@ -150,20 +140,8 @@ impl ConfigPatch {
         };
 
         let operation = operation.map_err(invalid)?;
-        let is_for_sidecars = matches!(
-            context,
-            PatchContext::SidecarInbound | PatchContext::SidecarOutbound
-        );
-
-        let is_for_listener = matches!(
-            operation,
-            Operation::InsertListenerFilter(..) | Operation::MergeListener(..)
-        );
-        if is_for_sidecars && port.is_some() && is_for_listener {
-            return Err(error(
-                &["match", "listener"],
-                "a port is not supported here, because a sidecar has one listener for all ports",
-            ));
+        if port.is_some() {
+            check_port_match(context, &operation)?;
         }
 
         Ok(Patch {
@@ -177,23 +155,43 @@ impl ConfigPatch {
     }
 }
 
+/// Where an operation inserts a filter. `None` if it inserts none.
+fn position(operation: &str, anchor: Option<String>) -> Option<Position> {
+    match operation {
+        "INSERT_FIRST" => Some(Position::First),
+        "INSERT_BEFORE" => Some(anchor.map_or(Position::First, Position::Before)),
+        "INSERT_AFTER" => Some(anchor.map_or(Position::Last, Position::After)),
+        "ADD" => Some(Position::Last),
+        _ => None,
+    }
+}
+
+fn check_port_match(context: PatchContext, operation: &Operation) -> Result<(), Finding> {
+    let is_for_sidecars = matches!(
+        context,
+        PatchContext::SidecarInbound | PatchContext::SidecarOutbound
+    );
+
+    let is_for_listener = matches!(
+        operation,
+        Operation::InsertListenerFilter(..) | Operation::MergeListener(..)
+    );
+    if is_for_sidecars && is_for_listener {
+        return Err(error(
+            &["match", "listener"],
+            "a port is not supported here, because a sidecar has one listener for all ports",
+        ));
+    }
+
+    Ok(())
+}
+
+fn error(field: &[&str], message: &str) -> Finding {
+    Finding::new(FieldPath::of(field), message)
+}
+
 fn read(document: &Document<'_>) -> Result<EnvoyFilter, Finding> {
     let Manifest::<Spec> { metadata, spec } = document.parse()?;
-    let patches = spec
-        .config_patches
-        .0
-        .into_iter()
-        .enumerate()
-        .map(|(index, patch)| {
-            let field = FieldPath::of(&["spec", "configPatches"]).index(index);
-            patch
-                .into_patch()
-                .map(Into::into)
-                .map_err(|finding| Finding {
-                    field: field.join(finding.field),
-                    ..finding
-                })
-        });
 
     let selector = spec
         .workload_selector
@@ -205,7 +203,9 @@ fn read(document: &Document<'_>) -> Result<EnvoyFilter, Finding> {
         selection: selection(selector, None, spec.target_refs)?,
         priority: spec.priority,
         created: metadata.creation_timestamp.unwrap_or_default(),
-        patches: patches.collect::<Result<_, _>>()?,
+        patches: convert_each(&["spec", "configPatches"], spec.config_patches.0, |patch| {
+            patch.into_patch(document.cluster_domain()).map(Into::into)
+        })?,
     })
 }
 

@@ -1,32 +1,42 @@
 //! The services that a rule forwards requests to, and those that get a copy.
 
-use agent_policy::{Destination, Mirror, Share, WeightedDestination};
+use agent_policy::{ClusterDomain, Destination, Mirror, Share, WeightedDestination};
 use federation_model::Namespace;
 use serde::Deserialize;
 
 use super::headers::Headers;
 use super::host::{Host, SubsetName};
 use super::values::{Number, Percentage, PortSelector};
-use crate::list::List;
+use crate::list::{List, convert_each};
+use crate::{FieldPath, Finding};
 
 /// Istio's `Destination`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct IstioDestination {
-    host: Host,
+    /// `serde` cannot parse it, because its meaning depends on the cluster domain.
+    host: String,
     subset: Option<SubsetName>,
     port: Option<PortSelector>,
 }
 
 impl IstioDestination {
-    /// The service that a resource of this namespace means.
-    pub(super) fn into_destination(self, namespace: &Namespace) -> Destination {
-        Destination {
-            service: self.host.into_service(namespace),
+    /// The service that a resource of this namespace means. `field` is the key of the destination.
+    pub(super) fn into_destination(
+        self,
+        field: &str,
+        namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
+    ) -> Result<Destination, Finding> {
+        let host = Host::parse(&self.host, cluster_domain)
+            .map_err(|message| Finding::new(FieldPath::of(&[field, "host"]), message))?;
+
+        Ok(Destination {
+            service: host.into_service(namespace),
             port: self.port.map(|port| port.number.0),
             subset: self.subset.map(|SubsetName(name)| name),
             route_namespace: Some(namespace.clone()),
-        }
+        })
     }
 }
 
@@ -64,21 +74,29 @@ impl Targets {
         self.0.is_empty()
     }
 
-    pub(super) fn into_destinations(self, namespace: &Namespace) -> Vec<WeightedDestination> {
+    pub(super) fn into_destinations(
+        self,
+        namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
+    ) -> Result<Vec<WeightedDestination>, Finding> {
         let is_only = self.0.len() == 1;
-        let destination = |target: WeightedTarget| WeightedDestination {
-            to: Some(target.destination.into_destination(namespace)),
-            weight: if is_only {
-                1
-            } else {
-                target.weight.map_or(0, |weight| weight.0)
-            },
-            request: target.headers.request.changes,
-            host: target.headers.request.host,
-            response: target.headers.response.0,
-        };
-
-        self.0.into_iter().map(destination).collect()
+        convert_each(&["route"], self.0, |target| {
+            Ok(WeightedDestination {
+                to: Some(target.destination.into_destination(
+                    "destination",
+                    namespace,
+                    cluster_domain,
+                )?),
+                weight: if is_only {
+                    1
+                } else {
+                    target.weight.map_or(0, |weight| weight.0)
+                },
+                request: target.headers.request.changes,
+                host: target.headers.request.host,
+                response: target.headers.response.0,
+            })
+        })
     }
 }
 
@@ -91,11 +109,17 @@ pub(super) struct MirrorPolicy {
 }
 
 impl MirrorPolicy {
-    pub(super) fn into_mirror(self, namespace: &Namespace) -> Mirror {
+    pub(super) fn into_mirror(
+        self,
+        namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
+    ) -> Result<Mirror, Finding> {
         let share = self.percentage.map_or(Share::ALL, Share::from);
-        Mirror {
-            to: self.destination.into_destination(namespace),
+        Ok(Mirror {
+            to: self
+                .destination
+                .into_destination("destination", namespace, cluster_domain)?,
             share,
-        }
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Hosts of services, also outside of the clusterset, and the namespaces that a resource is
 //! exported to.
 
-use agent_policy::{Clients, DEFAULT_CLUSTER_DOMAIN, Domain, Hostname, ServiceRef, cluster_domain};
+use agent_policy::{Clients, ClusterDomain, DEFAULT_CLUSTER_DOMAIN, Domain, Hostname, ServiceRef};
 use federation_model::ids::check_label;
 use federation_model::{Namespace, ServiceId, ServiceName};
 use serde::Deserialize;
@@ -10,17 +10,16 @@ use crate::checks::short;
 use crate::list::List;
 
 /// What can follow `.svc.` in a host, and the domain that it means.
-fn domains() -> [(&'static str, Domain); 3] {
+fn domains(cluster_domain: &ClusterDomain) -> [(&str, Domain); 3] {
     [
         ("clusterset.local", Domain::Clusterset),
-        (cluster_domain(), Domain::Cluster),
+        (cluster_domain.as_str(), Domain::Cluster),
         (DEFAULT_CLUSTER_DOMAIN, Domain::Cluster),
     ]
 }
 
 /// The host of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Host {
     name: ServiceName,
     /// `None`: that of the resource.
@@ -28,10 +27,30 @@ pub(super) struct Host {
     domain: Option<Domain>,
 }
 
-impl TryFrom<String> for Host {
-    type Error = String;
+/// A host that no Service can have.
+fn external(host: &str, cluster_domain: &ClusterDomain) -> Option<Host> {
+    let host = Hostname::try_from(host.to_owned()).ok()?;
+    let is_wildcard_of_services =
+        host.as_str().starts_with('*') && concerns_services(&host, cluster_domain);
+    // Users of `*.shop` mean the services of a namespace.
+    if is_wildcard_of_services || host.as_str().matches('.').count() < 2 {
+        return None;
+    }
+    Host::with_name(&host)
+}
 
-    fn try_from(host: String) -> Result<Self, String> {
+/// Whether it is the name of services of the clusterset, or includes such names.
+pub(super) fn concerns_services(host: &Hostname, cluster_domain: &ClusterDomain) -> bool {
+    let is_in = |domain: &str| host.as_str().ends_with(&format!(".svc.{domain}"));
+    domains(cluster_domain).into_iter().any(|(domain, _)| {
+        is_in(domain)
+            || Hostname::try_from(format!("any.svc.{domain}"))
+                .is_ok_and(|service| host.covers(&service))
+    })
+}
+
+impl Host {
+    pub(super) fn parse(host: &str, cluster_domain: &ClusterDomain) -> Result<Self, String> {
         let in_domain = |(name, domain)| {
             Some((
                 host.strip_suffix(name)?.strip_suffix(".svc.")?,
@@ -39,11 +58,11 @@ impl TryFrom<String> for Host {
             ))
         };
 
-        let suffix = domains()
+        let suffix = domains(cluster_domain)
             .into_iter()
             .find_map(in_domain)
             .or_else(|| Some((host.strip_suffix(".svc")?, None)));
-        let (service, domain) = suffix.unwrap_or((&host, None));
+        let (service, domain) = suffix.unwrap_or((host, None));
 
         let parts = match service.split_once('.') {
             Some((name, namespace)) => name.parse().ok().zip(namespace.parse().ok().map(Some)),
@@ -53,36 +72,13 @@ impl TryFrom<String> for Host {
 
         match parts {
             Some((name, namespace)) => Ok(Self { name, namespace, domain }),
-            None => external(&host).ok_or_else(|| {
-                let host = short(&host);
+            None => external(host, cluster_domain).ok_or_else(|| {
+                let host = short(host);
                 format!("{host:?} is not the host of a service, nor a complete name such as api.example.com")
             }),
         }
     }
-}
 
-/// A host that no Service can have.
-fn external(host: &str) -> Option<Host> {
-    let host = Hostname::try_from(host.to_owned()).ok()?;
-    let is_wildcard_of_services = host.as_str().starts_with('*') && concerns_services(&host);
-    // Users of `*.shop` mean the services of a namespace.
-    if is_wildcard_of_services || host.as_str().matches('.').count() < 2 {
-        return None;
-    }
-    Host::with_name(&host)
-}
-
-/// Whether it is the name of services of the clusterset, or includes such names.
-pub(super) fn concerns_services(host: &Hostname) -> bool {
-    let is_in = |domain: &str| host.as_str().ends_with(&format!(".svc.{domain}"));
-    domains().into_iter().any(|(domain, _)| {
-        is_in(domain)
-            || Hostname::try_from(format!("any.svc.{domain}"))
-                .is_ok_and(|service| host.covers(&service))
-    })
-}
-
-impl Host {
     fn with_name(host: &Hostname) -> Option<Self> {
         let ServiceId { name, namespace } = host.id()?;
         Some(Self {
@@ -93,14 +89,16 @@ impl Host {
     }
 
     /// An entry of the `hosts` of a VirtualService, which can also be a wildcard of Services.
-    pub(super) fn of_routes(host: &str) -> Result<Self, String> {
-        Self::try_from(host.to_owned()).or_else(|message| {
+    pub(super) fn of_routes(host: &str, cluster_domain: &ClusterDomain) -> Result<Self, String> {
+        Self::parse(host, cluster_domain).or_else(|message| {
             let in_default_domain = host.strip_suffix(DEFAULT_CLUSTER_DOMAIN);
             let name = in_default_domain.map_or_else(
                 || host.to_owned(),
-                |start| [start, cluster_domain()].concat(),
+                |start| [start, cluster_domain.as_str()].concat(),
             );
-            let wildcard = Hostname::try_from(name).ok().filter(concerns_services);
+            let wildcard = Hostname::try_from(name)
+                .ok()
+                .filter(|name| concerns_services(name, cluster_domain));
             wildcard.as_ref().and_then(Self::with_name).ok_or(message)
         })
     }

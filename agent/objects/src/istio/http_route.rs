@@ -1,6 +1,6 @@
 //! Istio's `HTTPRoute`: one rule of a VirtualService.
 
-use agent_policy::{Action, Forward, HttpMatch, HttpRule, Mirror, Redirect, Share};
+use agent_policy::{Action, ClusterDomain, Forward, HttpMatch, HttpRule, Mirror, Redirect, Share};
 use federation_model::Namespace;
 use serde::Deserialize;
 
@@ -13,7 +13,7 @@ use super::places::Matches;
 use super::redirect::{RedirectRule, Rewrite};
 use super::retries::RetryRule;
 use super::values::{Percent, Percentage, Status, Time};
-use crate::list::List;
+use crate::list::{List, convert_each};
 use crate::{FieldPath, Finding, ObjectKey};
 
 /// Maximum number of matches of one rule.
@@ -109,6 +109,7 @@ impl HttpRoute {
     pub(super) fn into_rule(
         mut self,
         namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
     ) -> Result<(Matches<HttpMatch>, HttpRule), Finding> {
         let error = |field, message: &str| Err(Finding::new(FieldPath::of(&[field]), message));
         let is_forwarded = !self.route.is_empty();
@@ -154,7 +155,7 @@ impl HttpRoute {
         let matches = Matches::new(matches.map(|one| (one.gateways, one.conditions)), namespace);
         let action = match action {
             Some(action) => action,
-            None => Action::Forward(Box::new(self.into_forward(namespace))),
+            None => Action::Forward(Box::new(self.into_forward(namespace, cluster_domain)?)),
         };
 
         Ok((
@@ -180,12 +181,16 @@ impl HttpRoute {
             .find_map(|(field, is_set)| is_set.then_some(field))
     }
 
-    fn into_forward(self, namespace: &Namespace) -> Forward {
+    fn into_forward(
+        self,
+        namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
+    ) -> Result<Forward, Finding> {
         let rewrite = self.rewrite.unwrap_or_default();
         let headers = self.headers.unwrap_or_default();
         let host = rewrite.host.or(headers.request.host);
 
-        let mut to = self.route.into_destinations(namespace);
+        let mut to = self.route.into_destinations(namespace, cluster_domain)?;
         if host.is_some() {
             to.iter_mut().for_each(|to| to.host = None);
         }
@@ -194,18 +199,18 @@ impl HttpRoute {
             .mirror_percentage
             .map(Share::from)
             .or_else(|| self.mirror_percent.map(Share::from));
-        let mirror = self.mirror.map(|target| Mirror {
-            to: target.into_destination(namespace),
-            share: share.unwrap_or(Share::ALL),
-        });
+        let mirror = match self.mirror {
+            Some(target) => Some(Mirror {
+                to: target.into_destination("mirror", namespace, cluster_domain)?,
+                share: share.unwrap_or(Share::ALL),
+            }),
+            None => None,
+        };
+        let mirrors = convert_each(&["mirrors"], self.mirrors.0, |mirror| {
+            mirror.into_mirror(namespace, cluster_domain)
+        })?;
 
-        let mirrors = self
-            .mirrors
-            .0
-            .into_iter()
-            .map(|mirror| mirror.into_mirror(namespace));
-
-        Forward {
+        Ok(Forward {
             to,
             missing_status: None,
             request: headers.request.changes,
@@ -220,6 +225,6 @@ impl HttpRoute {
             fault: self.fault.map(Into::into).unwrap_or_default(),
             mirrors: mirror.into_iter().chain(mirrors).collect(),
             cors: self.cors_policy.map(Into::into),
-        }
+        })
     }
 }

@@ -1,27 +1,28 @@
 //! All rules of a VirtualService, for sidecars and gateways.
 
-use agent_policy::{ClientMatch, Destination, Hostname, HttpMatch, HttpRoutes, HttpRule, TcpRule};
+use agent_policy::{
+    ClientMatch, ClusterDomain, Destination, Hostname, HttpMatch, HttpRoutes, HttpRule, TcpRule,
+};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::http_route::HttpRoute;
 use super::places::{GatewayRef, Matches};
-use super::tcp_route::{TcpMatch, TcpRoute};
+use super::tcp_route::{TcpMatch, TcpRoute, WeightedDestinations};
 use super::tls_route::{TlsMatch, TlsRoute};
 use super::virtual_service::{Delegation, TlsRule, VirtualService};
+use crate::list::convert_each;
 use crate::{FieldPath, Finding, ObjectKey};
 
 /// Maximum number of matches of all rules for HTTP requests.
 const MAX_MATCHES: usize = 5_000;
 
-type Targets = Vec<(Destination, u32)>;
-
 /// The rules, each with the places at which it applies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Rules {
     http: Vec<Http>,
-    tls: Vec<(Matches<TlsMatch>, Targets)>,
-    tcp: Vec<(Matches<TcpMatch>, Targets)>,
+    tls: Vec<(Matches<TlsMatch>, WeightedDestinations)>,
+    tcp: Vec<(Matches<TcpMatch>, WeightedDestinations)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,32 +40,23 @@ impl Rules {
         tls: Vec<TlsRoute>,
         tcp: Vec<TcpRoute>,
         namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
     ) -> Result<Self, Finding> {
         let field = FieldPath::of(&["spec", "http"]);
         if http.is_empty() && tls.is_empty() && tcp.is_empty() {
             return Err(Finding::new(field, "is missing or empty"));
         }
 
-        let convert = |(index, route): (usize, HttpRoute)| {
+        let http = convert_each(&["spec", "http"], http, |route| {
             let delegate = route.delegate(namespace);
-            let (matches, rule) = route.into_rule(namespace).map_err(|finding| Finding {
-                field: field.clone().index(index).join(finding.field),
-                ..finding
-            })?;
-
+            let (matches, rule) = route.into_rule(namespace, cluster_domain)?;
             Ok(Http {
                 matches,
                 rule,
                 delegate,
                 is_removed: false,
             })
-        };
-
-        let http: Vec<Http> = http
-            .into_iter()
-            .enumerate()
-            .map(convert)
-            .collect::<Result<_, Finding>>()?;
+        })?;
         if http.iter().map(|one| one.matches.len()).sum::<usize>() > MAX_MATCHES {
             return Err(Finding::new(
                 field,
@@ -74,14 +66,12 @@ impl Rules {
 
         Ok(Self {
             http,
-            tls: tls
-                .into_iter()
-                .map(|route| route.into_rule(namespace))
-                .collect(),
-            tcp: tcp
-                .into_iter()
-                .map(|route| route.into_rule(namespace))
-                .collect(),
+            tls: convert_each(&["spec", "tls"], tls, |route| {
+                route.into_rule(namespace, cluster_domain)
+            })?,
+            tcp: convert_each(&["spec", "tcp"], tcp, |route| {
+                route.into_rule(namespace, cluster_domain)
+            })?,
         })
     }
 

@@ -2,7 +2,7 @@
 
 mod validation;
 
-use agent_policy::{EntryPort, Hostname, IpRange, Resolution, ServiceEntry};
+use agent_policy::{ClusterDomain, EntryPort, Hostname, IpRange, Resolution, ServiceEntry};
 use federation_model::AppProtocol;
 use serde::Deserialize;
 
@@ -11,13 +11,13 @@ use super::values::{Line, Port};
 use super::workload_entry::{Selector, WorkloadEntrySpec};
 use super::{Manifest, resource};
 use crate::checks::short;
-use crate::list::List;
+use crate::list::{List, convert_each};
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Spec {
-    hosts: List<Host, 1_000>,
+    hosts: List<String, 1_000>,
     #[serde(default)]
     addresses: List<IpRange, 1_000>,
     #[serde(default)]
@@ -35,28 +35,20 @@ struct Spec {
     subject_alt_names: List<Line, 100>,
 }
 
-#[derive(Deserialize)]
-#[serde(try_from = "String")]
-struct Host(Hostname);
+fn parse_host(text: &str, cluster_domain: &ClusterDomain) -> Result<Hostname, String> {
+    let host = Hostname::try_from(text.to_owned())
+        .map_err(|error| format!("{:?} {error}", short(text)))?;
+    if concerns_services(&host, cluster_domain) && host.as_str().starts_with('*') {
+        return Err(format!(
+            "{host} includes the names of Services: list each host"
+        ));
+    }
 
-impl TryFrom<String> for Host {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let host = Hostname::try_from(text.clone())
-            .map_err(|error| format!("{:?} {error}", short(&text)))?;
-        if concerns_services(&host) && host.as_str().starts_with('*') {
-            return Err(format!(
-                "{host} includes the names of Services: list each host"
-            ));
-        }
-
-        match host.id() {
-            Some(_) => Ok(Self(host)),
-            None => Err(format!(
-                "{host} is not supported: its domain is missing or too long"
-            )),
-        }
+    match host.id() {
+        Some(_) => Ok(host),
+        None => Err(format!(
+            "{host} is not supported: its domain is missing or too long"
+        )),
     }
 }
 
@@ -153,6 +145,10 @@ impl Kind for ServiceEntry {
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
+        let hosts = convert_each(&["spec", "hosts"], spec.hosts.0, |host| {
+            parse_host(&host, document.cluster_domain())
+                .map_err(|message| Finding::new(FieldPath::default(), message))
+        })?;
         let namespace = document.namespace()?;
         let resolution = spec.resolution.0.unwrap_or(Resolution::Original);
 
@@ -164,7 +160,7 @@ impl Kind for ServiceEntry {
         };
 
         let entry = Self {
-            hosts: spec.hosts.0.into_iter().map(|Host(host)| host).collect(),
+            hosts,
             addresses: spec
                 .addresses
                 .0

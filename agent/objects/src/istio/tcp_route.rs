@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use agent_policy::{ClientMatch, Destination};
+use agent_policy::{ClientMatch, ClusterDomain, Destination};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::forward::IstioDestination;
 use super::places::Matches;
 use super::values::{Number, Port};
-use crate::list::List;
+use crate::Finding;
+use crate::list::{List, convert_each};
+
+pub(super) type WeightedDestinations = Vec<(Destination, u32)>;
 
 /// A rule for TCP connections.
 #[derive(Deserialize)]
@@ -119,11 +122,15 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
 }
 
 impl Targets {
-    pub(super) fn into_destinations(self, namespace: &Namespace) -> Vec<(Destination, u32)> {
-        self.0
-            .into_iter()
-            .map(|(target, weight)| (target.into_destination(namespace), weight))
-            .collect()
+    pub(super) fn into_destinations(
+        self,
+        namespace: &Namespace,
+        cluster_domain: &ClusterDomain,
+    ) -> Result<WeightedDestinations, Finding> {
+        convert_each(&["route"], self.0, |(target, weight)| {
+            let to = target.into_destination("destination", namespace, cluster_domain)?;
+            Ok((to, weight))
+        })
     }
 }
 
@@ -132,7 +139,8 @@ impl TcpRoute {
     pub(super) fn into_rule(
         self,
         namespace: &Namespace,
-    ) -> (Matches<TcpMatch>, Vec<(Destination, u32)>) {
+        cluster_domain: &ClusterDomain,
+    ) -> Result<(Matches<TcpMatch>, WeightedDestinations), Finding> {
         let matches = self.matches.0.into_iter().map(|one| {
             let client = ClientMatch {
                 namespace: one.source_namespace,
@@ -144,9 +152,9 @@ impl TcpRoute {
             )
         });
 
-        (
+        Ok((
             Matches::new(matches, namespace),
-            self.route.into_destinations(namespace),
-        )
+            self.route.into_destinations(namespace, cluster_domain)?,
+        ))
     }
 }

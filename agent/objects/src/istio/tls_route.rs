@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use agent_policy::{ClientMatch, Destination, Hostname};
+use agent_policy::{ClientMatch, ClusterDomain, Hostname};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::places::Matches;
-use super::tcp_route::Targets;
+use super::tcp_route::{Targets, WeightedDestinations};
 use super::values::Port;
+use crate::Finding;
 use crate::list::List;
 
 /// The names that clients send (SNI), the port, and the clients.
@@ -47,7 +48,8 @@ impl TlsRoute {
     pub(super) fn into_rule(
         self,
         namespace: &Namespace,
-    ) -> (Matches<TlsMatch>, Vec<(Destination, u32)>) {
+        cluster_domain: &ClusterDomain,
+    ) -> Result<(Matches<TlsMatch>, WeightedDestinations), Finding> {
         let matches = self.matches.0.into_iter().map(|one| {
             let client = ClientMatch {
                 namespace: one.source_namespace,
@@ -59,9 +61,9 @@ impl TlsRoute {
             )
         });
 
-        (
+        Ok((
             Matches::new(matches, namespace),
-            self.route.into_destinations(namespace),
-        )
+            self.route.into_destinations(namespace, cluster_domain)?,
+        ))
     }
 }

@@ -3,7 +3,7 @@
 use std::num::NonZeroU16;
 
 use agent_policy::{
-    ClientMatch, Destination, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule,
+    ClientMatch, ClusterDomain, Destination, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule,
 };
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
@@ -112,12 +112,23 @@ impl Kind for VirtualService {
         let is_delegate = names.is_empty() && hosts.is_empty();
 
         let parents = if is_for_sidecars {
-            parents(&hosts, !names.is_empty(), &namespace)?
+            parents(
+                &hosts,
+                !names.is_empty(),
+                &namespace,
+                document.cluster_domain(),
+            )?
         } else {
             Vec::new()
         };
 
-        let rules = Rules::new(spec.http.0, spec.tls.0, spec.tcp.0, &namespace)?;
+        let rules = Rules::new(
+            spec.http.0,
+            spec.tls.0,
+            spec.tcp.0,
+            &namespace,
+            document.cluster_domain(),
+        )?;
         let routes = HttpRoutes {
             parents,
             clients: spec.export_to.into_clients(&namespace),
@@ -253,8 +264,9 @@ fn parents(
     hosts: &[String],
     has_gateways: bool,
     namespace: &Namespace,
+    cluster_domain: &ClusterDomain,
 ) -> Result<Vec<Parent>, Finding> {
-    let parent = |(index, host): (usize, &String)| match Host::of_routes(host) {
+    let parent = |(index, host): (usize, &String)| match Host::of_routes(host, cluster_domain) {
         Ok(host) => Some(Ok(Parent {
             service: host.into_service(namespace),
             port: None,

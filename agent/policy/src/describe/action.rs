@@ -4,19 +4,21 @@ use std::fmt;
 
 use super::quoted;
 use crate::{
-    Action, Destination, Fault, Forward, HeaderChanges, PathRewrite, Redirect, RedirectPort, Share,
-    WeightedDestination,
+    Action, ClusterDomain, Destination, Fault, Forward, HeaderChanges, PathRewrite, Redirect,
+    RedirectPort, Share, WeightedDestination,
 };
 
-impl fmt::Display for Destination {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.service)?;
+impl Destination {
+    /// The text for diagnostics, such as `reviews.shop:80 subset v1`.
+    pub fn describe(&self, cluster_domain: &ClusterDomain) -> String {
+        let mut text = self.service.name(cluster_domain);
         if let Some(port) = self.port {
-            write!(f, ":{port}")?;
+            text = format!("{text}:{port}");
         }
-        self.subset
-            .as_ref()
-            .map_or(Ok(()), |subset| write!(f, " subset {subset}"))
+        if let Some(subset) = &self.subset {
+            text = format!("{text} subset {subset}");
+        }
+        text
     }
 }
 
@@ -26,12 +28,13 @@ impl fmt::Display for Share {
     }
 }
 
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Action {
+    /// The text for diagnostics.
+    pub fn describe(&self, cluster_domain: &ClusterDomain) -> String {
         match self {
-            Self::Forward(forward) => write!(f, "{forward}"),
-            Self::Redirect(redirect) => write!(f, "{redirect}"),
-            Self::Respond { status, .. } => write!(f, "respond with status {status}"),
+            Self::Forward(forward) => forward.describe(cluster_domain),
+            Self::Redirect(redirect) => redirect.to_string(),
+            Self::Respond { status, .. } => format!("respond with status {status}"),
         }
     }
 }
@@ -41,10 +44,9 @@ impl Forward {
     pub fn missing_status(&self) -> u16 {
         self.missing_status.unwrap_or(503)
     }
-}
 
-impl fmt::Display for Forward {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// The text for diagnostics: the destinations, and then each change of a request.
+    pub fn describe(&self, cluster_domain: &ClusterDomain) -> String {
         let Self {
             to,
             request,
@@ -61,13 +63,10 @@ impl fmt::Display for Forward {
 
         if !to.is_empty() && to.iter().all(|to| to.weight == 0) {
             let status = self.missing_status();
-            return write!(
-                f,
-                "respond with status {status}, because no destination has a weight"
-            );
+            return format!("respond with status {status}, because no destination has a weight");
         }
 
-        let mut parts = vec![destinations(to)];
+        let mut parts = vec![destinations(to, cluster_domain)];
         parts.extend(path.as_ref().map(rewrite));
 
         let hosts = host
@@ -92,23 +91,27 @@ impl fmt::Display for Forward {
         );
 
         parts.extend(faults(fault));
-        parts.extend(
-            mirrors
-                .iter()
-                .map(|mirror| format!("mirror {} to {}", mirror.share, mirror.to)),
-        );
+        parts.extend(mirrors.iter().map(|mirror| {
+            format!(
+                "mirror {} to {}",
+                mirror.share,
+                mirror.to.describe(cluster_domain)
+            )
+        }));
 
-        parts.extend(cors.as_ref().map(|_| "CORS".to_owned()));
-        f.write_str(&parts.join("; "))
+        if cors.is_some() {
+            parts.push("CORS".to_owned());
+        }
+        parts.join("; ")
     }
 }
 
 /// For example `75 % reviews.shop subset v1, 25 % subset v2`.
-fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
+fn destinations<'a>(to: &'a [WeightedDestination], cluster_domain: &ClusterDomain) -> String {
     let name = |to: Option<&Destination>| {
         to.map_or_else(
             || "a destination that is not allowed".to_owned(),
-            ToString::to_string,
+            |to| to.describe(cluster_domain),
         )
     };
 

@@ -195,7 +195,7 @@ fn actions_are_described_in_one_line() {
             "respond with status 418",
         ),
     ] {
-        assert_eq!(action.to_string(), expected);
+        assert_eq!(action.describe(&ClusterDomain::default()), expected);
     }
 }
 

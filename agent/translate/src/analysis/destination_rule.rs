@@ -18,7 +18,31 @@ const TOPOLOGY_LABELS: &str = "topology.istio.io/";
 
 impl Checker<'_> {
     pub(super) fn destination_rule(&mut self, rule: &Arc<DestinationRule>) {
-        let host = FieldPath::of(&["spec", "host"]);
+        self.tls_credentials(rule);
+
+        let RuleHost::Service(service) = &rule.host else {
+            return;
+        };
+
+        let behavior = self.settings.semantics.destinations();
+        let is_wildcard = service.name(&self.settings.cluster_domain).starts_with('*');
+        if self.is_ignored(rule, service) || (behavior.expands_service_wildcards && is_wildcard) {
+            return;
+        }
+
+        let Some(found) = self.find(service) else {
+            return;
+        };
+        if found.is_empty() {
+            let host = FieldPath::of(&["spec", "host"]);
+            return self.add_unknown_service(Severity::Warning, host, service);
+        }
+
+        self.empty_subsets(rule, service);
+    }
+
+    /// Reports Secrets and files that clients cannot use.
+    fn tls_credentials(&mut self, rule: &DestinationRule) {
         let source = Source::new(self.kind.kind, self.key);
 
         for message in rule
@@ -46,29 +70,9 @@ impl Checker<'_> {
                            workloadSelector and give those clients a rule of their own, or move it to a root namespace";
             self.warn(Reason::FileNotAllowed, FieldPath::of(&["spec"]), message);
         }
+    }
 
-        let RuleHost::Service(service) = &rule.host else {
-            return;
-        };
-
-        if self.is_ignored(rule, service)
-            || (self
-                .settings
-                .semantics
-                .destinations()
-                .expands_service_wildcards
-                && service.to_string().starts_with('*'))
-        {
-            return;
-        }
-
-        let Some(found) = self.find(service) else {
-            return;
-        };
-        if found.is_empty() {
-            return self.add_unknown_service(Severity::Warning, host, service);
-        }
-
+    fn empty_subsets(&mut self, rule: &DestinationRule, service: &ServiceRef) {
         let is_extended = self
             .inventory
             .catalog

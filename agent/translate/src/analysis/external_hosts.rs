@@ -1,21 +1,18 @@
 //! Checks of ServiceEntries.
 
 use agent_ir::BackendId;
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{Clients, ServiceEntry};
 use federation_model::AppProtocol;
 
-use super::{AnalysisFinding, Checker};
+use super::Checker;
 use crate::MeshSettings;
 
 /// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike
 /// [`super::check`], it also lists those without `exportTo`, which earlier releases gave to all
 /// namespaces.
-pub fn narrowed_service_entries(
-    objects: &LocalObjects,
-    settings: &MeshSettings,
-) -> Vec<AnalysisFinding> {
+pub fn narrowed_service_entries(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Problem> {
     objects
         .service_entries
         .iter()
@@ -23,11 +20,7 @@ pub fn narrowed_service_entries(
         .collect()
 }
 
-fn narrowed(
-    key: &ObjectKey,
-    entry: &ServiceEntry,
-    settings: &MeshSettings,
-) -> Option<AnalysisFinding> {
+fn narrowed(key: &ObjectKey, entry: &ServiceEntry, settings: &MeshSettings) -> Option<Problem> {
     let names_others = entry.clients == Clients::All
         || entry
             .clients
@@ -38,17 +31,17 @@ fn narrowed(
         return None;
     }
 
-    Some(AnalysisFinding {
-        kind: &ServiceEntry::RESOURCE,
-        key: key.clone(),
-        field: FieldPath::of(&["spec", "exportTo"]),
-        severity: Severity::Warning,
-        reason: Reason::NotRootNamespace,
-        message: format!(
+    Some(Problem::in_field(
+        Severity::Warning,
+        Reason::NotRootNamespace,
+        &ServiceEntry::RESOURCE,
+        key.clone(),
+        FieldPath::of(&["spec", "exportTo"]),
+        format!(
             "applies only to the clients and routes of {}: if other namespaces use its hosts, copy it there or move it to a root namespace",
             key.namespace
         ),
-    })
+    ))
 }
 
 impl Checker<'_> {

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use agent_ir::Catalog;
 use agent_objects::LocalObjects;
+use agent_objects::source_state::Problem;
 use agent_policy::telemetry::Providers;
 use federation_model::{Namespace, ServiceId, TrustDomain};
 
-use super::AnalysisFinding;
 use crate::backends::client_tls::SecretErrors;
 use crate::catalog::catalog;
 use crate::cluster::{EndpointFilter, MeshObjects, MeshPod};
@@ -45,7 +45,7 @@ pub struct Inventory {
     /// Why the Secrets of DestinationRules cannot be used.
     pub(super) secret_errors: SecretErrors,
     /// The resources and the parts of ServiceEntries that proxies do not get.
-    pub(super) left_out: Vec<AnalysisFinding>,
+    pub(super) left_out: Vec<Problem>,
     /// See [`MeshObjects::ignored_endpoints`].
     pub(super) ignored_endpoints: BTreeMap<ServiceId, IpAddr>,
 }
@@ -69,7 +69,7 @@ impl Inventory {
             .chain(ir.trust().bundles.keys());
 
         Self {
-            aliases: Aliases::new(mesh, &ir.clusterset.imports),
+            aliases: Aliases::new(mesh, &ir.clusterset.imports, ir.cluster_domain()),
             secret_errors: secret_errors.clone(),
             left_out: left_out.clone(),
             trust_domains: Some(trust_domains.cloned().collect()),
@@ -92,7 +92,7 @@ impl Inventory {
         );
         let imports = BTreeMap::new();
         let (resources, left_out) = Admission::default().admit(objects, &known, &imports, settings);
-        let hosts = RouteHosts::new(&resources, &known, &imports, settings.semantics);
+        let hosts = RouteHosts::new(&resources, &known, &imports, settings);
 
         let catalog = Arc::new(catalog(
             &known,
@@ -115,7 +115,7 @@ impl Inventory {
 
         Self {
             left_out,
-            aliases: Aliases::new(&known, &imports),
+            aliases: Aliases::new(&known, &imports, &settings.cluster_domain),
             ..inventory
         }
     }

@@ -19,13 +19,14 @@ impl<'a> Checker<'a> {
             return;
         }
 
+        let cluster_domain = &self.settings.cluster_domain;
         let overlaps = |other: &Parent| {
             routes.parents.iter().any(|own| {
                 own.service.id == other.service.id
                     && own
                         .service
-                        .hosts()
-                        .any(|host| other.service.hosts().any(|it| it == host))
+                        .hosts(cluster_domain)
+                        .any(|host| other.service.hosts(cluster_domain).any(|it| it == host))
             })
         };
 
@@ -132,7 +133,11 @@ impl<'a> Checker<'a> {
                     && !own.routes.parents.iter().all(|it| is_external(&it.service))
             });
 
-        if !is_for_gateways && service.service_wildcard().is_none() {
+        if !is_for_gateways
+            && service
+                .service_wildcard(&self.settings.cluster_domain)
+                .is_none()
+        {
             self.add_unknown_service(Severity::Warning, field.clone(), service);
         }
     }
@@ -143,7 +148,10 @@ impl<'a> Checker<'a> {
         let is_service = |parent: &Parent| {
             self.entries(&parent.service)
                 .any(|(domain, _)| domain != Domain::External)
-                || parent.service.service_wildcard().is_some()
+                || parent
+                    .service
+                    .service_wildcard(&self.settings.cluster_domain)
+                    .is_some()
         };
         if !service.routes.parents.iter().any(is_service) {
             return;
@@ -157,7 +165,7 @@ impl<'a> Checker<'a> {
             {
                 let message = format!(
                     "sidecars send no connections for a Service to the host {}: use a Service",
-                    to.service
+                    to.service.name(&self.settings.cluster_domain)
                 );
 
                 self.warn(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource,
 };
@@ -12,11 +12,10 @@ use agent_policy::{
     gateway_labels,
 };
 
-use super::AnalysisFinding;
 use crate::MeshSettings;
 use crate::ingress::istio::is_shared;
 
-pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
+pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Problem> {
     let MeshSettings {
         root, semantics, ..
     } = settings;
@@ -62,14 +61,14 @@ pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Anal
         };
 
         let field = FieldPath::of(&["metadata", "namespace"]);
-        Some(AnalysisFinding {
+        Some(Problem::in_field(
+            Severity::Warning,
+            Reason::NotRootNamespace,
             kind,
-            key: key.clone(),
+            key.clone(),
             field,
-            severity: Severity::Warning,
-            reason: Reason::NotRootNamespace,
             message,
-        })
+        ))
     };
 
     peers

@@ -1,18 +1,18 @@
 //! Checks of VirtualServices, HTTPRoutes and GRPCRoutes.
 
+mod destination;
+
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 
-use agent_ir::{Origin, Unresolved};
+use agent_ir::Origin;
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, Kind, ParentRef, VirtualService};
-use agent_policy::{
-    Action, Destination, Domain, Forward, HttpRoutes, HttpRule, Order, Parent, RuleEntry,
-};
+use agent_policy::{Action, Forward, HttpRoutes, HttpRule, Order, Parent};
 use federation_model::AppProtocol;
 
+use super::Checker;
 use super::hidden_rules::hidden_rules;
-use super::{Checker, list, name_of};
 use crate::routing::delegates::delegates;
 use crate::routing::service_entries::entry_key;
 
@@ -246,152 +246,5 @@ impl Checker<'_> {
         let mut servers = gateways.flat_map(|gateway| &gateway.servers);
         self.settings.semantics.gateways().defaults_to_server_port
             && servers.any(|server| ports.contains(&server.port))
-    }
-
-    /// `severity` is that of a destination that does not exist.
-    fn destination(
-        &mut self,
-        severity: Severity,
-        to: &Destination,
-        origins: &BTreeSet<Origin>,
-        field: &FieldPath,
-        fields: &DestinationFields,
-    ) {
-        let field = |below: &[&str]| field.clone().join(FieldPath::of(below));
-        let service = &to.service;
-
-        // Routes of an external service search all domains, which also suits an unknown origin.
-        let unknown = if origins.is_empty() {
-            Some(Origin::Service(Domain::External, NonZeroU16::MAX))
-        } else {
-            None
-        };
-
-        let results: BTreeSet<_> = origins
-            .iter()
-            .chain(&unknown)
-            .map(|origin| self.inventory.catalog.resolve(to, *origin))
-            .collect();
-
-        if let Some(Ok(id)) = results.first()
-            && !self.has_entry(id, origins.contains(&Origin::Ingress))
-        {
-            let message = format!(
-                "the ServiceEntry for {service} applies only to another namespace: create one in {}, or in a root namespace",
-                self.key.namespace
-            );
-            self.warn(Reason::OtherNamespace, field(fields.service), message);
-        }
-
-        let Some(Err(reason)) = results.last() else {
-            return;
-        };
-
-        // Only the requests to some ports or names fail.
-        let severity = if results.first().is_some_and(Result::is_ok) {
-            Severity::Warning
-        } else {
-            severity
-        };
-
-        let name = name_of(service);
-
-        match (reason, self.find(service)) {
-            (Unresolved::Service, _) if self.inventory.aliases.get(service).is_some() => {
-                let message = format!(
-                    "{name} is of type ExternalName, and this route cannot follow it: name its target"
-                );
-
-                return self.add(
-                    severity,
-                    Reason::UnsupportedBackend,
-                    field(fields.service),
-                    message,
-                );
-            }
-            (Unresolved::Port(known), _)
-                if to.port.is_none()
-                    && origins.contains(&Origin::Ingress)
-                    && self.has_server_port(known) => {}
-            (Unresolved::Service, Some(found)) if found.is_empty() => {
-                return self.add_unknown_service(severity, field(fields.service), service);
-            }
-            (Unresolved::Service, Some(_)) => {
-                let message = format!(
-                    "{name} exists only as a local or only as an imported service, so requests to the other name fail: use the full name"
-                );
-
-                return self.add(
-                    severity,
-                    Reason::UnknownService,
-                    field(fields.service),
-                    message,
-                );
-            }
-            (Unresolved::Port(known), _) if !known.is_empty() || self.inventory.is_complete() => {
-                let message = match to.port {
-                    Some(port) => Some(format!(
-                        "{name} has no TCP port {port}; it has {}",
-                        list(known)
-                    )),
-                    None => {
-                        if unknown.is_none() {
-                            Some(format!(
-                                "is required, because {name} has the TCP ports {}",
-                                list(known)
-                            ))
-                        } else {
-                            None
-                        }
-                    }
-                };
-
-                if let Some(message) = message {
-                    self.add(severity, Reason::UnknownPort, field(fields.port), message);
-                }
-            }
-            _ => {}
-        }
-
-        let Some(subset) = &to.subset else { return };
-        let rules = self.rules_of(service);
-        let defines = |entry: &&RuleEntry| entry.rule.subsets.contains_key(subset);
-        if *reason != Unresolved::Subset && rules.iter().any(defines) {
-            return;
-        }
-
-        let (severity, message) = match rules.iter().find(|rule| !defines(rule)) {
-            Some(key @ RuleEntry { rule, .. }) => {
-                let subsets = list(rule.subsets.keys());
-                (
-                    severity,
-                    format!(
-                        "DestinationRule {key} does not define the subset {subset:?}; it has {subsets}"
-                    ),
-                )
-            }
-            // In files, it can be in the cluster already.
-            None => {
-                let message = format!(
-                    "no known DestinationRule for {service} defines the subset {subset:?}; add one"
-                );
-
-                (
-                    if self.inventory.is_complete() {
-                        severity
-                    } else {
-                        Severity::Warning
-                    },
-                    message,
-                )
-            }
-        };
-
-        self.add(
-            severity,
-            Reason::UnknownSubset,
-            field(fields.subset),
-            message,
-        );
     }
 }

@@ -91,11 +91,11 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
                 Inventory::new(&translate(&objects, mesh.clone(), view.clone())),
             )?;
 
-            let describe = |finding: AnalysisFinding| {
+            let describe = |finding: Problem| {
                 (
                     finding.severity,
                     finding.reason.as_str(),
-                    finding.field.to_string(),
+                    finding.field.as_ref().unwrap().to_string(),
                 )
             };
             Some(findings.into_iter().map(describe).collect())

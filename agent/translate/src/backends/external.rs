@@ -13,7 +13,8 @@ use agent_ir::{
     declarations,
 };
 use agent_policy::{
-    Balancing, Client, Destination, Domain, EntryPort, ExternalHost, StreamRule, TlsMode,
+    Balancing, Client, ClusterDomain, Destination, Domain, EntryPort, ExternalHost, StreamRule,
+    TlsMode,
 };
 use federation_model::{AppProtocol, Namespace, ServiceId};
 
@@ -65,6 +66,7 @@ impl Context<'_> {
                         subset: None,
                         address: None,
                         entry_namespace: entry_namespace.clone(),
+                        cluster_domain: ClusterDomain::default(),
                     };
 
                     let backends = self.external_backends(&id, host, port, Client::UNKNOWN, &lists);
@@ -112,7 +114,12 @@ impl Context<'_> {
 
         let destinations = rules.flat_map(|rule| rule.action.destinations());
         destinations
-            .filter_map(|to| Some((to.service.external_id()?, to.route_namespace.as_ref()?)))
+            .filter_map(|to| {
+                Some((
+                    to.service.external_id(&self.settings.cluster_domain)?,
+                    to.route_namespace.as_ref()?,
+                ))
+            })
             .collect()
     }
 

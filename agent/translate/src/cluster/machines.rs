@@ -55,7 +55,7 @@ pub(super) fn as_pods(
             }
 
             owners
-                .claim(&key.namespace, &entry.address, AddressUse::Machine)
+                .claim_ip(&key.namespace, address, AddressUse::Machine)
                 .ok()?;
 
             let network = PodNetwork {

@@ -4,6 +4,7 @@ use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::{ExpectedPeer, ServicePortId, Via};
 use agent_ir::{Endpoint, PortEndpoints, Workloads};
 use agent_objects::{PeerAuthentication, PeerMode, Table};
+use agent_policy::ClusterDomain;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::json;
 
@@ -59,7 +60,12 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
             &"east.lab".parse().unwrap(),
             &Workloads::default(),
         );
-        local_ports(&objects, &all, &"east".parse().unwrap())
+        local_ports(
+            &objects,
+            &all,
+            &"east".parse().unwrap(),
+            &ClusterDomain::default(),
+        )
     };
 
     let ports = ports_with(&pod, &Table::new());
@@ -284,5 +290,10 @@ fn gateways_use_headless_services_and_udp() {
 }
 
 fn ports_of(objects: &MeshObjects) -> BTreeMap<ServicePortId, PortEndpoints> {
-    local_ports(objects, &Workloads::default(), &"east".parse().unwrap())
+    local_ports(
+        objects,
+        &Workloads::default(),
+        &"east".parse().unwrap(),
+        &ClusterDomain::default(),
+    )
 }

@@ -39,6 +39,32 @@ pub(super) fn add_gateway_access(
     }
 
     for (id, own) in &mut view.exports {
+        let pods: Vec<&Workload> = own
+            .backends
+            .iter()
+            .chain(&own.udp_backends)
+            .filter_map(|backend| workloads.at(backend.address.ip()))
+            .map(Arc::as_ref)
+            .collect();
+        let attached = attached(policies, &own.source, &pods);
+        let groups = candidate_groups(policies, objects, id, own, &pods);
+        if attached.is_empty() && groups.iter().all(Vec::is_empty) {
+            continue;
+        }
+
+        let mut unchecked = BTreeSet::new();
+        let mut clients = BTreeMap::new();
+        for &ServicePort { port, .. } in &own.export.ports {
+            clients.insert(
+                port,
+                port_rules(own, port, &groups, &attached, &mut unchecked),
+            );
+        }
+        *own = Arc::new(LocalExport {
+            clients,
+            ..own.as_ref().clone()
+        });
+
         // Gateways always decrypt datagrams.
         let is_deciding = !own.gateways_forward
             || own
@@ -46,85 +72,6 @@ pub(super) fn add_gateway_access(
                 .ports
                 .iter()
                 .any(|port| port.protocol == Protocol::Udp);
-
-        let mut labels = selector(objects, &own.source).clone();
-        labels.extend([export_label(&own.source)]);
-
-        let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
-        let shared = candidates(policies.shared_in(&id.namespace), &labels);
-        let mut groups = vec![local, shared];
-
-        let pods = own
-            .backends
-            .iter()
-            .chain(&own.udp_backends)
-            .filter_map(|backend| workloads.at(backend.address.ip()));
-
-        let attached = attached(
-            policies,
-            &own.source,
-            &pods.clone().map(Arc::as_ref).collect::<Vec<_>>(),
-        );
-
-        let foreign: BTreeSet<_> = pods
-            .filter(|pod| pod.namespace != id.namespace && !pod.is_machine())
-            .map(|pod| (&pod.namespace, &pod.labels))
-            .collect();
-
-        for (namespace, labels) in foreign {
-            let mut of_pod = candidates(policies.in_scope(&policies.rules, namespace), labels);
-            // All labels of the pod are known.
-            of_pod.retain(|candidate| candidate.is_certain);
-            groups.extend([of_pod, candidates(policies.shared_in(namespace), labels)]);
-        }
-
-        if attached.is_empty() && groups.iter().all(Vec::is_empty) {
-            continue;
-        }
-
-        let mut unchecked = BTreeSet::new();
-        let clients = own
-            .export
-            .ports
-            .iter()
-            .map(|&ServicePort { port: number, .. }| {
-                let backends = own.backends.iter().chain(&own.udp_backends);
-                let of_port = backends.filter(|backend| backend.port == number);
-                let ports = of_port.map(|backend| backend.address.port()).collect();
-                let mut gateway = Gateway {
-                    ports,
-                    unchecked: &mut unchecked,
-                };
-
-                // Each group must allow a client.
-                let mut all = ClientRules::default();
-                let mut rules: Vec<_> = groups
-                    .iter()
-                    .map(|candidates| gateway.rules(candidates))
-                    .collect();
-
-                // The conditions of an attached policy name the port of its Service. That of
-                // another Service is not known here.
-                if attached.iter().all(|candidate| candidate.is_certain) {
-                    gateway.ports.clear();
-                }
-
-                gateway.ports.insert(number.get());
-                rules.push(gateway.rules(&attached));
-                for ClientRules { deny, allow } in rules {
-                    all.deny.extend(deny);
-                    all.allow.extend(allow);
-                }
-
-                (number, all)
-            });
-
-        let clients: BTreeMap<NonZeroU16, ClientRules> = clients.collect();
-        *own = Arc::new(LocalExport {
-            clients,
-            ..own.as_ref().clone()
-        });
-
         if is_deciding && !unchecked.is_empty() {
             let names = unchecked.into_iter().collect::<Vec<_>>().join(", ");
             let warning = format!(
@@ -136,6 +83,73 @@ pub(super) fn add_gateway_access(
             );
         }
     }
+}
+
+/// The local and the shared policies that can select the pods of an export, by namespace.
+fn candidate_groups<'a>(
+    policies: &'a SecurityPolicies,
+    objects: &LocalObjects,
+    id: &'a ServiceId,
+    own: &LocalExport,
+    pods: &[&'a Workload],
+) -> Vec<Vec<Candidate<'a>>> {
+    let mut labels = selector(objects, &own.source).clone();
+    labels.extend([export_label(&own.source)]);
+
+    let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
+    let shared = candidates(policies.shared_in(&id.namespace), &labels);
+    let mut groups = vec![local, shared];
+
+    let foreign: BTreeSet<_> = pods
+        .iter()
+        .filter(|pod| pod.namespace != id.namespace && !pod.is_machine())
+        .map(|pod| (&pod.namespace, &pod.labels))
+        .collect();
+
+    for (namespace, labels) in foreign {
+        let mut of_pod = candidates(policies.in_scope(&policies.rules, namespace), labels);
+        // All labels of the pod are known.
+        of_pod.retain(|candidate| candidate.is_certain);
+        groups.extend([of_pod, candidates(policies.shared_in(namespace), labels)]);
+    }
+
+    groups
+}
+
+/// Adds the names of the policies that a gateway cannot check to `unchecked`.
+fn port_rules(
+    own: &LocalExport,
+    number: NonZeroU16,
+    groups: &[Vec<Candidate<'_>>],
+    attached: &[Candidate<'_>],
+    unchecked: &mut BTreeSet<String>,
+) -> ClientRules {
+    let backends = own.backends.iter().chain(&own.udp_backends);
+    let of_port = backends.filter(|backend| backend.port == number);
+    let ports = of_port.map(|backend| backend.address.port()).collect();
+    let mut gateway = Gateway { ports, unchecked };
+
+    // Each group must allow a client.
+    let mut all = ClientRules::default();
+    let mut rules: Vec<_> = groups
+        .iter()
+        .map(|candidates| gateway.rules(candidates))
+        .collect();
+
+    // The conditions of an attached policy name the port of its Service. That of
+    // another Service is not known here.
+    if attached.iter().all(|candidate| candidate.is_certain) {
+        gateway.ports.clear();
+    }
+
+    gateway.ports.insert(number.get());
+    rules.push(gateway.rules(attached));
+    for ClientRules { deny, allow } in rules {
+        all.deny.extend(deny);
+        all.allow.extend(allow);
+    }
+
+    all
 }
 
 /// A policy, and whether it certainly applies.

@@ -75,67 +75,12 @@ impl BackendPolicies {
         let mut policies = Self::default();
 
         // The oldest policy for a port or for all ports of a service applies.
-        let mut used: BTreeMap<(ServiceId, Option<&str>), Result<BackendTls, ()>> = BTreeMap::new();
+        let mut used = UsedTargets::new();
 
         for (key, policy) in all {
-            let BackendTlsPolicy { spec, .. } = policy.as_ref();
-            let (tls, refs) = tls(
-                key,
-                &spec.validation,
-                Grants(&objects.reference_grants),
-                contents,
-            );
-
-            let mut accepted = match &tls {
-                Some(_) => Ok(()),
-                None => Err(Cause::new(
-                    "NoValidCACertificate",
-                    "no CA certificate is valid",
-                )),
-            };
-
-            let mut services = BTreeSet::new();
-
-            for target in &spec.target_refs {
-                let Some(id) = service(key, target).filter(|id| ports.contains_key(id)) else {
-                    let message = format!("there is no Service {} with a TCP port", target.name);
-                    accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
-                    continue;
-                };
-
-                let mut names = ports
-                    .get(&id)
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|(name, _)| name.as_ref());
-
-                if let Some(section) = target.section_name.as_deref()
-                    && !names.any(|name| name.as_str() == section)
-                {
-                    let message = format!("Service {id} has no TCP port with the name {section}");
-                    accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
-                }
-
-                match used.entry((id.clone(), target.section_name.as_deref())) {
-                    Entry::Vacant(entry) => drop(entry.insert(tls.clone().ok_or(()))),
-                    Entry::Occupied(_) => {
-                        let message =
-                            format!("an older policy is for the same ports of Service {id}");
-                        accepted = accepted.and_then(|()| Err(Cause::new("Conflicted", message)));
-                    }
-                }
-
-                services.insert(id);
-            }
-
-            policies.results.insert(
-                key.clone(),
-                PolicyResult {
-                    accepted,
-                    refs,
-                    services,
-                },
-            );
+            let grants = Grants(&objects.reference_grants);
+            let result = claim_targets((key, policy), grants, ports, contents, &mut used);
+            policies.results.insert(key.clone(), result);
         }
 
         for (service, ports) in ports {
@@ -230,4 +175,66 @@ fn tls(
     let (pem, result) =
         contents.authorities(grants, from, &validation.ca_certificate_refs, reasons);
     ((!pem.is_empty()).then(|| tls(Some(pem))), result)
+}
+
+/// The settings for a Service and the name of a port. Without a name, they apply to all ports.
+type UsedTargets<'a> = BTreeMap<(ServiceId, Option<&'a str>), Result<BackendTls, ()>>;
+
+/// Gives a policy the targets that no older policy uses.
+fn claim_targets<'a>(
+    (key, policy): (&ObjectKey, &'a BackendTlsPolicy),
+    grants: Grants<'_>,
+    ports: &TargetPorts,
+    contents: &Contents,
+    used: &mut UsedTargets<'a>,
+) -> PolicyResult {
+    let BackendTlsPolicy { spec, .. } = policy;
+    let (tls, refs) = tls(key, &spec.validation, grants, contents);
+
+    let mut accepted = match &tls {
+        Some(_) => Ok(()),
+        None => Err(Cause::new(
+            "NoValidCACertificate",
+            "no CA certificate is valid",
+        )),
+    };
+
+    let mut services = BTreeSet::new();
+
+    for target in &spec.target_refs {
+        let Some(id) = service(key, target).filter(|id| ports.contains_key(id)) else {
+            let message = format!("there is no Service {} with a TCP port", target.name);
+            accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
+            continue;
+        };
+
+        let mut names = ports
+            .get(&id)
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, _)| name.as_ref());
+
+        if let Some(section) = target.section_name.as_deref()
+            && !names.any(|name| name.as_str() == section)
+        {
+            let message = format!("Service {id} has no TCP port with the name {section}");
+            accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
+        }
+
+        match used.entry((id.clone(), target.section_name.as_deref())) {
+            Entry::Vacant(entry) => drop(entry.insert(tls.clone().ok_or(()))),
+            Entry::Occupied(_) => {
+                let message = format!("an older policy is for the same ports of Service {id}");
+                accepted = accepted.and_then(|()| Err(Cause::new("Conflicted", message)));
+            }
+        }
+
+        services.insert(id);
+    }
+
+    PolicyResult {
+        accepted,
+        refs,
+        services,
+    }
 }

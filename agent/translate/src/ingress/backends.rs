@@ -42,105 +42,7 @@ impl Context<'_> {
     ) -> BTreeMap<String, Arc<IngressGateway>> {
         let lists = EndpointLists::default();
         let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
-            let class = class((key, planned))?;
-            let namespace: Namespace = key.namespace.parse().ok()?;
-            let client = Client {
-                namespace: Some(&namespace),
-                labels: planned.target.labels(),
-            };
-            let mut listeners = Arc::clone(&planned.ingress);
-
-            // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow
-            // all clients.
-            for &port in planned.ingress.udp.keys() {
-                let call = Call {
-                    client: None,
-                    port,
-                    sent: Sent::Tcp,
-                    connection: Connection::default(),
-                };
-
-                if policies
-                    .get(&class)
-                    .decide(&self.clusterset.trust.trust_domain, call)
-                    .verdict
-                    != Verdict::Allowed
-                {
-                    Arc::make_mut(&mut listeners).udp.remove(&port);
-                }
-            }
-
-            let ambiguous = |to: &Destination| match self.catalog.resolve(to, Origin::Ingress) {
-                Err(Unresolved::Port(ports)) if to.port.is_none() => Some(ports),
-                _ => None,
-            };
-
-            if self.settings.semantics.gateways().defaults_to_server_port
-                && destinations(&listeners)
-                    .into_iter()
-                    .any(|(to, _)| ambiguous(to).is_some())
-            {
-                default_ports::complete(Arc::make_mut(&mut listeners), |to, port| {
-                    ambiguous(to).is_some_and(|ports| ports.contains(&port))
-                });
-            }
-
-            let caller = match planned.members {
-                GatewayMembers::Account(_) => Caller::ManagedGateway,
-                GatewayMembers::Pods(_) => Caller::Gateway,
-            };
-
-            let resolve = |to, protocol| {
-                let origin = if protocol == RouteProtocol::Udp {
-                    Origin::IngressUdp
-                } else {
-                    Origin::Ingress
-                };
-
-                let id = self.catalog.resolve(to, origin).or_else(|reason| {
-                    let own = Destination {
-                        route_namespace: Some(namespace.clone()),
-                        ..Destination::clone(to)
-                    };
-                    self.catalog.resolve(&own, origin).or(Err(reason))
-                })?;
-
-                let backend = match id.domain {
-                    Domain::External => {
-                        self.external_gateway_backend(external, to, &id, client, caller, &lists)
-                    }
-                    _ => self
-                        .ingress_backend(id, protocol, &listeners, client, caller)
-                        .and_then(admin_interface::exclude),
-                };
-                backend.map(Arc::new).ok_or(Unresolved::Service)
-            };
-
-            let backends: BTreeMap<_, _> = destinations(&listeners)
-                .into_iter()
-                .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
-                .collect();
-
-            let mut gateway = IngressGateway {
-                class,
-                is_waiting: planned.is_waiting
-                    || backends
-                        .values()
-                        .flatten()
-                        .any(|backend| backend.is_waiting()),
-                members: planned.members.clone(),
-                listeners,
-                backends,
-                udp: BTreeMap::new(),
-            };
-
-            gateway.udp = gateway
-                .listeners
-                .udp
-                .iter()
-                .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
-                .collect();
-
+            let gateway = self.ingress_gateway((key, planned), external, policies, &lists)?;
             Some((
                 format!("{}/{}", key.namespace, planned.deployment),
                 Arc::new(gateway),
@@ -148,6 +50,132 @@ impl Context<'_> {
         });
 
         gateways.collect()
+    }
+
+    fn ingress_gateway(
+        &self,
+        (key, planned): (&ObjectKey, &PlannedGateway),
+        external: &[Arc<ExternalPort>],
+        policies: &Policies,
+        lists: &EndpointLists,
+    ) -> Option<IngressGateway> {
+        let class = class((key, planned))?;
+        let namespace: Namespace = key.namespace.parse().ok()?;
+        let client = Client {
+            namespace: Some(&namespace),
+            labels: planned.target.labels(),
+        };
+        let mut listeners = self.without_denied_udp_ports(&planned.ingress, policies, &class);
+        self.complete_default_ports(&mut listeners);
+
+        let caller = match planned.members {
+            GatewayMembers::Account(_) => Caller::ManagedGateway,
+            GatewayMembers::Pods(_) => Caller::Gateway,
+        };
+
+        let resolve = |to, protocol| {
+            let id = self.resolve_at_gateway(to, protocol, &namespace)?;
+            let backend = match id.domain {
+                Domain::External => {
+                    self.external_gateway_backend(external, to, &id, client, caller, lists)
+                }
+                _ => self
+                    .ingress_backend(id, protocol, &listeners, client, caller)
+                    .and_then(admin_interface::exclude),
+            };
+            backend.map(Arc::new).ok_or(Unresolved::Service)
+        };
+
+        let backends: BTreeMap<_, _> = destinations(&listeners)
+            .into_iter()
+            .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
+            .collect();
+
+        let mut gateway = IngressGateway {
+            class,
+            is_waiting: planned.is_waiting
+                || backends
+                    .values()
+                    .flatten()
+                    .any(|backend| backend.is_waiting()),
+            members: planned.members.clone(),
+            listeners,
+            backends,
+            udp: BTreeMap::new(),
+        };
+
+        gateway.udp = gateway
+            .listeners
+            .udp
+            .iter()
+            .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
+            .collect();
+        Some(gateway)
+    }
+
+    /// Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all
+    /// clients.
+    fn without_denied_udp_ports(
+        &self,
+        planned: &Arc<Ingress>,
+        policies: &Policies,
+        class: &WorkloadClass,
+    ) -> Arc<Ingress> {
+        let trust_domain = &self.clusterset.trust.trust_domain;
+        let mut listeners = Arc::clone(planned);
+        for &port in planned.udp.keys() {
+            let call = Call {
+                client: None,
+                port,
+                sent: Sent::Tcp,
+                connection: Connection::default(),
+            };
+            if policies.get(class).decide(trust_domain, call).verdict != Verdict::Allowed {
+                Arc::make_mut(&mut listeners).udp.remove(&port);
+            }
+        }
+
+        listeners
+    }
+
+    /// Gives the port of the server to each destination that names none of its service's ports.
+    fn complete_default_ports(&self, listeners: &mut Arc<Ingress>) {
+        let ambiguous = |to: &Destination| match self.catalog.resolve(to, Origin::Ingress) {
+            Err(Unresolved::Port(ports)) if to.port.is_none() => Some(ports),
+            _ => None,
+        };
+
+        if self.settings.semantics.gateways().defaults_to_server_port
+            && destinations(listeners)
+                .into_iter()
+                .any(|(to, _)| ambiguous(to).is_some())
+        {
+            default_ports::complete(Arc::make_mut(listeners), |to, port| {
+                ambiguous(to).is_some_and(|ports| ports.contains(&port))
+            });
+        }
+    }
+
+    /// Resolves a destination for the namespace of its route, or else for the gateway's namespace.
+    fn resolve_at_gateway(
+        &self,
+        to: &Destination,
+        protocol: RouteProtocol,
+        namespace: &Namespace,
+    ) -> Result<BackendId, Unresolved> {
+        let origin = if protocol == RouteProtocol::Udp {
+            Origin::IngressUdp
+        } else {
+            Origin::Ingress
+        };
+
+        self.catalog.resolve(to, origin).or_else(|reason| {
+            let at_gateway = Destination {
+                route_namespace: Some(namespace.clone()),
+                ..to.clone()
+            };
+            self.catalog.resolve(&at_gateway, origin).or(Err(reason))
+        })
     }
 
     fn ingress_backend(

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use agent_objects::listener::ListenerTlsMode;
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{
-    Certificate, Decrypted, Destination, Hostname, Ingress, Source, Targets, TcpPort, TlsHost,
-    TlsOptions,
+    Certificate, ClusterDomain, Decrypted, Destination, Hostname, Ingress, Source, Targets,
+    TcpPort, TlsHost, TlsOptions,
 };
 
 use super::IngressPlanner;
@@ -182,10 +182,15 @@ impl<'a> IngressPlanner<'a> {
     }
 
     /// Why the route must not use one of its destinations.
-    pub(super) fn check_destinations(&self, route: &GatewayRoute<'_>) -> Option<Cause> {
+    pub(super) fn check_destinations(
+        &self,
+        route: &GatewayRoute<'_>,
+        cluster_domain: &ClusterDomain,
+    ) -> Option<Cause> {
         let denied = destinations(&route.rules)
             .into_iter()
             .find(|to| !self.grants.allow_destination(referrer(route), to))?;
+        let denied = denied.describe(cluster_domain);
         let message = format!("no ReferenceGrant allows the reference to {denied}");
         Some(Cause::new("RefNotPermitted", message))
     }

@@ -60,6 +60,10 @@ pub(super) struct Reasons {
 
 /// All Secrets and ConfigMaps that Gateways of this controller may use.
 pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
+    if owned_gateways(objects).next().is_none() {
+        return ResourceReferences::new();
+    }
+
     let grants = Grants(&objects.reference_grants);
     let mut all = ResourceReferences::new();
     let mut add = |resource: &'static Resource, key: &ObjectKey, references: Vec<Reference>| {
@@ -70,65 +74,12 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
         );
     };
 
-    let certificate = |from: Referrer<'_>, one: &ObjectRef| {
-        locate(grants, from, one, "Secret")
-            .ok()
-            .map(Reference::Certificate)
-    };
-
-    let authorities = |from: Referrer<'_>, one: &ObjectRef| {
-        locate(grants, from, one, "ConfigMap")
-            .ok()
-            .map(Reference::Authorities)
-    };
-
-    let of_listeners = |from: Referrer<'_>, listeners: &[Listener]| -> Vec<Reference> {
-        let tls = listeners
-            .iter()
-            .filter_map(|listener| listener.tls.as_ref());
-        let certificates = tls
-            .flat_map(|tls| &tls.certificate_refs)
-            .filter_map(|one| certificate(from, one));
-        let of_clients = listeners
-            .iter()
-            .flat_map(|listener| client_ca_secrets(grants, from, listener));
-
-        certificates
-            .chain(of_clients.map(Reference::SecretAuthorities))
-            .collect()
-    };
-
-    if owned_gateways(objects).next().is_none() {
-        return ResourceReferences::new();
-    }
-
     for (key, gateway) in owned_gateways(objects) {
-        let from = Referrer {
-            kind: "Gateway",
-            namespace: &key.namespace,
-        };
-        let tls = &gateway.spec.tls;
-        let mut own = of_listeners(from, &gateway.spec.listeners);
-
-        own.extend(
-            parameters_ref(key, gateway)
-                .and_then(Result::ok)
-                .map(Reference::Parameters),
+        add(
+            &Gateway::RESOURCE,
+            key,
+            gateway_references(grants, key, gateway),
         );
-
-        own.extend(
-            tls.backend
-                .client_certificate_ref
-                .iter()
-                .filter_map(|one| certificate(from, one)),
-        );
-
-        let of_clients = tls
-            .frontend
-            .validations()
-            .flat_map(|validation| &validation.ca_certificate_refs);
-        own.extend(of_clients.filter_map(|one| authorities(from, one)));
-        add(&Gateway::RESOURCE, key, own);
     }
 
     for (key, set) in &objects.listener_sets {
@@ -140,7 +91,7 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
         add(
             &ListenerSet::RESOURCE,
             key,
-            of_listeners(from, &set.spec.listeners),
+            listener_references(grants, from, &set.spec.listeners),
         );
     }
 
@@ -155,11 +106,80 @@ pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
             .validation
             .ca_certificate_refs
             .iter()
-            .filter_map(|one| authorities(from, one));
+            .filter_map(|one| authorities_reference(grants, from, one));
         add(&BackendTlsPolicy::RESOURCE, key, own.collect());
     }
 
     all
+}
+
+fn gateway_references(grants: Grants<'_>, key: &ObjectKey, gateway: &Gateway) -> Vec<Reference> {
+    let from = Referrer {
+        kind: "Gateway",
+        namespace: &key.namespace,
+    };
+    let tls = &gateway.spec.tls;
+    let mut own = listener_references(grants, from, &gateway.spec.listeners);
+
+    own.extend(
+        parameters_ref(key, gateway)
+            .and_then(Result::ok)
+            .map(Reference::Parameters),
+    );
+
+    own.extend(
+        tls.backend
+            .client_certificate_ref
+            .iter()
+            .filter_map(|one| certificate_reference(grants, from, one)),
+    );
+
+    let of_clients = tls
+        .frontend
+        .validations()
+        .flat_map(|validation| &validation.ca_certificate_refs);
+    own.extend(of_clients.filter_map(|one| authorities_reference(grants, from, one)));
+    own
+}
+
+fn listener_references(
+    grants: Grants<'_>,
+    from: Referrer<'_>,
+    listeners: &[Listener],
+) -> Vec<Reference> {
+    let tls = listeners
+        .iter()
+        .filter_map(|listener| listener.tls.as_ref());
+    let certificates = tls
+        .flat_map(|tls| &tls.certificate_refs)
+        .filter_map(|one| certificate_reference(grants, from, one));
+    let of_clients = listeners
+        .iter()
+        .flat_map(|listener| client_ca_secrets(grants, from, listener));
+
+    certificates
+        .chain(of_clients.map(Reference::SecretAuthorities))
+        .collect()
+}
+
+fn certificate_reference(
+    grants: Grants<'_>,
+    from: Referrer<'_>,
+    one: &ObjectRef,
+) -> Option<Reference> {
+    locate(grants, from, one, "Secret")
+        .ok()
+        .map(Reference::Certificate)
+}
+
+fn authorities_reference(
+    grants: Grants<'_>,
+    from: Referrer<'_>,
+    one: &ObjectRef,
+) -> Option<Reference> {
+    locate(grants, from, one, "ConfigMap")
+        .ok()
+        .map(Reference::Authorities)
 }
 
 /// Where the CA certificates for the clients of a listener can be, with Istio's option

@@ -10,7 +10,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Gateway, Kind, ObjectKey};
 use agent_policy::Hostname;
 use federation_model::global_host::{IngressHost, MAX_GLOBAL_HOSTS};
@@ -20,7 +20,6 @@ use serde_json::Value;
 use self::annotations::{GLOBAL, PUBLIC_ADDRESSES};
 use super::listeners::{ListenerProtocol, PlannedListener};
 use super::{EnvoyState, GatewayAddress, Ingresses, hosts};
-use crate::analysis::AnalysisFinding;
 use crate::status::conditions::{Cause, Condition};
 
 /// The type of the condition of a Gateway with the annotation.
@@ -203,17 +202,17 @@ impl GlobalGateway {
         });
     }
 
-    fn findings(&self) -> impl Iterator<Item = AnalysisFinding> {
-        self.problems
-            .iter()
-            .map(|(annotation, message)| AnalysisFinding {
-                kind: &Gateway::RESOURCE,
-                key: self.key.clone(),
-                field: FieldPath::of(&["metadata", "annotations", annotation]),
-                severity: Severity::Warning,
-                reason: Reason::GlobalHostIgnored,
-                message: message.clone(),
-            })
+    fn findings(&self) -> impl Iterator<Item = Problem> {
+        self.problems.iter().map(|(annotation, message)| {
+            Problem::in_field(
+                Severity::Warning,
+                Reason::GlobalHostIgnored,
+                &Gateway::RESOURCE,
+                self.key.clone(),
+                FieldPath::of(&["metadata", "annotations", annotation]),
+                message.clone(),
+            )
+        })
     }
 
     fn condition(&self) -> Condition {

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind};
 use agent_policy::{Client, Decrypted, Hostname, Ingress, Semantics, Source, TcpPort, TlsHost};
 use federation_model::Namespace;
@@ -26,7 +26,6 @@ use self::servers::PlannedServer;
 use super::PlannedGateway;
 use super::contents::Contents;
 use crate::MeshSettings;
-use crate::analysis::AnalysisFinding;
 
 pub(super) use self::certificates::references;
 pub(crate) use self::workloads::is_shared;
@@ -38,7 +37,7 @@ pub struct IstioGateways {
     /// By their namespace, and a name that no Kubernetes object can have.
     pub envoys: BTreeMap<ObjectKey, PlannedGateway>,
     /// Missing certificates and pods, and conflicts between Gateways with different selectors.
-    pub problems: Vec<AnalysisFinding>,
+    pub problems: Vec<Problem>,
 }
 
 /// A server with the VirtualServices of its Gateway.
@@ -64,95 +63,13 @@ pub fn plan(
     let known: Vec<_> = servers::by_selector(&objects.istio_gateways, settings)
         .filter_map(|server| server.finding())
         .collect();
-    let semantics = settings.semantics;
-
     for workload in workloads {
-        let namespace: Option<Namespace> = workload.key.namespace.parse().ok();
-
-        // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the
-        // gateway itself.
-        let own = Client {
-            namespace: namespace.as_ref(),
-            labels: workload.planned.target.labels(),
-        };
-
-        let pods = if semantics.gateways().matches_sources_on_gateway {
-            own
-        } else {
-            Client::UNKNOWN
-        };
-
-        let bindings = workload.gateways(objects).map(|(key, _)| {
-            (
-                key,
-                bindings::of_gateway(key, objects, &workload.key.namespace, semantics),
-            )
-        });
-
-        let bindings: BTreeMap<_, _> = bindings.collect();
-        unserved.retain(|key| !bindings.contains_key(key));
-
-        let servers = servers::plan(workload.gateways(objects).collect(), |port| {
-            workload.target_port(port)
-        });
-
-        let mut listeners: BTreeMap<NonZeroU16, (NonZeroU16, Vec<Bound<'_>>)> = BTreeMap::new();
-        for server in servers.iter().filter(|server| server.conflict.is_none()) {
-            let port = server.server.port;
-            let bindings = bindings
-                .get(server.gateway)
-                .map(Vec::as_slice)
-                .unwrap_or_default();
-
-            listeners
-                .entry(workload.target_port(port))
-                .or_insert_with(|| (port, Vec::new()))
-                .1
-                .push(Bound {
-                    server,
-                    bindings,
-                    pods,
-                });
+        for (key, _) in workload.gateways(objects) {
+            unserved.remove(key);
         }
 
-        let mut certificates = Certificates::new(contents, objects, workload, settings);
-        let mut ingress = Ingress {
-            tcp: listeners
-                .values()
-                .map(|(port, servers)| {
-                    (
-                        *port,
-                        tcp_port(*port, servers, &mut certificates, semantics),
-                    )
-                })
-                .collect(),
-            certificates: certificates.used,
-            target_ports: workload.target_ports.clone(),
-            topology: workload.topology,
-            ..Ingress::default()
-        };
-
-        if semantics.gateways().shares_routes_between_servers {
-            for (port, servers) in listeners.values() {
-                ingress
-                    .shared_routes
-                    .insert(*port, servers.iter().filter_map(shared_hosts).collect());
-
-                // The servers of a port share their filters, so the oldest one decides.
-                if servers
-                    .first()
-                    .is_some_and(|first| first.server.server.is_grpc_web)
-                {
-                    ingress.grpc_web.insert(*port);
-                }
-            }
-        }
-
-        for finding in servers
-            .iter()
-            .filter_map(PlannedServer::finding)
-            .chain(certificates.problems)
-        {
+        let (ingress, problems) = plan_workload(workload, objects, contents, settings);
+        for finding in problems {
             if !known.contains(&finding) && !planned.problems.contains(&finding) {
                 planned.problems.push(finding);
             }
@@ -163,15 +80,128 @@ pub fn plan(
             .insert(workload.key.clone(), workload.planned.clone().with(ingress));
     }
 
-    planned.problems.extend(unserved.into_iter().map(|key| AnalysisFinding {
-kind: &IstioGateway::RESOURCE,
-key: key.clone(),
-field: FieldPath::of(&["spec", "selector"]),
-severity: Severity::Warning,
-reason: Reason::SelectsNothing,
-message: "selects no gateway pod of Isthmus: inject a Deployment with these labels, or add one to the chart value ingress.gateways".to_owned(),
-}));
     planned
+        .problems
+        .extend(unserved.into_iter().map(selects_nothing));
+    planned
+}
+
+/// The listeners of one gateway workload, and the problems of its servers.
+fn plan_workload(
+    workload: &GatewayWorkload,
+    objects: &LocalObjects,
+    contents: &Contents,
+    settings: &MeshSettings,
+) -> (Ingress, Vec<Problem>) {
+    let semantics = settings.semantics;
+    let namespace: Option<Namespace> = workload.key.namespace.parse().ok();
+
+    // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the
+    // gateway itself.
+    let own = Client {
+        namespace: namespace.as_ref(),
+        labels: workload.planned.target.labels(),
+    };
+
+    let pods = if semantics.gateways().matches_sources_on_gateway {
+        own
+    } else {
+        Client::UNKNOWN
+    };
+
+    let bindings = workload.gateways(objects).map(|(key, _)| {
+        (
+            key,
+            bindings::of_gateway(key, objects, &workload.key.namespace, settings),
+        )
+    });
+
+    let bindings: BTreeMap<_, _> = bindings.collect();
+    let servers = servers::plan(workload.gateways(objects).collect(), |port| {
+        workload.target_port(port)
+    });
+
+    let mut listeners: BTreeMap<NonZeroU16, Listener<'_>> = BTreeMap::new();
+    for server in servers.iter().filter(|server| server.conflict.is_none()) {
+        let port = server.server.port;
+        let bindings = bindings
+            .get(server.gateway)
+            .map(Vec::as_slice)
+            .unwrap_or_default();
+
+        listeners
+            .entry(workload.target_port(port))
+            .or_insert_with(|| Listener {
+                port,
+                servers: Vec::new(),
+            })
+            .servers
+            .push(Bound {
+                server,
+                bindings,
+                pods,
+            });
+    }
+
+    let mut certificates = Certificates::new(contents, objects, workload, settings);
+    let mut ingress = Ingress {
+        tcp: listeners
+            .values()
+            .map(|Listener { port, servers }| {
+                (
+                    *port,
+                    tcp_port(*port, servers, &mut certificates, semantics),
+                )
+            })
+            .collect(),
+        certificates: certificates.used,
+        target_ports: workload.target_ports.clone(),
+        topology: workload.topology,
+        ..Ingress::default()
+    };
+
+    if semantics.gateways().shares_routes_between_servers {
+        for listener in listeners.values() {
+            share_routes(&mut ingress, listener);
+        }
+    }
+
+    let conflicts = servers.iter().filter_map(PlannedServer::finding);
+    (ingress, conflicts.chain(certificates.problems).collect())
+}
+
+/// The servers for one port of the pods.
+struct Listener<'a> {
+    /// The port that the first server names.
+    port: NonZeroU16,
+    servers: Vec<Bound<'a>>,
+}
+
+fn share_routes(ingress: &mut Ingress, Listener { port, servers }: &Listener<'_>) {
+    ingress
+        .shared_routes
+        .insert(*port, servers.iter().filter_map(shared_hosts).collect());
+
+    // The servers of a port share their filters, so the oldest one decides.
+    if servers
+        .first()
+        .is_some_and(|first| first.server.server.is_grpc_web)
+    {
+        ingress.grpc_web.insert(*port);
+    }
+}
+
+fn selects_nothing(key: &ObjectKey) -> Problem {
+    let message = "selects no gateway pod of Isthmus: inject a Deployment with these labels, or \
+                   add one to the chart value ingress.gateways";
+    Problem::in_field(
+        Severity::Warning,
+        Reason::SelectsNothing,
+        &IstioGateway::RESOURCE,
+        key.clone(),
+        FieldPath::of(&["spec", "selector"]),
+        message.to_owned(),
+    )
 }
 
 /// The hosts of a server for HTTP over TLS.

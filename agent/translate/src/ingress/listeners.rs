@@ -1,18 +1,20 @@
 //! The listeners of a Gateway, with those that ListenerSets add: which are valid, and which routes
 //! they accept.
 
+mod tls;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_objects::gateway::{FrontendValidation, FrontendValidationMode};
-use agent_objects::listener::{Listener, ListenerTls, ListenerTlsMode, TerminateMode};
+use agent_objects::listener::{Listener, ListenerTlsMode};
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{Certificate, ClientCertificateMode, ClientCertificates, ENVOY_PORTS, Hostname};
 
 use super::IngressPlanner;
 use super::attachment::Attached;
-use super::contents::{Reasons, client_ca_secrets, first_valid};
+use super::contents::Reasons;
 use super::grants::Referrer;
 use crate::status::conditions::Cause;
 
@@ -175,7 +177,7 @@ impl<'a> IngressPlanner<'a> {
             ListenerProtocol::parse(listener)
         };
 
-        let mut accepted = match protocol {
+        let accepted = match protocol {
             None if is_waypoint => Err(Cause::new(
                 "UnsupportedProtocol",
                 "a waypoint needs the port 15008 with the protocol isthmus.dev/mesh",
@@ -192,106 +194,9 @@ impl<'a> IngressPlanner<'a> {
         };
 
         let supported = protocol.map(ListenerProtocol::kinds).unwrap_or_default();
-        let (kinds, mut refs) = kinds(listener, supported);
-        let mut certificates = Vec::new();
-        let mut clients = None;
+        let (kinds, refs) = kinds(listener, supported);
 
-        let istio_mode = listener
-            .tls
-            .as_ref()
-            .map(ListenerTls::terminate_mode)
-            .unwrap_or_default();
-
-        if istio_mode == TerminateMode::Unknown {
-            let message = format!(
-                "{} must be MUTUAL, OPTIONAL_MUTUAL or ISTIO_MUTUAL",
-                TerminateMode::OPTION
-            );
-            accepted = accepted.and_then(|()| Err(Cause::new("UnsupportedValue", message)));
-        }
-
-        let is_mesh_mtls = istio_mode == TerminateMode::IstioMutual;
-        if !is_mesh_mtls
-            && matches!(
-                protocol,
-                Some(ListenerProtocol::Https | ListenerProtocol::Tls(ListenerTlsMode::Terminate))
-            )
-        {
-            let from = Referrer {
-                kind: owner.0,
-                namespace: &owner.1.namespace,
-            };
-            let reasons = Reasons {
-                invalid: "InvalidCertificateRef",
-                invalid_kind: "InvalidCertificateRef",
-            };
-            let of_listener = listener.tls.iter().flat_map(|tls| &tls.certificate_refs);
-
-            for result in
-                of_listener.map(|one| self.contents.certificate(self.grants, from, one, reasons))
-            {
-                match result {
-                    Ok(certificate) => certificates.push(certificate),
-                    Err(cause) => refs = refs.and(Err(cause)),
-                }
-            }
-
-            if certificates.is_empty() {
-                let message = "a certificate is required: set tls.certificateRefs";
-                refs = refs.and_then(|()| Err(Cause::new("InvalidCertificateRef", message)));
-            }
-
-            let frontend = &gateway.spec.tls.frontend;
-            let of_port = frontend
-                .per_port
-                .iter()
-                .find(|port| port.port == listener.port);
-
-            if let Some(validation) = &of_port
-                .map_or(&frontend.default, |port| &port.tls)
-                .validation
-            {
-                let (valid, result) = self.clients(key, validation);
-                refs = refs.and(result);
-
-                if valid.authorities.is_empty() {
-                    // Otherwise, clients without a certificate would be accepted.
-                    let message = "no CA certificate for clients is valid";
-                    accepted =
-                        accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
-                }
-
-                clients = Some(valid);
-            }
-
-            let verifies_clients = clients
-                .as_ref()
-                .is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
-
-            if istio_mode != TerminateMode::Simple && !verifies_clients {
-                let mode = if istio_mode == TerminateMode::OptionalMutual {
-                    ClientCertificateMode::Optional
-                } else {
-                    ClientCertificateMode::Required
-                };
-
-                match first_valid(
-                    &self.contents.secret_authorities,
-                    client_ca_secrets(self.grants, from, listener),
-                ) {
-                    Ok((_, authorities)) => {
-                        clients = Some(ClientCertificates { authorities, mode })
-                    }
-                    Err(_) if mode == ClientCertificateMode::Optional => {}
-                    Err(message) => {
-                        accepted =
-                            accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)))
-                    }
-                }
-            }
-        }
-
-        PlannedListener {
+        let mut planned = PlannedListener {
             owner,
             listener,
             protocol,
@@ -299,12 +204,14 @@ impl<'a> IngressPlanner<'a> {
             kinds,
             accepted,
             has_conflict: false,
-            is_mesh_mtls,
+            is_mesh_mtls: false,
             refs,
-            certificates,
-            clients,
+            certificates: Vec::new(),
+            clients: None,
             routes: Vec::new(),
-        }
+        };
+        self.add_tls(&mut planned, key, gateway);
+        planned
     }
 
     fn clients(

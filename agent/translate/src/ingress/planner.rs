@@ -124,6 +124,7 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
         states,
         exposure,
         global_hosts,
+        cluster_domain: &settings.cluster_domain,
     });
     if settings.semantics.gateways().emulates_istio_classes {
         for (key, gateway) in objects
@@ -167,7 +168,9 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
         .retain(|resource, _| !pending.contains(resource));
     planned.problems.retain(|problem| {
         problem.reason != Reason::InvalidCertificate
-            || !incomplete.contains(&(problem.kind, problem.key.clone()))
+            || !problem
+                .resource()
+                .is_some_and(|(kind, key)| incomplete.contains(&(kind, key.clone())))
     });
     planned
 }

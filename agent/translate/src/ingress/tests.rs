@@ -56,6 +56,7 @@ fn planned(documents: &[Value]) -> Ingresses {
         states: &[(ObjectKey::from("shop/web".to_owned()), state)].into(),
         exposure: &Default::default(),
         global_hosts: &Default::default(),
+        cluster_domain: &Default::default(),
     })
 }
 

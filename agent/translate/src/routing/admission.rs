@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_ir::Imports;
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Table};
-use agent_policy::{Clients, Resolution, ServiceEntry, WorkloadEntry, matches_labels};
+use agent_policy::{
+    Clients, ClusterDomain, Resolution, ServiceEntry, WorkloadEntry, matches_labels,
+};
 use federation_model::{AppProtocol, Namespace};
 
 use super::cost::{EntrySize, multiplies};
@@ -15,7 +17,6 @@ use super::destination_rules;
 use super::quota::Quota;
 use crate::MeshSettings;
 use crate::addresses::{AddressOwners, AddressUse, Conflict};
-use crate::analysis::AnalysisFinding;
 use crate::cluster::MeshObjects;
 
 /// The ServiceEntries that the translation uses.
@@ -25,7 +26,7 @@ pub(crate) struct Admitted {
     /// How many endpoints each of them has, rounded up to a power of two if it selects them.
     pub(crate) endpoints: BTreeMap<ObjectKey, usize>,
     /// What was removed, and why.
-    pub(crate) findings: Vec<AnalysisFinding>,
+    pub(crate) findings: Vec<Problem>,
 }
 
 /// Older ServiceEntries get the quota first, so a new one displaces none.
@@ -51,7 +52,7 @@ pub(super) fn admit_entries(
     let mut quota = Quota::default();
     for (key, entry) in oldest_first {
         let mut entry = Arc::clone(entry);
-        admitted.remove_foreign_destinations(key, &mut entry, &owners);
+        admitted.remove_foreign_destinations(key, &mut entry, &owners, &settings.cluster_domain);
 
         let workloads = selected(&objects.workload_entries, key, &entry, |workload| {
             &workload.labels
@@ -77,7 +78,13 @@ pub(super) fn admit_entries(
                 continue;
             }
 
-            admitted.confine(key, &mut entry, &workloads, &owners);
+            admitted.confine(
+                key,
+                &mut entry,
+                &workloads,
+                &owners,
+                &settings.cluster_domain,
+            );
         }
 
         admitted.endpoints.insert(key.clone(), endpoints);
@@ -120,10 +127,15 @@ impl Admitted {
         key: &ObjectKey,
         entry: &mut Arc<ServiceEntry>,
         owners: &AddressOwners<'_>,
+        cluster_domain: &ClusterDomain,
     ) {
         let mut is_foreign = |field, address: &str| {
-            let Err(conflict) = owners.claim(&key.namespace, address, AddressUse::Destination)
-            else {
+            let Err(conflict) = owners.claim(
+                &key.namespace,
+                address,
+                AddressUse::Destination,
+                cluster_domain,
+            ) else {
                 return false;
             };
             let message = format!("{address} is ignored, because it {conflict}: remove it");
@@ -168,8 +180,10 @@ impl Admitted {
         entry: &mut Arc<ServiceEntry>,
         selected: &[&Arc<WorkloadEntry>],
         owners: &AddressOwners<'_>,
+        cluster_domain: &ClusterDomain,
     ) {
-        let Some((address, conflict)) = foreign_endpoint(&key.namespace, entry, selected, owners)
+        let Some((address, conflict)) =
+            foreign_endpoint(&key.namespace, entry, selected, owners, cluster_domain)
         else {
             return;
         };
@@ -195,14 +209,14 @@ impl Admitted {
     }
 
     fn report(&mut self, key: &ObjectKey, field: FieldPath, message: String) {
-        self.findings.push(AnalysisFinding {
-            kind: &ServiceEntry::RESOURCE,
-            key: key.clone(),
+        self.findings.push(Problem::in_field(
+            Severity::Warning,
+            Reason::AddressInUse,
+            &ServiceEntry::RESOURCE,
+            key.clone(),
             field,
-            severity: Severity::Warning,
-            reason: Reason::AddressInUse,
             message,
-        });
+        ));
     }
 }
 
@@ -212,6 +226,7 @@ fn foreign_endpoint(
     entry: &ServiceEntry,
     selected: &[&Arc<WorkloadEntry>],
     owners: &AddressOwners<'_>,
+    cluster_domain: &ClusterDomain,
 ) -> Option<(String, Conflict)> {
     let mut endpoints: Vec<_> = entry
         .endpoints
@@ -230,7 +245,12 @@ fn foreign_endpoint(
                 .and_then(|ports| ports.get(&port.name))
                 .unwrap_or(&port.target);
             let conflict = owners
-                .claim(namespace, address, AddressUse::Endpoint(number.get()))
+                .claim(
+                    namespace,
+                    address,
+                    AddressUse::Endpoint(number.get()),
+                    cluster_domain,
+                )
                 .err()?;
             Some((address.to_owned(), conflict))
         })

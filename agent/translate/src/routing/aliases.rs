@@ -14,7 +14,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use agent_ir::Imports;
 use agent_objects::LocalObjects;
-use agent_policy::{Destination, Domain, Hostname, RootNamespaces, ServiceRef};
+use agent_policy::{ClusterDomain, Destination, Domain, Hostname, RootNamespaces, ServiceRef};
 use federation_model::{Namespace, ServiceId};
 
 use super::HTTP_PORT;
@@ -76,11 +76,21 @@ impl Alias {
 }
 
 impl Aliases {
-    pub(crate) fn new(mesh: &MeshObjects, imports: &Imports) -> Self {
+    pub(crate) fn new(
+        mesh: &MeshObjects,
+        imports: &Imports,
+        cluster_domain: &ClusterDomain,
+    ) -> Self {
         let aliases = mesh.services.iter().filter_map(|(id, service)| {
             let name = service.external_name.as_ref()?;
             let mut redirected_by = BTreeSet::new();
-            let target = target(id.namespace.clone(), name, mesh, &mut redirected_by);
+            let target = target(
+                id.namespace.clone(),
+                name,
+                mesh,
+                &mut redirected_by,
+                cluster_domain,
+            );
             let first = ServicePortId {
                 service: id.clone(),
                 port: NonZeroU16::MIN,
@@ -128,7 +138,7 @@ impl Aliases {
             return;
         }
 
-        let declared = declared_names(objects, &settings.root);
+        let declared = declared_names(objects, &settings.root, &settings.cluster_domain);
 
         let external = self.external_hosts(objects, settings);
         let find = |namespace: &str, Destination { service, .. }: &Destination| {
@@ -201,13 +211,17 @@ impl Aliases {
 
 /// The names of Services that a ServiceEntry of their namespace or of a root namespace declares.
 /// Destinations with such a complete name keep leading to the ServiceEntry.
-fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<ServiceId> {
+fn declared_names(
+    objects: &LocalObjects,
+    root: &RootNamespaces,
+    cluster_domain: &ClusterDomain,
+) -> BTreeSet<ServiceId> {
     let mut names = BTreeSet::new();
     for (key, entry) in &objects.service_entries {
         for (domain, id) in entry
             .hosts
             .iter()
-            .filter_map(|host| service_named(host.as_str()))
+            .filter_map(|host| service_named(host.as_str(), cluster_domain))
         {
             let is_trusted =
                 *id.namespace.as_str() == *key.namespace || root.contains(&key.namespace);
@@ -226,9 +240,10 @@ fn target<'a>(
     mut name: &'a ExternalName,
     mesh: &'a MeshObjects,
     redirected_by: &mut BTreeSet<Namespace>,
+    cluster_domain: &ClusterDomain,
 ) -> Option<ServiceRef> {
     for _ in 0..MAX_CHAIN {
-        let Some((domain, id)) = service_named(&name.host) else {
+        let Some((domain, id)) = service_named(&name.host, cluster_domain) else {
             redirected_by.insert(owner);
             let host = Hostname::try_from(name.host.clone())
                 .ok()

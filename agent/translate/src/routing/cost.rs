@@ -9,7 +9,7 @@ use agent_ir::Imports;
 use agent_objects::{LocalObjects, ObjectKey};
 use agent_policy::{
     DestinationRule, DestinationRules, Domain, EgressHost, EgressNamespace, Resolution, RuleHost,
-    ServiceEntry, ServiceRef, Sidecar, TcpTimeouts, TlsMode,
+    ServiceEntry, ServiceRef, Sidecar, TcpTimeouts, TlsMode, external_host,
 };
 use federation_model::ServiceId;
 
@@ -232,7 +232,11 @@ impl<'a> Targets<'a> {
             services,
             external,
             gateway_hosts: GatewayHosts::new(objects),
-            covered: covered_services(objects, services.keys().map(|(domain, id)| (*domain, id))),
+            covered: covered_services(
+                objects,
+                services.keys().map(|(domain, id)| (*domain, id)),
+                &settings.cluster_domain,
+            ),
         }
     }
 
@@ -283,7 +287,9 @@ impl<'a> Targets<'a> {
 
         let (name, services): (_, Vec<_>) = match &rule.host {
             RuleHost::Service(service) => (
-                service.external_id().map(|id| Domain::External.host(&id)),
+                service
+                    .external_id(&self.settings.cluster_domain)
+                    .map(|id| external_host(&id)),
                 self.services(service, &key.namespace),
             ),
             RuleHost::Wildcard(host) if copies == 1 => (Some(host.to_string()), Vec::new()),
@@ -291,7 +297,9 @@ impl<'a> Targets<'a> {
                 let suffix = host.as_str().trim_start_matches('*');
                 let below = self.services.iter().filter(|((domain, id), _)| {
                     self.counts(id.namespace.as_str(), &key.namespace)
-                        && domain.host(id).ends_with(suffix)
+                        && domain
+                            .host(id, &self.settings.cluster_domain)
+                            .ends_with(suffix)
                 });
 
                 (

@@ -9,11 +9,12 @@ use std::num::NonZeroU16;
 
 use agent_ir::Imports;
 use agent_objects::{LocalObjects, ObjectKey, VirtualService};
-use agent_policy::{Domain, Hostname, Semantics, ServiceRef};
+use agent_policy::{ClusterDomain, Domain, Hostname, ServiceRef};
 use federation_model::{AppProtocol, Namespace, ServiceId};
 
 use super::HTTP_PORT;
 use super::aliases::Aliases;
+use crate::MeshSettings;
 use crate::cluster::MeshObjects;
 
 /// Maximum number of ports that a host without a ServiceEntry gets from the Services beside it.
@@ -45,7 +46,7 @@ impl RouteHosts {
         objects: &LocalObjects,
         mesh: &MeshObjects,
         imports: &Imports,
-        semantics: Semantics,
+        settings: &MeshSettings,
     ) -> Self {
         let with_tcp = mesh
             .services
@@ -54,15 +55,15 @@ impl RouteHosts {
         let local = with_tcp.map(|(id, _)| (Domain::Cluster, id));
         let imported = imports.keys().map(|id| (Domain::Clusterset, &id.service));
 
-        let implied = if semantics.routes().implies_external_hosts {
-            implied_hosts(objects, mesh, imports)
+        let implied = if settings.semantics.routes().implies_external_hosts {
+            implied_hosts(objects, mesh, imports, &settings.cluster_domain)
         } else {
             BTreeMap::new()
         };
 
         Self {
-            covered: covered_services(objects, local.chain(imported)),
-            aliases: Aliases::new(mesh, imports),
+            covered: covered_services(objects, local.chain(imported), &settings.cluster_domain),
+            aliases: Aliases::new(mesh, imports, &settings.cluster_domain),
             implied,
         }
     }
@@ -72,6 +73,7 @@ impl RouteHosts {
 pub(super) fn covered_services<'a>(
     objects: &LocalObjects,
     services: impl Iterator<Item = (Domain, &'a ServiceId)>,
+    cluster_domain: &ClusterDomain,
 ) -> CoveredServices {
     let parents = objects
         .virtual_services
@@ -79,14 +81,19 @@ pub(super) fn covered_services<'a>(
         .flat_map(|service| &service.routes.parents);
 
     let mut covered: CoveredServices = parents
-        .filter_map(|parent| Some((parent.service.service_wildcard()?, BTreeSet::new())))
+        .filter_map(|parent| {
+            Some((
+                parent.service.service_wildcard(cluster_domain)?,
+                BTreeSet::new(),
+            ))
+        })
         .collect();
     if covered.is_empty() {
         return covered;
     }
 
     for (domain, id) in services {
-        let Ok(host) = Hostname::try_from(domain.host(id)) else {
+        let Ok(host) = Hostname::try_from(domain.host(id, cluster_domain)) else {
             continue;
         };
         for wildcard in host.covering() {
@@ -103,6 +110,7 @@ fn implied_hosts(
     objects: &LocalObjects,
     mesh: &MeshObjects,
     imports: &Imports,
+    cluster_domain: &ClusterDomain,
 ) -> BTreeMap<ObjectKey, ImpliedHosts> {
     let namespaces = LazyCell::new(|| {
         let services = mesh
@@ -117,7 +125,9 @@ fn implied_hosts(
 
     let is_external =
         |key: &ObjectKey, service: &VirtualService, host: &ServiceRef| match host.domain {
-            Some(domain) => domain == Domain::External && host.service_wildcard().is_none(),
+            Some(domain) => {
+                domain == Domain::External && host.service_wildcard(cluster_domain).is_none()
+            }
             // `example.com` has the form of a Service in another namespace.
             None => {
                 *host.id.namespace.as_str() != *key.namespace

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::OutboundTrafficPolicy::RegistryOnly;
 use agent_ir::Imports;
 use agent_ir::memo::Memo;
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
 use agent_policy::Sidecar;
 
@@ -22,7 +22,6 @@ use super::aliases::Aliases;
 use super::cost::{self, ServiceSizes, Targets, service_sizes};
 use super::routing_resources;
 use crate::MeshSettings;
-use crate::analysis::AnalysisFinding;
 use crate::cluster::MeshObjects;
 
 /// The limit of a namespace for each group of kinds. Root namespaces have none.
@@ -40,7 +39,7 @@ impl Quota {
         (kind, key): (&'static Resource, &ObjectKey),
         cost: usize,
         factors: &str,
-    ) -> Option<AnalysisFinding> {
+    ) -> Option<Problem> {
         let remaining = self
             .0
             .entry(Arc::clone(&key.namespace))
@@ -50,17 +49,17 @@ impl Quota {
             return None;
         }
 
-        Some(AnalysisFinding {
+        Some(Problem::in_field(
+            Severity::Error,
+            Reason::QuotaExceeded,
             kind,
-            key: key.clone(),
-            field: FieldPath::of(&["spec"]),
-            severity: Severity::Error,
-            reason: Reason::QuotaExceeded,
-            message: format!(
+            key.clone(),
+            FieldPath::of(&["spec"]),
+            format!(
                 "is ignored, because its {factors} cost {cost}, and the namespace has {remaining} of {NAMESPACE_QUOTA} left: remove some, \
                  or move it to a root namespace"
             ),
-        })
+        ))
     }
 }
 
@@ -69,7 +68,7 @@ type CostInput = (LocalObjects, ServiceSizes, BTreeMap<ObjectKey, usize>);
 
 /// Decides which resources the translation uses.
 #[derive(Debug, Default)]
-pub(crate) struct Admission(Memo<CostInput, Vec<(AnalysisFinding, Remedy)>>);
+pub(crate) struct Admission(Memo<CostInput, Vec<(Problem, Remedy)>>);
 
 impl Admission {
     /// The objects without what their namespaces may not do and with the targets of aliases, and
@@ -80,7 +79,7 @@ impl Admission {
         mesh: &MeshObjects,
         imports: &Imports,
         settings: &MeshSettings,
-    ) -> (Cow<'a, LocalObjects>, Vec<AnalysisFinding>) {
+    ) -> (Cow<'a, LocalObjects>, Vec<Problem>) {
         let Admitted {
             entries,
             endpoints,
@@ -92,7 +91,7 @@ impl Admission {
             objects.to_mut().service_entries = entries;
         }
 
-        Aliases::new(mesh, imports).resolve(&mut objects, settings);
+        Aliases::new(mesh, imports, &settings.cluster_domain).resolve(&mut objects, settings);
         let resources = LocalObjects {
             gateways: objects.gateways.clone(),
             listener_sets: objects.listener_sets.clone(),
@@ -111,7 +110,8 @@ impl Admission {
         });
 
         for (finding, remedy) in rejected.iter() {
-            remedy.apply(objects.to_mut(), finding.kind, &finding.key);
+            let (kind, key) = finding.resource().expect("a quota charges only resources");
+            remedy.apply(objects.to_mut(), kind, key);
             findings.push(finding.clone());
         }
 
@@ -120,10 +120,7 @@ impl Admission {
 }
 
 /// Only the first Sidecar of a namespace with a list of hosts pays for the list.
-fn sidecars_over_quota(
-    objects: &LocalObjects,
-    settings: &MeshSettings,
-) -> Vec<(AnalysisFinding, Remedy)> {
+fn sidecars_over_quota(objects: &LocalObjects, settings: &MeshSettings) -> Vec<(Problem, Remedy)> {
     let mut sidecars: Vec<_> = objects
         .sidecars
         .iter()

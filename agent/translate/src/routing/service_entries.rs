@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute};
 use agent_policy::{
-    ClientMatch, Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution,
-    RouteKind, ServiceEntry, Sidecars, Source, StreamRule, TcpRule,
+    ClientMatch, Clients, ClusterDomain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order,
+    Resolution, RouteKind, ServiceEntry, Sidecars, Source, StreamRule, TcpRule, WorkloadEntry,
+    external_host,
 };
 use federation_model::{AppProtocol, ServiceId};
 
@@ -43,40 +44,76 @@ pub(crate) fn hosts(
     route_hosts: &RouteHosts,
     settings: &MeshSettings,
 ) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
-    let mut by_host: BTreeMap<ServiceId, Vec<Attached<'_>>> = BTreeMap::new();
-    for resource in virtual_services {
-        for id in resource
-            .routes
-            .parents
-            .iter()
-            .filter_map(|parent| parent.service.external_id())
-        {
-            by_host.entry(id).or_default().push(resource.clone());
-        }
-    }
+    let builder = HostBuilder {
+        by_host: routes_by_host(virtual_services, settings),
+        by_entry: routes_of_entries(objects),
+        workloads: selected_workloads(objects),
+        settings,
+    };
 
-    let by_entry = routes_of_entries(objects);
-
-    let workloads: BTreeMap<_, Arc<[_]>> = objects
-        .service_entries
-        .iter()
-        .map(|(key, entry)| {
-            let workloads = selected(&objects.workload_entries, key, entry, |workload| {
-                &workload.labels
-            });
-            (key, workloads.into_iter().cloned().collect())
+    let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
+        .into_iter()
+        .map(|(id, entries)| {
+            (
+                id,
+                entries
+                    .iter()
+                    .filter_map(|entry| builder.build("ServiceEntry", entry))
+                    .collect(),
+            )
         })
         .collect();
 
-    let host = |kind, &(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
+    for resource in virtual_services
+        .iter()
+        .filter(|resource| !resource.routes.rules.is_empty())
+    {
+        let Some(implied) = route_hosts.implied.get(resource.key) else {
+            continue;
+        };
+
+        for (id, name, entry) in
+            implied_entries(implied, &resource.routes.clients, &settings.cluster_domain)
+        {
+            hosts.entry(id).or_insert_with(|| {
+                builder
+                    .build(resource.kind.as_str(), &(resource.key, &name, &entry))
+                    .into_iter()
+                    .collect()
+            });
+        }
+    }
+
+    hosts
+}
+
+/// Joins the host of a ServiceEntry with its routes and WorkloadEntries.
+struct HostBuilder<'a> {
+    /// The VirtualServices for each host.
+    by_host: BTreeMap<ServiceId, Vec<Attached<'a>>>,
+    /// The routes whose parent is a ServiceEntry.
+    by_entry: BTreeMap<ObjectKey, Vec<Attached<'a>>>,
+    workloads: SelectedWorkloads<'a>,
+    settings: &'a MeshSettings,
+}
+
+type SelectedWorkloads<'a> = BTreeMap<&'a ObjectKey, Arc<[Arc<WorkloadEntry>]>>;
+
+impl HostBuilder<'_> {
+    fn build(
+        &self,
+        kind: &'static str,
+        &(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>),
+    ) -> Option<Arc<ExternalHost>> {
+        let settings = self.settings;
         let is_local = settings.is_local_entry(&key.namespace);
         let mut names = host.covering().filter(|name| {
             name == host || settings.semantics.routes().wildcards_cover_service_entries
         });
         let resources = names
-            .find_map(|name| by_host.get(&name.id()?))
+            .find_map(|name| self.by_host.get(&name.id()?))
             .into_iter()
-            .chain(by_entry.get(key));
+            .chain(self.by_entry.get(key));
 
         // The routes of other namespaces apply only to clients that do not get a local entry.
         let resources = resources
@@ -93,53 +130,54 @@ pub(crate) fn hosts(
             workloads: if entry.selector.is_empty() {
                 Arc::default()
             } else {
-                Arc::clone(workloads.get(key)?)
+                Arc::clone(self.workloads.get(key)?)
             },
             routes: scope::http(&resources, &key.namespace, settings),
             streams: scope::streams(&resources, &key.namespace, settings),
         }))
-    };
+    }
+}
 
-    let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
-        .into_iter()
-        .map(|(id, entries)| {
-            (
-                id,
-                entries
-                    .iter()
-                    .filter_map(|entry| host("ServiceEntry", entry))
-                    .collect(),
-            )
-        })
-        .collect();
-
-    for resource in virtual_services
-        .iter()
-        .filter(|resource| !resource.routes.rules.is_empty())
-    {
-        let Some(implied) = route_hosts.implied.get(resource.key) else {
-            continue;
-        };
-
-        for (id, name, entry) in implied_entries(implied, &resource.routes.clients) {
-            hosts.entry(id).or_insert_with(|| {
-                host(resource.kind.as_str(), &(resource.key, &name, &entry))
-                    .into_iter()
-                    .collect()
-            });
+fn routes_by_host<'a>(
+    virtual_services: &[Attached<'a>],
+    settings: &MeshSettings,
+) -> BTreeMap<ServiceId, Vec<Attached<'a>>> {
+    let mut by_host: BTreeMap<ServiceId, Vec<Attached<'_>>> = BTreeMap::new();
+    for resource in virtual_services {
+        for id in resource
+            .routes
+            .parents
+            .iter()
+            .filter_map(|parent| parent.service.external_id(&settings.cluster_domain))
+        {
+            by_host.entry(id).or_default().push(resource.clone());
         }
     }
 
-    hosts
+    by_host
+}
+
+fn selected_workloads(objects: &LocalObjects) -> SelectedWorkloads<'_> {
+    objects
+        .service_entries
+        .iter()
+        .map(|(key, entry)| {
+            let workloads = selected(&objects.workload_entries, key, entry, |workload| {
+                &workload.labels
+            });
+            (key, workloads.into_iter().cloned().collect())
+        })
+        .collect()
 }
 
 /// A ServiceEntry without endpoints for each host.
 fn implied_entries(
     ImpliedHosts { hosts, ports }: &ImpliedHosts,
     clients: &Clients,
+    cluster_domain: &ClusterDomain,
 ) -> impl Iterator<Item = (ServiceId, Hostname, Arc<ServiceEntry>)> {
     hosts.iter().filter_map(move |service| {
-        let host = Hostname::try_from(service.to_string()).ok()?;
+        let host = Hostname::try_from(service.name(cluster_domain)).ok()?;
         let ports = ports.iter().map(|&number| EntryPort {
             number,
             target: number,
@@ -315,5 +353,5 @@ pub fn host_id(host: &str) -> Option<ServiceId> {
 
 /// The host with this id.
 pub fn host_name(id: &ServiceId) -> String {
-    Domain::External.host(id)
+    external_host(id)
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_ir::{Policies, PolicySets, WorkloadClass};
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Kind, ObjectKey, Resource};
 use agent_policy::{
     AuthorizationPolicy, ByNamespace, GatewayTarget, PolicyKey, PolicySet, RateLimitPolicy,
@@ -16,7 +16,6 @@ use agent_policy::{
 };
 use federation_model::Namespace;
 
-use crate::analysis::AnalysisFinding;
 use crate::routing::cost::{product, size, sum};
 use crate::routing::quota::NAMESPACE_QUOTA;
 
@@ -33,7 +32,7 @@ pub(super) type Classes = BTreeMap<WorkloadClass, usize>;
 pub(super) struct Admitted {
     pub(super) sets: PolicySets,
     /// The largest policy of each set that does not fit.
-    pub(super) findings: Vec<AnalysisFinding>,
+    pub(super) findings: Vec<Problem>,
 }
 
 /// Selects the policies of each class, as long as they fit. `known` has the sets of earlier classes
@@ -122,21 +121,21 @@ fn admit_in_order(
 
 type LocalPolicy<'a> = (&'static Resource, &'a PolicyKey);
 
-fn finding((kind, (namespace, name)): LocalPolicy<'_>) -> AnalysisFinding {
-    AnalysisFinding {
+fn finding((kind, (namespace, name)): LocalPolicy<'_>) -> Problem {
+    Problem::in_field(
+        Severity::Error,
+        Reason::QuotaExceeded,
         kind,
-        key: ObjectKey {
+        ObjectKey {
             namespace: Arc::clone(namespace),
             name: Arc::clone(name),
         },
-        field: FieldPath::of(&["spec"]),
-        severity: Severity::Error,
-        reason: Reason::QuotaExceeded,
-        message: format!(
+        FieldPath::of(&["spec"]),
+        format!(
             "denies all clients of some of its workloads, because the policies × workloads of the namespace cost more than \
              {NAMESPACE_QUOTA}: make it smaller, or select fewer workloads"
         ),
-    }
+    )
 }
 
 /// The size of each policy of one namespace, in the order of the fields of [`SelectedPolicies`].

@@ -54,6 +54,34 @@ struct ServiceStats {
 
 /// The traffic in one flush of an Envoy's statistics.
 pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats> {
+    let mut traffic = BTreeMap::<_, TrafficStats>::new();
+    for (ServicePortId { service, .. }, port) in by_service_port(metrics) {
+        let served: u64 = port
+            .by_cluster
+            .values()
+            .map(|requests| u64::from(requests.completed))
+            .sum();
+
+        for (cluster, requests) in &port.by_cluster {
+            // Envoy has no connections and bytes by zone, so they are divided in proportion to the
+            // requests.
+            let mut stats = part(&port.connections, requests.completed.into(), served);
+            requests.add_to(&mut stats);
+            traffic
+                .entry((service.clone(), Some(cluster.clone())))
+                .or_default()
+                .add(&stats);
+        }
+
+        let rest = unserved_traffic(port, served);
+        traffic.entry((service, None)).or_default().add(&rest);
+    }
+
+    traffic.retain(|_, stats| !stats.is_empty());
+    traffic
+}
+
+fn by_service_port(metrics: &[MetricFamily]) -> BTreeMap<ServicePortId, ServiceStats> {
     let mut services: BTreeMap<ServicePortId, ServiceStats> = BTreeMap::new();
     for family in metrics {
         let Some((service, stat)) = family
@@ -69,76 +97,57 @@ pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats
         }
     }
 
-    let mut traffic = BTreeMap::<_, TrafficStats>::new();
-    for (
-        ServicePortId { service, .. },
-        ServiceStats {
-            connections,
-            http_connections,
-            all,
-            by_cluster,
-        },
-    ) in services
-    {
-        let served: u64 = by_cluster
-            .values()
-            .map(|requests| u64::from(requests.completed))
-            .sum();
+    services
+}
 
-        for (cluster, requests) in &by_cluster {
-            // Envoy has no connections and bytes by zone, so they are divided in proportion to the
-            // requests.
-            let mut stats = part(&connections, requests.completed.into(), served);
-            requests.add_to(&mut stats);
-            traffic
-                .entry((service.clone(), Some(cluster.clone())))
-                .or_default()
-                .add(&stats);
+/// The traffic that belongs to no cluster. `served` is the number of requests that reached one.
+fn unserved_traffic(port: ServiceStats, served: u64) -> TrafficStats {
+    let ServiceStats {
+        connections,
+        http_connections,
+        all,
+        by_cluster,
+    } = port;
+
+    let failed = connections.failed_connections;
+    let mut rest = if served == 0 {
+        // Their requests count when they complete.
+        TrafficStats {
+            connections: connections.connections.saturating_sub(http_connections),
+            ..connections
         }
+    } else {
+        TrafficStats {
+            connections: failed,
+            failed_connections: failed,
+            ..TrafficStats::default()
+        }
+    };
 
-        let failed = connections.failed_connections;
-        let mut rest = if served == 0 {
-            // Their requests count when they complete.
-            TrafficStats {
-                connections: connections.connections.saturating_sub(http_connections),
-                ..connections
-            }
+    let of_clusters = |count: fn(&Requests) -> u32| {
+        by_cluster
+            .values()
+            .map(count)
+            .fold(0_u32, u32::saturating_add)
+    };
+
+    // Requests that reached no cluster. The latencies of the others are part of the sum.
+    let unserved = Requests {
+        completed: all
+            .completed
+            .saturating_sub(of_clusters(|requests| requests.completed)),
+        failed: all
+            .failed
+            .saturating_sub(of_clusters(|requests| requests.failed)),
+        time: if by_cluster.is_empty() {
+            all.time
         } else {
-            TrafficStats {
-                connections: failed,
-                failed_connections: failed,
-                ..TrafficStats::default()
-            }
-        };
+            None
+        },
+    };
 
-        let of_clusters = |count: fn(&Requests) -> u32| {
-            by_cluster
-                .values()
-                .map(count)
-                .fold(0_u32, u32::saturating_add)
-        };
-
-        // Requests that reached no cluster. The latencies of the others are part of the sum.
-        let unserved = Requests {
-            completed: all
-                .completed
-                .saturating_sub(of_clusters(|requests| requests.completed)),
-            failed: all
-                .failed
-                .saturating_sub(of_clusters(|requests| requests.failed)),
-            time: if by_cluster.is_empty() {
-                all.time
-            } else {
-                None
-            },
-        };
-
-        unserved.add_to(&mut rest);
-        traffic.entry((service, None)).or_default().add(&rest);
-    }
-
-    traffic.retain(|_, stats| !stats.is_empty());
-    traffic
+    unserved.add_to(&mut rest);
+    rest
 }
 
 /// The part `requests` of `all` requests of the successful connections and their bytes.

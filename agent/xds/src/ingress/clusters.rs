@@ -56,6 +56,6 @@ pub(super) fn name((to, protocol): &(Destination, RouteProtocol), id: &BackendId
         "{protocol}|{}|{}|{}",
         id.port.port,
         id.subset.as_deref().unwrap_or_default(),
-        to.service
+        to.service.name(&id.cluster_domain)
     )
 }

@@ -96,72 +96,29 @@ impl<'a> Ports<'a> {
             ..lds::FilterChain::default()
         };
 
-        let (mut listener_filters, filter_chains) = match port {
+        let mut listener_filters = Vec::new();
+        if self.ingress.topology.proxy_protocol {
+            listener_filters.push(listener_filter("proxy_protocol", &ProxyProtocol::default()));
+        }
+
+        let filter_chains = match port {
             TcpPort::Http(hosts) => {
                 self.add_routes(&name, number, hosts, None);
-
-                (
-                    Vec::new(),
-                    vec![chain(http::filters(
-                        &name,
-                        Peers::Anonymous,
-                        self.ingress,
-                        number,
-                    ))],
-                )
+                let filters = http::filters(&name, Peers::Anonymous, self.ingress, number);
+                vec![chain(filters)]
             }
-            TcpPort::Tcp(targets) => (
-                Vec::new(),
-                vec![chain(self.tcp(
-                    &name,
-                    targets,
-                    RouteProtocol::Tcp,
-                    Stage::Accept,
-                ))],
-            ),
+            TcpPort::Tcp(targets) => {
+                let filters = self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept);
+                vec![chain(filters)]
+            }
             // Envoy would reject a listener without filter chains, and keep the routes that were
             // deleted.
-            TcpPort::Tls(hosts) if hosts.is_empty() => (Vec::new(), vec![chain(vec![refuse()])]),
+            TcpPort::Tls(hosts) if hosts.is_empty() => vec![chain(vec![refuse()])],
             TcpPort::Tls(hosts) => {
-                let sets = self
-                    .ingress
-                    .shared_routes
-                    .get(&number)
-                    .into_iter()
-                    .flatten();
-
-                let shared: BTreeMap<&Hostname, &[Hostname]> = sets
-                    .flat_map(|set| set.iter().map(move |host| (host, set.as_slice())))
-                    .collect();
-
-                let chains = hosts.iter().map(|(host, then)| {
-                    let set = shared.get(host).copied();
-                    let own = set.unwrap_or_else(|| std::slice::from_ref(host));
-                    self.tls(
-                        &name,
-                        number,
-                        (host, then),
-                        TlsConnection {
-                            own,
-                            is_shared: set.is_some(),
-                            hosts,
-                        },
-                    )
-                });
-
-                (
-                    vec![listener_filter("tls_inspector", &TlsInspector {})],
-                    chains.collect(),
-                )
+                listener_filters.push(listener_filter("tls_inspector", &TlsInspector {}));
+                self.tls_chains(&name, number, hosts)
             }
         };
-
-        if self.ingress.topology.proxy_protocol {
-            listener_filters.insert(
-                0,
-                listener_filter("proxy_protocol", &ProxyProtocol::default()),
-            );
-        }
 
         // The listener filters have Envoy's default timeout of 15 s.
         lds::Listener {
@@ -173,6 +130,40 @@ impl<'a> Ports<'a> {
             tcp_keepalive: Some(KEEPALIVE),
             ..lds::Listener::default()
         }
+    }
+
+    fn tls_chains(
+        &mut self,
+        listener: &str,
+        number: NonZeroU16,
+        hosts: &BTreeMap<Hostname, TlsHost>,
+    ) -> Vec<lds::FilterChain> {
+        let sets = self
+            .ingress
+            .shared_routes
+            .get(&number)
+            .into_iter()
+            .flatten();
+
+        let shared: BTreeMap<&Hostname, &[Hostname]> = sets
+            .flat_map(|set| set.iter().map(move |host| (host, set.as_slice())))
+            .collect();
+
+        let chains = hosts.iter().map(|(host, then)| {
+            let set = shared.get(host).copied();
+            let own = set.unwrap_or_else(|| std::slice::from_ref(host));
+            self.tls(
+                listener,
+                number,
+                (host, then),
+                TlsConnection {
+                    own,
+                    is_shared: set.is_some(),
+                    hosts,
+                },
+            )
+        });
+        chains.collect()
     }
 
     /// Envoy closes connections without a matching filter chain.
@@ -201,19 +192,22 @@ impl<'a> Ports<'a> {
                 None,
             ),
             TlsHost::Mesh(then) => {
-                let filters = match then {
-                    Decrypted::Http(_) => self.https(&routes, number, connection, Peers::Mesh),
-                    Decrypted::Tcp(targets) => [
-                        vec![peers::tcp_gate()],
-                        self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake),
-                    ]
-                    .concat(),
-                };
-
-                (
-                    [peers::network_filters(), filters].concat(),
-                    Some(mesh_tls::sidecar()),
-                )
+                let mut filters = peers::network_filters();
+                match then {
+                    Decrypted::Http(_) => {
+                        filters.extend(self.https(&routes, number, connection, Peers::Mesh));
+                    }
+                    Decrypted::Tcp(targets) => {
+                        filters.push(peers::tcp_gate());
+                        filters.extend(self.tcp(
+                            &name,
+                            targets,
+                            RouteProtocol::Tcp,
+                            Stage::Handshake,
+                        ));
+                    }
+                }
+                (filters, Some(mesh_tls::sidecar()))
             }
             TlsHost::Terminate {
                 certificates,
@@ -246,23 +240,17 @@ impl<'a> Ports<'a> {
                     filters.insert(0, certificate::derive_identity());
                 }
 
-                let socket = tls::from_clients(&certificates, clients, options, alpn);
-                (filters, (!certificates.is_empty()).then_some(socket))
+                if certificates.is_empty() {
+                    (filters, None)
+                } else {
+                    let socket = tls::from_clients(&certificates, clients, options, alpn);
+                    (filters, Some(socket))
+                }
             }
         };
 
-        let server_names = if *host == Hostname::any() {
-            Vec::new()
-        } else {
-            vec![host.to_string()]
-        };
-
         lds::FilterChain {
-            filter_chain_match: Some(lds::FilterChainMatch {
-                server_names,
-                transport_protocol: "tls".to_owned(),
-                ..lds::FilterChainMatch::default()
-            }),
+            filter_chain_match: Some(match_server_name(host)),
             filters,
             transport_socket,
             transport_socket_connect_timeout: Some(duration(HANDSHAKE_TIMEOUT)),
@@ -357,5 +345,19 @@ impl<'a> Ports<'a> {
             .into_iter()
             .chain(security::authorized_tcp_proxy(stage, proxy))
             .collect()
+    }
+}
+
+fn match_server_name(host: &Hostname) -> lds::FilterChainMatch {
+    let server_names = if *host == Hostname::any() {
+        Vec::new()
+    } else {
+        vec![host.to_string()]
+    };
+
+    lds::FilterChainMatch {
+        server_names,
+        transport_protocol: "tls".to_owned(),
+        ..lds::FilterChainMatch::default()
     }
 }

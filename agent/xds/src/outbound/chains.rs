@@ -82,50 +82,63 @@ pub(super) fn destinations(
         }
     }
 
-    for external @ ExternalPort { id, host, port, .. } in external.iter().copied() {
-        let number = port.number.get();
-        let mut protocol = select(port.app, false, timeouts::of_port(view, id), &mut unknown);
-        let has_routes = scope.streams(external).next().is_some();
-
-        if port.app != AppProtocol::Tcp {
-            unknown.http.insert(number);
-            if selects_by_host(external) {
-                protocol = ChainSelection::Declared(external::HTTP.into());
-            }
-        } else if port.tls {
-            unknown.tls.insert(number);
-            if has_routes {
-                protocol = ChainSelection::Declared(external::TLS.into());
-            }
-        } else if let Some(chain) = tcp_chain(view, scope, external) {
-            let ranges = if host.entry.addresses.is_empty() {
-                ALL_ADDRESSES.as_slice()
-            } else {
-                &host.entry.addresses
-            };
-
-            for range in ranges {
-                unknown
-                    .ranges
-                    .entry(number)
-                    .or_default()
-                    .entry(*range)
-                    .or_insert_with(|| chain.name.clone());
-            }
-
-            if has_routes {
-                protocol = ChainSelection::Declared(chain.name.clone().into());
-            }
-
-            unknown.chains.insert(chain.name.clone(), chain);
-        }
-
+    for external in external {
+        let selection = select_external(view, scope, external, &mut unknown);
         for address in addresses(external) {
-            known.entry(address).or_insert_with(|| protocol.clone());
+            known.entry(address).or_insert_with(|| selection.clone());
         }
     }
 
     (known.into_iter().collect(), unknown)
+}
+
+/// The chain for the addresses of an external port. Adds the port to `unknown`, which selects the
+/// chain for other addresses.
+fn select_external(
+    view: ClientView<'_>,
+    scope: &EgressScope,
+    external: &ExternalPort,
+    unknown: &mut Unknown,
+) -> ChainSelection {
+    let ExternalPort { id, host, port, .. } = external;
+    let number = port.number.get();
+    let mut selection = select(port.app, false, timeouts::of_port(view, id), unknown);
+    let has_routes = scope.streams(external).next().is_some();
+
+    if port.app != AppProtocol::Tcp {
+        unknown.http.insert(number);
+        if selects_by_host(external) {
+            selection = ChainSelection::Declared(external::HTTP.into());
+        }
+    } else if port.tls {
+        unknown.tls.insert(number);
+        if has_routes {
+            selection = ChainSelection::Declared(external::TLS.into());
+        }
+    } else if let Some(chain) = tcp_chain(view, scope, external) {
+        let ranges = if host.entry.addresses.is_empty() {
+            ALL_ADDRESSES.as_slice()
+        } else {
+            &host.entry.addresses
+        };
+
+        for range in ranges {
+            unknown
+                .ranges
+                .entry(number)
+                .or_default()
+                .entry(*range)
+                .or_insert_with(|| chain.name.clone());
+        }
+
+        if has_routes {
+            selection = ChainSelection::Declared(chain.name.clone().into());
+        }
+
+        unknown.chains.insert(chain.name.clone(), chain);
+    }
+
+    selection
 }
 
 /// The chains for the addresses of a service port. Adds the chain for its timeouts to `unknown`.

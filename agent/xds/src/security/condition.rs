@@ -5,8 +5,8 @@ use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, SecurityBehavior,
-    glob_regex, path_condition,
+    AMBIGUOUS_PATH, Attribute, AuthorizationRule, ClientIdentity, Condition, Glob, IpRange,
+    SecurityBehavior, glob_regex, path_condition,
 };
 use federation_model::TrustDomain;
 use rbac::permission::Rule;
@@ -109,23 +109,7 @@ impl RuleEncoder<'_> {
         let grants = self.grants != *is_negated;
 
         match attribute {
-            Attribute::Identity(ids) => {
-                let named = one_client(
-                    ids.iter()
-                        .map(|id| identity(id, self.own, grants))
-                        .collect(),
-                );
-
-                // The local gateway connects for pods without an identity.
-                let mut conditions = vec![named, not(gateway(self.own.as_str()))];
-
-                // Only an ingress gateway serves certificates with several URI names.
-                if grants && !self.is_sidecar {
-                    conditions.push(not(without_identity()));
-                }
-
-                client(all_clients(conditions))
-            }
+            Attribute::Identity(ids) => client(self.identities(ids, grants)),
             Attribute::Address(all) => client(self.source(all, false, grants)),
             Attribute::ForwardedAddress(all) => client(self.source(all, true, grants)),
             Attribute::Destination(all) => {
@@ -143,34 +127,14 @@ impl RuleEncoder<'_> {
                     .map(|name| Rule::RequestedServerName(glob(name)))
                     .collect(),
             ),
-            Attribute::Host(hosts) => {
-                // Istio compares the port too. A client could then avoid a rule that denies,
-                // because routes ignore the port.
-                let port = if grants && self.behavior.allow_compares_host_port {
-                    ""
-                } else {
-                    "(:[0-9]+)?"
-                };
-
-                let host = |host: &Glob| {
-                    let pattern = format!("(?i){}{port}", glob_regex(host, "."));
-                    HeaderMatchSpecifier::StringMatch(regex(pattern))
-                };
-                header(":authority", hosts.iter().map(host).collect())
-            }
-            Attribute::Method(methods) => {
-                // Some servers read `post` as `POST`.
-                let method = |name: &Glob| {
-                    // `*` becomes a regular expression, for which Envoy rejects this flag.
-                    let ignore_case = !grants && *name != Glob::Any;
-                    HeaderMatchSpecifier::StringMatch(StringMatcher {
-                        ignore_case,
-                        ..glob(name)
-                    })
-                };
-
-                header(":method", methods.iter().map(method).collect())
-            }
+            Attribute::Host(hosts) => header(
+                ":authority",
+                hosts.iter().map(|host| self.host(host, grants)).collect(),
+            ),
+            Attribute::Method(methods) => header(
+                ":method",
+                methods.iter().map(|name| method(name, grants)).collect(),
+            ),
             Attribute::Header(name, values) => header(name, values.iter().map(value).collect()),
             Attribute::TokenSubject(subjects) => {
                 token(subjects.iter().flat_map(jwt::subject).collect())
@@ -188,6 +152,37 @@ impl RuleEncoder<'_> {
                     .collect(),
             ),
         }
+    }
+
+    fn identities(self, ids: &[ClientIdentity], grants: bool) -> rbac::Principal {
+        let named = one_client(
+            ids.iter()
+                .map(|id| identity(id, self.own, grants))
+                .collect(),
+        );
+
+        // The local gateway connects for pods without an identity.
+        let mut conditions = vec![named, not(gateway(self.own.as_str()))];
+
+        // Only an ingress gateway serves certificates with several URI names.
+        if grants && !self.is_sidecar {
+            conditions.push(not(without_identity()));
+        }
+
+        all_clients(conditions)
+    }
+
+    fn host(self, host: &Glob, grants: bool) -> HeaderMatchSpecifier {
+        // Istio compares the port too. A client could then avoid a rule that denies, because routes
+        // ignore the port.
+        let port = if grants && self.behavior.allow_compares_host_port {
+            ""
+        } else {
+            "(:[0-9]+)?"
+        };
+
+        let pattern = format!("(?i){}{port}", glob_regex(host, "."));
+        HeaderMatchSpecifier::StringMatch(regex(pattern))
     }
 
     /// Clients with an address in the ranges. An east-west gateway hides the address, which can
@@ -274,4 +269,14 @@ fn value(value: &Glob) -> HeaderMatchSpecifier {
         Glob::Any => HeaderMatchSpecifier::PresentMatch(true),
         _ => HeaderMatchSpecifier::StringMatch(glob(value)),
     }
+}
+
+/// Some servers read `post` as `POST`, so a rule that denies ignores the case.
+fn method(name: &Glob, grants: bool) -> HeaderMatchSpecifier {
+    // `*` becomes a regular expression, for which Envoy rejects this flag.
+    let ignore_case = !grants && *name != Glob::Any;
+    HeaderMatchSpecifier::StringMatch(StringMatcher {
+        ignore_case,
+        ..glob(name)
+    })
 }

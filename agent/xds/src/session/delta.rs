@@ -13,7 +13,7 @@ use agent_envoy_api::envoy::service::discovery::v3::{
 use super::held::HeldVersions;
 use super::subscription::Subscription;
 use super::{Acknowledgement, MAX_NAMES, NO_NAMES, Outcome, Session};
-use crate::resource::{ResourceType, Snapshot};
+use crate::resource::{ResourceType, Resources, Snapshot};
 
 /// The order in which removals are sent: a resource is removed after those that refer to it.
 const REMOVAL_ORDER: [ResourceType; 7] = [
@@ -181,62 +181,11 @@ impl Session for Delta {
         let remaining = MAX_NAMES.saturating_sub(subscribed);
         let current = self.snapshot.resources(kind);
         let TypeState { subscription, .. } = self.types.entry(kind).or_default();
-        let is_first = subscription.start();
         let had_wildcard = subscription.wildcard;
         let has_no_resources = request.initial_resource_versions.is_empty();
 
-        if is_first {
-            // `forget_unsubscribed` below removes those that this request does not subscribe to.
-            let versions = request
-                .initial_resource_versions
-                .into_iter()
-                .take(remaining)
-                .collect();
-            subscription.held = HeldVersions::reported(versions, current);
+        let mut names = update_subscription(subscription, kind, request, current, remaining);
 
-            // The legacy wildcard. It remains in force when names are added later. Envoy subscribes
-            // to virtual hosts without any name.
-            subscription.wildcard = (kind.is_full_state() || kind == ResourceType::VirtualHost)
-                && request.resource_names_subscribe.is_empty();
-        }
-
-        // Subscriptions are handled even if the nonce is stale: in the delta variant they are
-        // independent of it.
-        let mut names = BTreeSet::new();
-
-        for name in request.resource_names_subscribe.into_iter().take(remaining) {
-            if name == "*" {
-                subscription.wildcard = true;
-                continue;
-            }
-
-            // A resource that Envoy subscribes to again is sent again, even if it was sent before.
-            // Only the first request states reliably what Envoy has.
-            let has_current = current
-                .get(&name)
-                .is_some_and(|resource| subscription.holds(&name, resource));
-
-            if !(is_first && has_current) {
-                names.insert(name.clone());
-            }
-
-            subscription.names.insert(name);
-        }
-
-        for name in request.resource_names_unsubscribe {
-            if name == "*" {
-                subscription.wildcard = false;
-            } else if subscription.names.remove(&name)
-                && subscription.wildcard
-                && current.lists(&name)
-            {
-                // The wildcard still includes the resource. The protocol requires a response that
-                // contains it.
-                names.insert(name);
-            }
-        }
-
-        subscription.forget_unsubscribed();
         if kind == ResourceType::Endpoint {
             let replaced = std::mem::take(&mut self.replaced_clusters);
             names.extend(
@@ -369,6 +318,69 @@ impl Session for Delta {
         self.rejected(ResourceType::Listener)
             .map(BTreeSet::is_empty)
     }
+}
+
+/// Applies a request, with at most `remaining` new names. Returns the names that need a response
+/// even if their resources have not changed.
+fn update_subscription(
+    subscription: &mut Subscription,
+    kind: ResourceType,
+    request: DeltaDiscoveryRequest,
+    current: &Resources,
+    remaining: usize,
+) -> BTreeSet<String> {
+    let is_first = subscription.start();
+    if is_first {
+        // `forget_unsubscribed` below removes those that this request does not subscribe to.
+        let versions = request
+            .initial_resource_versions
+            .into_iter()
+            .take(remaining)
+            .collect();
+        subscription.held = HeldVersions::reported(versions, current);
+
+        // The legacy wildcard. It remains in force when names are added later. Envoy subscribes
+        // to virtual hosts without any name.
+        subscription.wildcard = (kind.is_full_state() || kind == ResourceType::VirtualHost)
+            && request.resource_names_subscribe.is_empty();
+    }
+
+    // Subscriptions are handled even if the nonce is stale: in the delta variant they are
+    // independent of it.
+    let mut names = BTreeSet::new();
+
+    for name in request.resource_names_subscribe.into_iter().take(remaining) {
+        if name == "*" {
+            subscription.wildcard = true;
+            continue;
+        }
+
+        // A resource that Envoy subscribes to again is sent again, even if it was sent before.
+        // Only the first request states reliably what Envoy has.
+        let has_current = current
+            .get(&name)
+            .is_some_and(|resource| subscription.holds(&name, resource));
+
+        if !(is_first && has_current) {
+            names.insert(name.clone());
+        }
+
+        subscription.names.insert(name);
+    }
+
+    for name in request.resource_names_unsubscribe {
+        if name == "*" {
+            subscription.wildcard = false;
+        } else if subscription.names.remove(&name) && subscription.wildcard && current.lists(&name)
+        {
+            // The wildcard still includes the resource. The protocol requires a response that
+            // contains it.
+            names.insert(name);
+        }
+    }
+
+    subscription.forget_unsubscribed();
+    names
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use agent_envoy_api::envoy::config::core::v3::{
 };
 use agent_ir::{Backend, BackendId, PortEndpoints};
 use agent_policy::telemetry::{Collector, CollectorProtocol};
-use agent_policy::{ConnectionLimits, Domain, TrafficPolicy};
+use agent_policy::{ClusterDomain, ConnectionLimits, Domain, TrafficPolicy};
 use federation_model::AppProtocol;
 
 use crate::common::messages::duration;
@@ -31,6 +31,7 @@ pub(crate) fn name(collector: &Collector) -> String {
 pub(crate) fn cluster(
     collector: &Collector,
     backend: Option<&Arc<Backend>>,
+    cluster_domain: &ClusterDomain,
 ) -> (Resource, Option<Resource>) {
     let app = if collector.protocol == CollectorProtocol::OtlpGrpc {
         AppProtocol::Http2
@@ -47,6 +48,7 @@ pub(crate) fn cluster(
                 port: collector.service.clone(),
                 subset: None,
                 address: None,
+                cluster_domain: cluster_domain.clone(),
             };
 
             Backend::new(
@@ -83,10 +85,11 @@ pub(crate) fn cluster(
 pub(super) fn services(
     collector: &Collector,
     path: &str,
+    cluster_domain: &ClusterDomain,
 ) -> (Option<GrpcService>, Option<HttpService>) {
     let authority = format!(
         "{}:{}",
-        Domain::Cluster.host(&collector.service.service),
+        Domain::Cluster.host(&collector.service.service, cluster_domain),
         collector.service.port
     );
 

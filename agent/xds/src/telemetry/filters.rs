@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::extensions::filters::http::lua::v3::Lua;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config;
-use agent_policy::Domain;
+use agent_policy::{ClusterDomain, Domain};
 use federation_model::{ClusterId, ServiceId, SpiffeId, TrustDomain};
 
 use crate::common::filter_state::non_empty_string;
@@ -38,6 +38,7 @@ pub(crate) struct Pod {
     pub(crate) port_services: Option<BTreeMap<u16, ServiceId>>,
     /// The services of which the pod of a sidecar is an endpoint.
     pub(crate) services: BTreeSet<ServiceId>,
+    pub(crate) cluster_domain: ClusterDomain,
     pub(crate) is_waypoint: bool,
     /// As in its certificate.
     pub(crate) description: String,
@@ -47,10 +48,12 @@ pub(crate) struct Pod {
 
 impl Pod {
     pub(crate) fn filters(&self) -> ResourceSet {
-        let connection = self
-            .port_services
-            .as_ref()
-            .map(|ports| extension(CONNECTION_FILTER, &connection_filter(ports, &self.services)));
+        let connection = self.port_services.as_ref().map(|ports| {
+            extension(
+                CONNECTION_FILTER,
+                &connection_filter(ports, &self.services, &self.cluster_domain),
+            )
+        });
         let filters = connection
             .into_iter()
             .chain([extension(SCRAPE_FILTER, &self.script())]);
@@ -93,17 +96,18 @@ impl Pod {
 fn connection_filter(
     port_services: &BTreeMap<u16, ServiceId>,
     services: &BTreeSet<ServiceId>,
+    cluster_domain: &ClusterDomain,
 ) -> Config {
-    let ports = port_services
-        .iter()
-        .map(|(port, service)| format!("{port}:'{}'", Domain::Cluster.host(service)));
+    let ports = port_services.iter().map(|(port, service)| {
+        format!("{port}:'{}'", Domain::Cluster.host(service, cluster_domain))
+    });
     let by_port = format!(
         "%CEL({{{}}}[destination.port])%",
         ports.collect::<Vec<_>>().join(",")
     );
 
     let hosts = services.iter().take(MAX_SERVICES).flat_map(|service| {
-        [Domain::Cluster, Domain::Clusterset].map(|domain| domain.host(service))
+        [Domain::Cluster, Domain::Clusterset].map(|domain| domain.host(service, cluster_domain))
     });
     let by_sni = hosts.map(|host| {
         format!("%CEL(connection.requested_server_name.endsWith('_.{host}') ? '{host}' : '')%")

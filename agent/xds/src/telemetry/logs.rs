@@ -5,6 +5,7 @@ use agent_envoy_api::envoy::config::core::v3::substitution_format_string::Format
 use agent_envoy_api::envoy::data::accesslog::v3::AccessLogType;
 use agent_envoy_api::envoy::extensions::access_loggers::open_telemetry::v3::OpenTelemetryAccessLogConfig;
 use agent_envoy_api::opentelemetry::proto::common::v1::{AnyValue, KeyValue, KeyValueList};
+use agent_policy::ClusterDomain;
 use agent_policy::telemetry::{Collector, LogFormat, Signals};
 
 use super::{Settings, collector};
@@ -76,6 +77,7 @@ pub(super) fn loggers(
     settings: &Settings,
     client: &str,
     end: AccessLogType,
+    cluster_domain: &ClusterDomain,
 ) -> impl Iterator<Item = AccessLog> {
     signals.logs.iter().map(move |log| {
         let filter = log
@@ -86,9 +88,11 @@ pub(super) fn loggers(
             .fold(at(&[end]), both);
 
         match (&log.collector, &log.format) {
-            (Some(collector), format) => {
-                logger("otlp", filter, &otlp(collector, format, settings, client))
-            }
+            (Some(collector), format) => logger(
+                "otlp",
+                filter,
+                &otlp(collector, format, settings, client, cluster_domain),
+            ),
             (None, format) => {
                 let text = line(format).map(|line| Format::TextFormatSource(inline(line + "\n")));
                 logger(
@@ -145,6 +149,7 @@ fn otlp(
     format: &LogFormat,
     settings: &Settings,
     client: &str,
+    cluster_domain: &ClusterDomain,
 ) -> OpenTelemetryAccessLogConfig {
     let text = |value: &str| AnyValue {
         string_value: Some(value.to_owned()),
@@ -161,7 +166,7 @@ fn otlp(
     };
 
     let service = settings.service_name();
-    let (grpc_service, http_service) = collector::services(to, "/v1/logs");
+    let (grpc_service, http_service) = collector::services(to, "/v1/logs", cluster_domain);
 
     OpenTelemetryAccessLogConfig {
         body: line(format).as_deref().map(text),

@@ -120,76 +120,85 @@ pub(super) fn tcp(
         })
     };
 
-    let add = |stat, value: &str| Counter {
-        stat: Some(stat),
-        value_format: value.to_owned(),
-        value_fixed: None,
-    };
-
-    let set = |mut stat: Stat, value: &str, log_type: AccessLogType| {
-        stat.name += "_open";
-        stat.tags.push(Tag {
-            name: "_connection".to_owned(),
-            value_format: "%CONNECTION_ID%".to_owned(),
-        });
-
-        Gauge {
-            stat: Some(stat),
-            value_format: value.to_owned(),
-            set: Some(gauge::Set {
-                log_type: log_type.into(),
-            }),
-        }
-    };
-
-    let log = |filter, counters, gauges| {
-        non_empty(
-            filter,
-            &Config {
-                stats_scope: Some(scope("tcp", 4)),
-                counters,
-                gauges,
-                histograms: Vec::new(),
-            },
-        )
-    };
-
     let opened = connections(Metric::TcpOpenedConnections, "tcp_connections_opened_total");
     let closed = connections(Metric::TcpClosedConnections, "tcp_connections_closed_total");
 
     [
-        log(
+        tcp_log(
             at(&[TcpUpstreamConnected]),
             opened.into_iter().collect(),
             Vec::new(),
         ),
         // Adding 0 keeps the counter from expiring.
-        log(
+        tcp_log(
             at(&[TcpPeriodic]),
-            bytes().map(|(stat, _)| add(stat, ZERO)).collect(),
             bytes()
-                .map(|(stat, value)| set(stat, value, TcpPeriodic))
+                .map(|(stat, _)| add_to_counter(stat, ZERO))
+                .collect(),
+            bytes()
+                .map(|(stat, value)| set_connection_gauge(stat, value, TcpPeriodic))
                 .collect(),
         ),
-        log(
+        tcp_log(
             at(&[TcpConnectionEnd]),
             bytes()
-                .map(|(stat, value)| add(stat, value))
+                .map(|(stat, value)| add_to_counter(stat, value))
                 .chain(closed)
                 .collect(),
             Vec::new(),
         ),
         // Shorter connections have no gauges. Timers can fire a little early.
-        log(
+        tcp_log(
             both(at(&[TcpConnectionEnd]), lasted(interval * 9 / 10)),
             Vec::new(),
             bytes()
-                .map(|(stat, _)| set(stat, ZERO, TcpConnectionEnd))
+                .map(|(stat, _)| set_connection_gauge(stat, ZERO, TcpConnectionEnd))
                 .collect(),
         ),
     ]
     .into_iter()
     .flatten()
+}
+
+fn add_to_counter(stat: Stat, value: &str) -> Counter {
+    Counter {
+        stat: Some(stat),
+        value_format: value.to_owned(),
+        value_fixed: None,
+    }
+}
+
+/// Each open connection has a series of its own.
+fn set_connection_gauge(mut stat: Stat, value: &str, log_type: AccessLogType) -> Gauge {
+    stat.name += "_open";
+    stat.tags.push(Tag {
+        name: "_connection".to_owned(),
+        value_format: "%CONNECTION_ID%".to_owned(),
+    });
+
+    Gauge {
+        stat: Some(stat),
+        value_format: value.to_owned(),
+        set: Some(gauge::Set {
+            log_type: log_type.into(),
+        }),
+    }
+}
+
+fn tcp_log(
+    filter: AccessLogFilter,
+    counters: Vec<Counter>,
+    gauges: Vec<Gauge>,
+) -> Option<AccessLog> {
+    non_empty(
+        filter,
+        &Config {
+            stats_scope: Some(scope("tcp", 4)),
+            counters,
+            gauges,
+            histograms: Vec::new(),
+        },
+    )
 }
 
 /// `None` if the metric is disabled.

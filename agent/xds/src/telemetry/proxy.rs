@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{Backend, Ir, Proxy, Role};
+use agent_policy::ClusterDomain;
 use agent_policy::telemetry::Collector;
 use federation_model::SpiffeId;
 
@@ -24,7 +25,12 @@ type Key = (Version, Arc<str>);
 pub(crate) struct InstrumentedListeners(Mutex<BTreeMap<Key, Weak<Resources>>>);
 
 impl InstrumentedListeners {
-    fn get(&self, listeners: &Resources, history: &History) -> Arc<Resources> {
+    fn get(
+        &self,
+        listeners: &Resources,
+        history: &History,
+        cluster_domain: &ClusterDomain,
+    ) -> Arc<Resources> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
 
         let key = (listeners.version(), history.id());
@@ -32,7 +38,7 @@ impl InstrumentedListeners {
             let versions = history.versions();
             let suffix = history.version_suffix();
             let instrumented = listeners.iter().map(|(name, listener)| {
-                let Resource { version, body } = instrument(listener, &versions);
+                let Resource { version, body } = instrument(listener, &versions, cluster_domain);
                 (
                     name.clone(),
                     Resource {
@@ -78,9 +84,11 @@ impl ProxyTelemetry {
         let workload = proxy.info().unwrap_or_default();
         self.history
             .propose(Settings::new(client, server, &workload, &trust.cluster));
-        self.listeners = self
-            .shared
-            .get(snapshot.resources(ResourceType::Listener), &self.history);
+        self.listeners = self.shared.get(
+            snapshot.resources(ResourceType::Listener),
+            &self.history,
+            proxy.ir.cluster_domain(),
+        );
         *snapshot.resources_mut(ResourceType::Listener) = Resources::clone(&self.listeners);
 
         let account = node.meta.service_account.as_deref().unwrap_or_default();
@@ -99,6 +107,7 @@ impl ProxyTelemetry {
         let pod = Pod {
             port_services,
             services,
+            cluster_domain: proxy.ir.cluster_domain().clone(),
             is_waypoint: matches!(proxy.role, Role::Waypoint(..)),
             description: workload.description(&trust.cluster),
             id: SpiffeId::workload(&trust.trust_domain, namespace, account).ok(),
@@ -128,7 +137,7 @@ impl ProxyTelemetry {
             .map(|collector| (collector.clone(), backend(collector)));
 
         for (to, resources) in self.collectors.update(collectors, |to, backend| {
-            collector::cluster(to, backend.as_ref())
+            collector::cluster(to, backend.as_ref(), ir.cluster_domain())
         }) {
             let name = collector::name(to);
             let (cluster, endpoints) = resources.as_ref().clone();

@@ -11,14 +11,18 @@ use agent_envoy_api::envoy::extensions::tracers::opentelemetry::samplers::v3::{
 };
 use agent_envoy_api::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 use agent_envoy_api::envoy::r#type::v3::Percent;
-use agent_policy::Share;
 use agent_policy::telemetry::{Collector, CollectorProtocol, SpanTag, Tracing};
+use agent_policy::{ClusterDomain, Share};
 
 use super::{Settings, collector};
 use crate::common::messages::{any, extension};
 use crate::http::rules::fraction;
 
-pub(super) fn config(tracing: &Tracing, settings: &Settings) -> hcm::Tracing {
+pub(super) fn config(
+    tracing: &Tracing,
+    settings: &Settings,
+    cluster_domain: &ClusterDomain,
+) -> hcm::Tracing {
     let standard = settings.tags().filter(|(_, value)| !value.is_empty());
     let standard =
         standard.map(|(name, value)| (name.to_owned(), SpanTag::Literal(value.to_owned())));
@@ -26,9 +30,9 @@ pub(super) fn config(tracing: &Tracing, settings: &Settings) -> hcm::Tracing {
     // Envoy drops an OpenTelemetry span that its own sampling did not select, even if the parent is
     // sampled. So the tracer decides alone.
     let (sampling, provider) = match tracing.collector.protocol {
-        CollectorProtocol::Zipkin => (tracing.sampling, zipkin(&tracing.collector)),
+        CollectorProtocol::Zipkin => (tracing.sampling, zipkin(&tracing.collector, cluster_domain)),
         CollectorProtocol::OtlpGrpc | CollectorProtocol::OtlpHttp => {
-            (Share::ALL, otlp(tracing, settings))
+            (Share::ALL, otlp(tracing, settings, cluster_domain))
         }
     };
 
@@ -41,9 +45,9 @@ pub(super) fn config(tracing: &Tracing, settings: &Settings) -> hcm::Tracing {
     }
 }
 
-fn zipkin(to: &Collector) -> Http {
+fn zipkin(to: &Collector, cluster_domain: &ClusterDomain) -> Http {
     let config = ZipkinConfig {
-        collector_service: collector::services(to, "/api/v2/spans").1,
+        collector_service: collector::services(to, "/api/v2/spans", cluster_domain).1,
         collector_endpoint_version: CollectorEndpointVersion::HttpJson.into(),
         trace_id_128bit: true,
         // The client and the server have a span each, as in OpenTelemetry.
@@ -57,7 +61,7 @@ fn zipkin(to: &Collector) -> Http {
     }
 }
 
-fn otlp(tracing: &Tracing, settings: &Settings) -> Http {
+fn otlp(tracing: &Tracing, settings: &Settings, cluster_domain: &ClusterDomain) -> Http {
     let ratio = TraceIdRatioBasedSamplerConfig {
         sampling_percentage: Some(fraction(tracing.sampling)),
     };
@@ -70,7 +74,8 @@ fn otlp(tracing: &Tracing, settings: &Settings) -> Http {
         "envoy.tracers.opentelemetry.samplers.parent_based",
         &ParentBasedSamplerConfig { wrapped_sampler },
     );
-    let (grpc_service, http_service) = collector::services(&tracing.collector, "/v1/traces");
+    let (grpc_service, http_service) =
+        collector::services(&tracing.collector, "/v1/traces", cluster_domain);
 
     let config = OpenTelemetryConfig {
         grpc_service,

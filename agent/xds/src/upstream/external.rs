@@ -149,6 +149,7 @@ mod tests {
                     subset: None,
                     address: None,
                     entry_namespace: None,
+                    cluster_domain: agent_policy::ClusterDomain::default(),
                 };
 
                 let backend = Backend::new(id, port.clone(), TrafficPolicy::default());

@@ -31,10 +31,6 @@ pub struct Analysis {
 
 /// Analyses the files and prints the result. Fails if there are errors.
 pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure> {
-    if let Some(domain) = arguments.cluster_domain.clone() {
-        agent_policy::set_cluster_domain(domain);
-    }
-
     let mut files = Vec::new();
     for path in &arguments.paths {
         add(path, &mut files)?;
@@ -52,6 +48,11 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
         MeshSettings {
             root,
             semantics,
+            cluster_domain: arguments
+                .cluster_domain
+                .clone()
+                .map(Into::into)
+                .unwrap_or_default(),
             ..MeshSettings::default()
         },
     );

@@ -1,4 +1,4 @@
-//! The cluster domain is a constant of the process, so these tests run the binary.
+//! `isthmus analyze` with another cluster domain.
 
 use std::process::Command;
 

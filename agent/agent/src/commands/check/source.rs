@@ -7,6 +7,7 @@ use agent_kubernetes::Client;
 use agent_kubernetes::source::{Feeds, KubernetesSource, SourceOptions};
 use agent_mcs::observed::{Capabilities, McsVersion};
 use agent_objects::source_state::{Problem, Severity, SourceState};
+use agent_policy::ClusterDomain;
 use agent_translate::analysis;
 use agent_translate::analysis::Inventory;
 use federation_kit::drain;
@@ -22,7 +23,12 @@ use crate::source::files::FilesSource;
 const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs the source until all objects are listed, and reports them.
-pub(super) async fn kubernetes(client: &Client, config: &KubernetesConfig, report: &mut Report) {
+pub(super) async fn kubernetes(
+    client: &Client,
+    config: &KubernetesConfig,
+    cluster_domain: &ClusterDomain,
+    report: &mut Report,
+) {
     // A temporary directory, because the check must not write the snapshot of an agent.
     let directory =
         std::env::temp_dir().join(format!("isthmus-check-{:016x}", rand::random::<u64>()));
@@ -33,11 +39,14 @@ pub(super) async fn kubernetes(client: &Client, config: &KubernetesConfig, repor
     let options = SourceOptions {
         gateway_service: Some(config.gateway_service.clone()),
         sidecars: config.sidecars.is_some(),
+        cluster_domain: cluster_domain.clone(),
         snapshot: directory.join("objects.snapshot"),
     };
 
     match KubernetesSource::open(client.clone(), options, &mut Registry::default()) {
-        Ok((source, feeds)) => watch_kubernetes(source, feeds, config, report).await,
+        Ok((source, feeds)) => {
+            watch_kubernetes(source, feeds, config, cluster_domain, report).await
+        }
         Err(error) => report.step("objects", false, chain(&error).to_string()),
     }
 
@@ -49,6 +58,7 @@ async fn watch_kubernetes(
     source: KubernetesSource,
     feeds: Feeds,
     config: &KubernetesConfig,
+    cluster_domain: &ClusterDomain,
     report: &mut Report,
 ) {
     let Feeds {
@@ -103,13 +113,14 @@ async fn watch_kubernetes(
     if let Some(mesh) = mesh.borrow().as_ref() {
         // The services of other clusters are unknown here.
         let objects = &state.borrow().objects;
-        let settings = config.mesh_settings();
+        let mut settings = config.mesh_settings();
+        settings.cluster_domain = cluster_domain.clone();
         let findings = analysis::check(
             objects,
             &Inventory::without_federation(objects, Some(mesh), &settings),
             &settings,
         );
-        problems(findings.into_iter().map(Problem::from), report);
+        problems(findings.into_iter(), report);
     }
 
     let gateways = Arc::clone(&gateways.borrow());
@@ -198,7 +209,7 @@ pub(super) async fn files(config: &Config, report: &mut Report) {
     };
 
     let (source, mut state) = match FilesSource::open(directory, None) {
-        Ok(opened) => opened,
+        Ok((source, state)) => (source.with_cluster_domain(&config.cluster_domain), state),
         Err(error) => return report.step("objects", false, chain(&error).to_string()),
     };
     let (trigger, watcher) = drain::channel();

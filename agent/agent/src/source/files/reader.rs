@@ -18,11 +18,13 @@ use agent_manifests::limits::MAX_FILE_BYTES;
 use agent_manifests::merge::merge;
 use agent_manifests::object::{Contents, Found};
 use agent_manifests::yaml::{self, Diagnostic};
+use agent_policy::ClusterDomain;
 use federation_kit::exit::chain;
 
 /// The directory as of the last scan.
 #[derive(Debug)]
 pub(super) struct Reader {
+    pub(super) cluster_domain: ClusterDomain,
     directory: PathBuf,
     marks: Arc<Marks>,
     watcher: Watcher,
@@ -76,6 +78,7 @@ impl Reader {
             marks,
             watcher,
             last_valid,
+            cluster_domain: ClusterDomain::default(),
             files: BTreeMap::new(),
             loaded: false,
         }
@@ -214,7 +217,7 @@ impl Reader {
                 .load(name)
                 .and_then(|bytes| yaml::documents(&bytes).ok());
             if let Some(documents) = copy {
-                file.valid = Contents::of(&documents).into_objects();
+                file.valid = Contents::of(&documents, &self.cluster_domain).into_objects();
                 file.is_fail_closed = false;
             }
         }
@@ -287,7 +290,7 @@ impl Reader {
         }
 
         file.stamp = Some(before);
-        if file.read(&bytes, &label) {
+        if file.read(&bytes, &label, &self.cluster_domain) {
             self.last_valid.save(name, &bytes);
         }
     }
@@ -314,8 +317,8 @@ impl File {
     }
 
     /// Returns whether the contents are valid.
-    fn read(&mut self, bytes: &[u8], label: &str) -> bool {
-        let mut contents = Contents::parse(bytes);
+    fn read(&mut self, bytes: &[u8], label: &str, cluster_domain: &ClusterDomain) -> bool {
+        let mut contents = Contents::parse(bytes, cluster_domain);
         let is_valid = contents.errors.is_empty();
         let replacements = std::mem::take(&mut contents.replacements);
         let (mut objects, problems) = contents.into_parts(label);

@@ -145,7 +145,7 @@ fn analysis_warns_about_a_waypoint_and_http_policies_on_an_undeclared_port() {
             .filter(|finding| finding.reason == Reason::UndeclaredProtocol);
 
         undeclared
-            .map(|finding| finding.kind.kind)
+            .map(|finding| finding.resource().unwrap().0.kind)
             .collect::<Vec<_>>()
     };
 

@@ -95,7 +95,7 @@ fn findings(
     let all = analysis::check(&resources.objects, inventory, settings);
     all.iter()
         .filter(|finding| finding.reason == reason)
-        .map(|finding| finding.key.to_string())
+        .map(|finding| finding.resource().unwrap().1.to_string())
         .collect()
 }
 

@@ -26,7 +26,7 @@ fn problem(name: &str, severity: Severity) -> Problem {
     );
 
     Problem {
-        field: Some("spec.http[0]".to_owned()),
+        field: Some(agent_objects::FieldPath::of(&["spec", "http"]).index(0)),
         ..problem
     }
 }

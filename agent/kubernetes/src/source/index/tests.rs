@@ -20,7 +20,7 @@ fn item(kind: KindRef, object: &Value) -> Item {
         namespace: text("namespace"),
         name: text("name"),
     };
-    Item::decode(kind, key, &object.to_string())
+    Item::decode(kind, key, &object.to_string(), &Default::default())
 }
 
 impl Index {

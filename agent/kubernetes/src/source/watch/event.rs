@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_objects::ObjectKey;
+use agent_objects::{ClusterDomain, ObjectKey};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -66,7 +66,11 @@ impl Event {
     ///
     /// # Errors
     /// When it is not an event, or is one of type ERROR.
-    pub(super) fn parse(kind: KindRef, line: &[u8]) -> Result<Self, Failure> {
+    pub(super) fn parse(
+        kind: KindRef,
+        line: &[u8],
+        cluster_domain: &ClusterDomain,
+    ) -> Result<Self, Failure> {
         let line: Line<'_> =
             serde_json::from_slice(line).map_err(|error| Failure::invalid(error.to_string()))?;
         let json = line.object.get();
@@ -75,7 +79,7 @@ impl Event {
             "ADDED" | "MODIFIED" => {
                 let (key, version) = versioned(json)?;
                 Ok(Self::Changed {
-                    change: Change::Set(Item::decode(kind, key, json)),
+                    change: Change::Set(Item::decode(kind, key, json, cluster_domain)),
                     version,
                 })
             }

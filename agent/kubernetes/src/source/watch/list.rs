@@ -1,5 +1,6 @@
 //! A list in pages, for servers without streaming lists.
 
+use agent_objects::ClusterDomain;
 use kube::Client;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -38,7 +39,12 @@ struct PageMetadata {
 /// # Errors
 /// When any page fails. [`Failure::Expired`] when the version of the first page expires before the
 /// last is read.
-pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<Listed, Failure> {
+pub(super) async fn list(
+    client: &Client,
+    kind: KindRef,
+    path: &str,
+    cluster_domain: &ClusterDomain,
+) -> Result<Listed, Failure> {
     let shape = if kind.metadata_only() {
         Shape::MetadataList
     } else {
@@ -64,7 +70,7 @@ pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<L
             let json = object.get();
             let (key, _) =
                 identify(json).ok_or_else(|| Failure::invalid("an object without a name"))?;
-            items.push(Item::decode(kind, key, json));
+            items.push(Item::decode(kind, key, json, cluster_domain));
         }
 
         if items.len() > MAX_OBJECTS {

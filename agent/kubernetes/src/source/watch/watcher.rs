@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use agent_objects::ClusterDomain;
 use federation_kit::backoff::Backoff;
 use kube::Client;
 use tokio::sync::{Notify, mpsc, watch};
@@ -32,6 +33,7 @@ pub(in crate::source) enum WatchPath {
 /// Watches one kind and sends its changes to the publisher.
 pub(in crate::source) struct Watcher {
     pub(in crate::source) kind: KindRef,
+    pub(in crate::source) cluster_domain: ClusterDomain,
     pub(in crate::source) client: Client,
     pub(in crate::source) route: watch::Receiver<WatchPath>,
     pub(in crate::source) out: mpsc::Sender<Message>,
@@ -181,7 +183,7 @@ impl Watcher {
             return self.stream(path, position).await;
         }
 
-        let listed = list(&self.client, self.kind, path).await?;
+        let listed = list(&self.client, self.kind, path, &self.cluster_domain).await?;
         let version = listed.version.clone();
         self.listed(listed, position).await?;
         self.resume(path, &version, position).await
@@ -222,7 +224,7 @@ impl Watcher {
                 Err(error) => return Err(error.into()),
             };
 
-            let event = match Event::parse(self.kind, &line) {
+            let event = match Event::parse(self.kind, &line, &self.cluster_domain) {
                 // The server's etcd is too old for streaming lists.
                 Err(Failure::Error {
                     error: ApiServerError::UnexpectedStatus { code: 500, .. },
@@ -275,7 +277,7 @@ impl Watcher {
         while let Some(line) = lines.next(WATCH_IDLE).await? {
             let received_at = Instant::now();
 
-            match Event::parse(self.kind, &line)? {
+            match Event::parse(self.kind, &line, &self.cluster_domain)? {
                 Event::Bookmark { version, .. } => {
                     position.version = Some(version.clone());
                     self.send(Message::Bookmark(self.kind, version)).await?;

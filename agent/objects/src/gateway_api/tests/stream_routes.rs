@@ -28,8 +28,10 @@ fn backends_and_hostnames_of_stream_routes_are_read() {
         json!(["www.example.com", "*.example.org"])
     );
 
-    let service =
-        |to: &Option<agent_policy::Destination>| to.as_ref().map(|to| to.service.to_string());
+    let service = |to: &Option<agent_policy::Destination>| {
+        to.as_ref()
+            .map(|to| to.service.name(&ClusterDomain::default()))
+    };
     let backends: Vec<_> = route
         .to
         .iter()

@@ -1,7 +1,7 @@
 //! The value of a patch. Envoy validates the configuration in it.
 
-use agent_policy::Destination;
 use agent_policy::envoy_filter::Extension;
+use agent_policy::{ClusterDomain, Destination};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -102,7 +102,10 @@ pub(super) fn proxy(value: Value) -> Result<Extension, String> {
 }
 
 /// The names `outbound|PORT|SUBSET|HOST` in a configuration, also inside of scripts.
-pub(super) fn clusters(config: &Value) -> Result<Vec<(String, Destination)>, String> {
+pub(super) fn clusters(
+    config: &Value,
+    cluster_domain: &ClusterDomain,
+) -> Result<Vec<(String, Destination)>, String> {
     if depth(config) > MAX_DEPTH {
         return Err(format!("has more than {MAX_DEPTH} levels"));
     }
@@ -111,7 +114,7 @@ pub(super) fn clusters(config: &Value) -> Result<Vec<(String, Destination)>, Str
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"|.-".contains(c));
     let names = words.filter(|word| word.starts_with("outbound|"));
     let parse = |name: &str| {
-        destination(name)
+        destination(name, cluster_domain)
             .ok_or_else(|| format!("{:?} is not outbound|PORT|SUBSET|HOST", short(name)))
     };
 
@@ -120,10 +123,10 @@ pub(super) fn clusters(config: &Value) -> Result<Vec<(String, Destination)>, Str
         .collect()
 }
 
-fn destination(cluster: &str) -> Option<Destination> {
+fn destination(cluster: &str, cluster_domain: &ClusterDomain) -> Option<Destination> {
     let [_, port, subset, host] = cluster.split('|').collect::<Vec<_>>().try_into().ok()?;
     Some(Destination {
-        service: Host::try_from(host.to_owned())
+        service: Host::parse(host, cluster_domain)
             .ok()?
             .into_service(&DEFAULT_NAMESPACE.parse().ok()?),
         port: Some(port.parse().ok()?),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use agent_policy::{
-    Abort, Action, Delay, DestinationRule, Forward, HttpMatch, HttpRoutes, Share, Text, TlsMode,
-    ValueMatch,
+    Abort, Action, ClusterDomain, Delay, DestinationRule, Forward, HttpMatch, HttpRoutes, Share,
+    Text, TlsMode, ValueMatch,
 };
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ fn routes(host: &str, http: &Value) -> HttpRoutes {
     let VirtualService { routes, .. } = decode(&json!({ "hosts": [host], "http": http })).unwrap();
     assert_eq!(routes.parents.len(), 1);
     assert_eq!(
-        routes.parents[0].service.to_string(),
+        routes.parents[0].service.name(&ClusterDomain::default()),
         format!("{host}.shop")
     );
     routes
@@ -128,7 +128,7 @@ fn subsets_are_versions() {
     .unwrap();
 
     assert!(
-        matches!(&rule.host, agent_policy::RuleHost::Service(service) if service.to_string() == "reviews.shop")
+        matches!(&rule.host, agent_policy::RuleHost::Service(service) if service.name(&ClusterDomain::default()) == "reviews.shop")
     );
     assert_eq!(rule.policy.tls, Some(TlsMode::Mesh));
     assert_eq!(rule.subsets.keys().collect::<Vec<_>>(), ["v1", "v2", "v3"]);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use agent_policy::{
-    Action, Clients, Forward, HttpMatch, HttpRoutes, Path, PathRewrite, Redirect, RedirectPort,
-    Retries, Share, Text, ValueMatch,
+    Action, Clients, ClusterDomain, Forward, HttpMatch, HttpRoutes, Path, PathRewrite, Redirect,
+    RedirectPort, Retries, Share, Text, ValueMatch,
 };
 use serde_json::{Value, json};
 
@@ -67,7 +67,10 @@ fn hosts_name_services() {
         ),
     ] {
         let routes = routes(json!({ "hosts": [host] }));
-        assert_eq!(routes.parents[0].service.to_string(), expected);
+        assert_eq!(
+            routes.parents[0].service.name(&ClusterDomain::default()),
+            expected
+        );
     }
 
     // The last host is only for the gateway.
@@ -83,9 +86,11 @@ fn hosts_name_services() {
         ("web.svc.cluster.local", false),
     ] {
         let service = routes(json!({ "hosts": [host] })).parents.remove(0).service;
-        assert_eq!(service.to_string(), host);
+        assert_eq!(service.name(&ClusterDomain::default()), host);
         assert_eq!(
-            service.service_wildcard().is_some(),
+            service
+                .service_wildcard(&ClusterDomain::default())
+                .is_some(),
             includes_services,
             "{host}"
         );

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Server, ServerHost, VirtualService};
-use agent_policy::{Clients, Hostname, HttpRoutes, Semantics, cluster_domain};
+use agent_policy::{Clients, Hostname, HttpRoutes};
 
+use crate::MeshSettings;
 use crate::routing::delegates::with_delegates;
 
 /// What a VirtualService says at a Gateway.
@@ -23,12 +24,12 @@ pub(super) fn of_gateway<'a>(
     gateway: &ObjectKey,
     objects: &'a LocalObjects,
     pods: &str,
-    semantics: Semantics,
+    settings: &MeshSettings,
 ) -> Vec<Binding<'a>> {
     let all = &objects.virtual_services;
     let is_exported = |clients: &Clients| {
         clients.includes(Some(pods))
-            || (!semantics.gateways().acts_in_pod_namespace
+            || (!settings.semantics.gateways().acts_in_pod_namespace
                 && clients.includes(Some(&gateway.namespace)))
     };
 
@@ -47,11 +48,13 @@ pub(super) fn of_gateway<'a>(
 
         let delegates = delegates.filter_map(|one| at_gateway(&one.to)).collect();
         let routes = Arc::new(
-            semantics.complete_routes(with_delegates(key, &service, &delegates).into_owned()),
+            settings
+                .semantics
+                .complete_routes(with_delegates(key, &service, &delegates).into_owned()),
         );
         let hosts = hosts
             .iter()
-            .map(|host| completed(host, &key.namespace, semantics))
+            .map(|host| completed(host, &key.namespace, settings))
             .collect();
 
         Some(Binding {
@@ -68,11 +71,11 @@ pub(super) fn of_gateway<'a>(
 }
 
 /// In Istio, a host without a dot is the name of a Service, also at a gateway.
-fn completed(host: &Hostname, namespace: &str, semantics: Semantics) -> Hostname {
-    if !semantics.gateways().completes_short_hosts || host.as_str().contains(['.', '*']) {
+fn completed(host: &Hostname, namespace: &str, settings: &MeshSettings) -> Hostname {
+    if !settings.semantics.gateways().completes_short_hosts || host.as_str().contains(['.', '*']) {
         return host.clone();
     }
-    format!("{host}.{namespace}.svc.{}", cluster_domain())
+    format!("{host}.{namespace}.svc.{}", settings.cluster_domain)
         .try_into()
         .unwrap_or_else(|_| host.clone())
 }

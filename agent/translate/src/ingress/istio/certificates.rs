@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind, ServerTls,
 };
@@ -12,7 +12,6 @@ use agent_policy::{Certificate, ClientCertificates};
 use super::GatewayWorkload;
 use super::servers::PlannedServer;
 use crate::MeshSettings;
-use crate::analysis::AnalysisFinding;
 use crate::ingress::contents::{Contents, Reference, ResourceReferences, first_valid};
 use crate::ingress::grants::Grants;
 use crate::secrets::{SecretUser, may_use_secret};
@@ -22,7 +21,7 @@ pub(super) struct Certificates<'a> {
     contents: &'a Contents,
     lookup: Lookup<'a>,
     pub(super) used: BTreeMap<String, Arc<Certificate>>,
-    pub(super) problems: Vec<AnalysisFinding>,
+    pub(super) problems: Vec<Problem>,
 }
 
 /// All Secrets that Istio Gateways may use.
@@ -217,15 +216,15 @@ impl<'a> Certificates<'a> {
             };
         }
 
-        self.problems.push(AnalysisFinding {
-            kind: &IstioGateway::RESOURCE,
-            key: server.gateway.clone(),
-            field: FieldPath::of(&["spec", "servers"])
+        self.problems.push(Problem::in_field(
+            Severity::Error,
+            Reason::InvalidCertificate,
+            &IstioGateway::RESOURCE,
+            server.gateway.clone(),
+            FieldPath::of(&["spec", "servers"])
                 .index(server.position)
                 .key("tls"),
-            severity: Severity::Error,
-            reason: Reason::InvalidCertificate,
             message,
-        });
+        ));
     }
 }

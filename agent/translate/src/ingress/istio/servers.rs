@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_objects::source_state::{Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, ObjectKey, Server, ServerKind, Table};
 use agent_policy::{Hostname, gateway_labels};
 
 use crate::MeshSettings;
-use crate::analysis::AnalysisFinding;
 
 /// A server of a Gateway.
 #[derive(Debug)]
@@ -107,18 +106,18 @@ pub(super) fn plan<'a>(
 
 impl PlannedServer<'_> {
     /// Reports its conflict.
-    pub(crate) fn finding(&self) -> Option<AnalysisFinding> {
-        Some(AnalysisFinding {
-            message: format!(
+    pub(crate) fn finding(&self) -> Option<Problem> {
+        Some(Problem::in_field(
+            Severity::Error,
+            Reason::ServerConflict,
+            &IstioGateway::RESOURCE,
+            self.gateway.clone(),
+            FieldPath::of(&["spec", "servers"]).index(self.position),
+            format!(
                 "is ignored, because {}: remove one of them, or use another selector",
                 self.conflict.as_ref()?
             ),
-            kind: &IstioGateway::RESOURCE,
-            key: self.gateway.clone(),
-            field: FieldPath::of(&["spec", "servers"]).index(self.position),
-            severity: Severity::Error,
-            reason: Reason::ServerConflict,
-        })
+        ))
     }
 }
 

@@ -339,7 +339,7 @@ fn names_of_tls_connections_select_destinations() {
     let problems: Vec<_> = planned
         .problems
         .iter()
-        .map(|one| (one.field.to_string(), one.message.clone()))
+        .map(|one| (one.field.as_ref().unwrap().to_string(), one.message.clone()))
         .collect();
     assert_eq!(problems.len(), 2);
 

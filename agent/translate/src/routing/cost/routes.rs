@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute, VirtualService};
-use agent_policy::{Clients, Domain, Hostname, HttpRoutes, HttpRule, Parent};
+use agent_policy::{Clients, Hostname, HttpRoutes, HttpRule, Parent, external_host};
 
 use super::{BACKEND, Targets, product, size, sum};
 use crate::routing::delegates::delegates;
@@ -113,8 +113,8 @@ impl Targets<'_> {
         sum(routes.parents.iter().zip(local).map(|(parent, local)| {
             let name = parent
                 .service
-                .external_id()
-                .map(|id| Domain::External.host(&id))
+                .external_id(&self.settings.cluster_domain)
+                .map(|id| external_host(&id))
                 .unwrap_or_default();
 
             let entries = self.entries(&name, &key.namespace);
@@ -132,7 +132,7 @@ impl Targets<'_> {
         let named = self.services(&parent.service, &key.namespace).into_iter();
         let covered = parent
             .service
-            .service_wildcard()
+            .service_wildcard(&self.settings.cluster_domain)
             .and_then(|wildcard| self.covered.get(&wildcard));
 
         let covered = covered

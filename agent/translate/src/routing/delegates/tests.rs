@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_objects::{Document, Kind};
-use agent_policy::Request;
+use agent_policy::{ClusterDomain, Request};
 use serde_json::{Value, json};
 
 use super::*;
@@ -123,7 +123,12 @@ fn delegate_without_settings_has_those_of_the_other_resource() {
         Action::Forward(forward) => {
             assert!(forward.path.is_some() && forward.retries.is_some());
             assert_eq!(
-                forward.to[0].to.as_ref().unwrap().service.to_string(),
+                forward.to[0]
+                    .to
+                    .as_ref()
+                    .unwrap()
+                    .service
+                    .name(&ClusterDomain::default()),
                 "db.infra",
                 "not in shop"
             );

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use agent_objects::source_state::Problem;
 use agent_objects::{
     GrpcRoute, HttpRoute, Kind, LocalObjects, ObjectKey, Resource, TABLE_KINDS, TcpRoute, TlsRoute,
     UdpRoute, VirtualService,
@@ -13,7 +14,6 @@ use agent_objects::{
 use agent_policy::{Clients, DestinationRule, RootNamespaces};
 
 use super::Quota;
-use crate::analysis::AnalysisFinding;
 use crate::routing::cost::Targets;
 
 /// What happens to a resource that does not fit.
@@ -61,7 +61,7 @@ impl Remedy {
     }
 
     /// Says what remains of a resource. The message of `finding` is for [`Self::Remove`].
-    pub(super) fn explain(self, mut finding: AnalysisFinding) -> (AnalysisFinding, Self) {
+    pub(super) fn explain(self, mut finding: Problem) -> (Problem, Self) {
         let effect = match &self {
             Self::Remove => return (finding, self),
             Self::RemoveSubsets => {
@@ -92,7 +92,18 @@ struct Charge<'a> {
     created: &'a str,
     kind: &'static Resource,
     key: &'a ObjectKey,
-    costs: [usize; 2],
+    /// The cost for the hosts of its namespace.
+    own_cost: usize,
+    /// The cost for the hosts of all namespaces.
+    total: usize,
+}
+
+/// The part of a cost that the hosts or delegates of other namespaces cause.
+struct ForeignCharge<'a> {
+    cost: usize,
+    kind: &'static Resource,
+    key: &'a ObjectKey,
+    remedy: Remedy,
 }
 
 /// The DestinationRules and routes that do not fit. `own` counts only the objects of a resource's
@@ -101,87 +112,22 @@ pub(super) fn over_quota(
     objects: &LocalObjects,
     own: &Targets<'_>,
     root: &RootNamespaces,
-) -> Vec<(AnalysisFinding, Remedy)> {
+) -> Vec<(Problem, Remedy)> {
     let mut all = own.clone();
     all.counts_foreign = true;
-    let mut charges = Vec::new();
-    let mut foreign = Vec::new();
-    let mut add = |kind, key, created, cost: &dyn Fn(&Targets<'_>) -> usize| {
-        charges.push(Charge {
-            created,
-            kind,
-            key,
-            costs: [own, &all].map(cost),
-        });
-    };
-    for (key, rule) in &objects.destination_rules {
-        add(&DestinationRule::RESOURCE, key, &rule.created, &|targets| {
-            targets.destination_rule(key, rule)
-        });
-    }
-    for (key, service) in &objects.virtual_services {
-        let kind = &VirtualService::RESOURCE;
-        add(kind, key, &service.routes.created, &|targets| {
-            targets.virtual_service(key, service).rules
-        });
 
-        if !service.is_delegate() && !root.contains(&key.namespace) {
-            let delegates = all.virtual_service(key, service).delegates.into_iter();
-            foreign.extend(
-                delegates
-                    .map(|(delegate, cost)| (cost, kind, key, Remedy::RemoveDelegate(delegate))),
-            );
-        }
-    }
-    for (key, it) in &objects.http_routes {
-        let cost = |targets: &Targets<'_>| {
-            targets.route(
-                key,
-                &it.routes,
-                [&it.gateways, &it.service_entries],
-                &it.hostnames,
-            )
-        };
-        add(&HttpRoute::RESOURCE, key, &it.routes.created, &cost);
-    }
-    for (key, it) in &objects.grpc_routes {
-        let cost = |targets: &Targets<'_>| {
-            targets.route(
-                key,
-                &it.routes,
-                [&it.gateways, &it.service_entries],
-                &it.hostnames,
-            )
-        };
-        add(&GrpcRoute::RESOURCE, key, &it.routes.created, &cost);
-    }
-    let tls = objects
-        .tls_routes
-        .iter()
-        .map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
-    let tcp = objects
-        .tcp_routes
-        .iter()
-        .map(|(key, route)| (&TcpRoute::RESOURCE, key, &route.0));
-    let udp = objects
-        .udp_routes
-        .iter()
-        .map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
-    for (kind, key, route) in tls.chain(tcp).chain(udp) {
-        add(kind, key, &route.created, &|targets| {
-            targets.stream_route(key, route)
-        });
-    }
-
+    let mut charges = charges(objects, own, &all);
     charges.retain(|charge| !root.contains(&charge.key.namespace));
     charges.sort_by_key(|charge| (charge.created, charge.key));
+    let mut foreign = delegate_charges(objects, &all, root);
     let mut rules = Quota::default();
     let mut routes = Quota::default();
     let mut rejected = Vec::new();
     for Charge {
         kind,
         key,
-        costs: [own_cost, total],
+        own_cost,
+        total,
         ..
     } in charges
     {
@@ -201,7 +147,12 @@ pub(super) fn over_quota(
         };
 
         match quota.charge((kind, key), own_cost, factors) {
-            None => foreign.push((total.saturating_sub(own_cost), kind, key, remedy)),
+            None => foreign.push(ForeignCharge {
+                cost: total.saturating_sub(own_cost),
+                kind,
+                key,
+                remedy,
+            }),
             Some(finding) => {
                 let rest = rule.map(|rule| own.destination_rule(key, &without_subsets(key, rule)));
                 let fits =
@@ -215,15 +166,111 @@ pub(super) fn over_quota(
         }
     }
 
-    foreign.sort_by_key(|(cost, _, key, _)| (*cost, *key));
-    let mut quota = Quota::default();
-    for (cost, kind, key, remedy) in foreign {
-        let finding = quota.charge(
-            (kind, key),
-            cost,
-            "copies for the hosts and delegates of other namespaces",
-        );
-        rejected.extend(finding.map(|finding| remedy.explain(finding)));
+    rejected.extend(over_foreign_quota(foreign));
+    rejected
+}
+
+fn charges<'a>(objects: &'a LocalObjects, own: &Targets<'_>, all: &Targets<'_>) -> Vec<Charge<'a>> {
+    let mut charges = Vec::new();
+    let mut add = |kind, key, created, cost: &dyn Fn(&Targets<'_>) -> usize| {
+        charges.push(Charge {
+            created,
+            kind,
+            key,
+            own_cost: cost(own),
+            total: cost(all),
+        });
+    };
+    for (key, rule) in &objects.destination_rules {
+        add(&DestinationRule::RESOURCE, key, &rule.created, &|targets| {
+            targets.destination_rule(key, rule)
+        });
     }
+    for (key, service) in &objects.virtual_services {
+        let kind = &VirtualService::RESOURCE;
+        add(kind, key, &service.routes.created, &|targets| {
+            targets.virtual_service(key, service).rules
+        });
+    }
+    for (key, route) in &objects.http_routes {
+        let cost = |targets: &Targets<'_>| {
+            targets.route(
+                key,
+                &route.routes,
+                [&route.gateways, &route.service_entries],
+                &route.hostnames,
+            )
+        };
+        add(&HttpRoute::RESOURCE, key, &route.routes.created, &cost);
+    }
+    for (key, route) in &objects.grpc_routes {
+        let cost = |targets: &Targets<'_>| {
+            targets.route(
+                key,
+                &route.routes,
+                [&route.gateways, &route.service_entries],
+                &route.hostnames,
+            )
+        };
+        add(&GrpcRoute::RESOURCE, key, &route.routes.created, &cost);
+    }
+    let tls = objects
+        .tls_routes
+        .iter()
+        .map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
+    let tcp = objects
+        .tcp_routes
+        .iter()
+        .map(|(key, route)| (&TcpRoute::RESOURCE, key, &route.0));
+    let udp = objects
+        .udp_routes
+        .iter()
+        .map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
+    for (kind, key, route) in tls.chain(tcp).chain(udp) {
+        add(kind, key, &route.created, &|targets| {
+            targets.stream_route(key, route)
+        });
+    }
+
+    charges
+}
+
+fn delegate_charges<'a>(
+    objects: &'a LocalObjects,
+    all: &Targets<'_>,
+    root: &RootNamespaces,
+) -> Vec<ForeignCharge<'a>> {
+    let mut charges = Vec::new();
+    for (key, service) in &objects.virtual_services {
+        if service.is_delegate() || root.contains(&key.namespace) {
+            continue;
+        }
+
+        for (delegate, cost) in all.virtual_service(key, service).delegates {
+            charges.push(ForeignCharge {
+                cost,
+                kind: &VirtualService::RESOURCE,
+                key,
+                remedy: Remedy::RemoveDelegate(delegate),
+            });
+        }
+    }
+
+    charges
+}
+
+/// The smallest charges get the quota first.
+fn over_foreign_quota(mut charges: Vec<ForeignCharge<'_>>) -> Vec<(Problem, Remedy)> {
+    const FACTORS: &str = "copies for the hosts and delegates of other namespaces";
+
+    charges.sort_by_key(|charge| (charge.cost, charge.key));
+    let mut quota = Quota::default();
+    let mut rejected = Vec::new();
+    for charge in charges {
+        if let Some(finding) = quota.charge((charge.kind, charge.key), charge.cost, FACTORS) {
+            rejected.push(charge.remedy.explain(finding));
+        }
+    }
+
     rejected
 }

@@ -59,12 +59,12 @@ fn rejected(resources: &[Value], is_istio: bool) -> Vec<String> {
     let (admitted, findings) =
         Admission::default().admit(&all, &MeshObjects::default(), &Imports::new(), &settings);
 
-    let describe = |AnalysisFinding {
-                        kind, key, message, ..
-                    }: &AnalysisFinding| {
+    let describe = |problem: &Problem| {
+        let (kind, key) = problem.resource().unwrap();
+        let message = &problem.message;
         let table = TABLE_KINDS
             .iter()
-            .find(|table| table.kind.resource == **kind)
+            .find(|table| table.kind.resource == *kind)
             .unwrap();
         let remains = (table.keys)(&admitted).contains(key);
         assert_eq!(remains, !message.starts_with("is ignored"), "{message}");

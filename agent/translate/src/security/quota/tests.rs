@@ -58,7 +58,7 @@ fn denied(all: &SecurityPolicies, namespace: &str, is_ambient: bool) -> (usize, 
         denied,
         findings
             .iter()
-            .map(|finding| finding.key.to_string())
+            .map(|finding| finding.resource().unwrap().1.to_string())
             .collect(),
     )
 }
@@ -147,7 +147,11 @@ fn large_policy_closes_only_the_workloads_that_it_selects() {
         );
 
         assert_eq!(
-            Vec::from_iter(findings.iter().map(|finding| finding.key.to_string())),
+            Vec::from_iter(
+                findings
+                    .iter()
+                    .map(|finding| finding.resource().unwrap().1.to_string())
+            ),
             expected
         );
     }

@@ -56,17 +56,6 @@ pub(super) async fn find(
         .parse::<ClusterId>()
         .map_err(|error| invalid(error.to_string()))?;
 
-    if let Ok(domain) = values.text("/clusterDomain").to_owned().try_into() {
-        agent_policy::set_cluster_domain(domain);
-        // A process has only one domain.
-        if agent_policy::cluster_domain() != values.text("/clusterDomain") {
-            note(format_args!(
-                "{} has another clusterDomain than the first cluster, so its hosts are not checked reliably: upgrade it separately",
-                cluster.context
-            ));
-        }
-    }
-
     let (objects, secrets, view, status) = tokio::join!(
         objects(cluster),
         secret_names(cluster),

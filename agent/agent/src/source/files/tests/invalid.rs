@@ -104,7 +104,11 @@ async fn invalid_file_keeps_its_last_valid_version() {
             "{case}: {problem}"
         );
         assert!(line.is_none() || problem.line == line, "{case}: {problem}");
-        assert_eq!(problem.field.as_deref(), field, "{case}: {problem}");
+        assert_eq!(
+            problem.field.as_ref().map(ToString::to_string).as_deref(),
+            field,
+            "{case}: {problem}"
+        );
 
         lab.write("a.yaml", service("a"));
         lab.until("no problem", SourceState::ok).await;

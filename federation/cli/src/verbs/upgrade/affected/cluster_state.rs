@@ -15,7 +15,7 @@ use agent_objects::{
     SLICE_MANAGED_BY, ServiceExport, Verdict, is_security_policy,
 };
 use agent_policy::{ByNamespace, Certificate};
-use agent_translate::analysis::{self, AnalysisFinding, Inventory};
+use agent_translate::analysis::{self, Inventory};
 use agent_translate::cluster::{EndpointFilter, MeshObjects, MeshPod};
 use agent_translate::ingress::contents::{Contents, Reference, References};
 use agent_translate::{Input, MeshSettings, Translator};
@@ -113,7 +113,7 @@ impl ClusterState {
             return;
         };
 
-        match (kind.decode)(&document) {
+        match (kind.decode)(&document.with_cluster_domain(&self.settings.cluster_domain)) {
             Ok(decoded) => drop(decoded.store(&key, &mut self.objects)),
             Err(finding) => self.add_invalid(&kind.resource, object, key, finding),
         }
@@ -169,13 +169,13 @@ impl ClusterState {
         let message = format!("{message}; correct it, or {effect}");
         let problem = Problem::of_object(Severity::Error, Reason::Field, subject, message);
         self.invalid.push(Problem {
-            field: Some(field.to_string()),
+            field: Some(field),
             ..problem
         });
     }
 
     /// The findings of the translation and of the analysis.
-    pub(super) fn findings(&self) -> Vec<AnalysisFinding> {
+    pub(super) fn findings(&self) -> Vec<Problem> {
         let Some(config) = self.plan_config() else {
             return Vec::new();
         };

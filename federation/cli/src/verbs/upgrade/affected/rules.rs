@@ -25,14 +25,12 @@ pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
         .into_iter()
         .filter(|finding| RESTRICTIONS.contains(&finding.reason));
     let mut problems = state.invalid.clone();
-    problems.extend(findings.map(Problem::from));
+    problems.extend(findings);
 
     // Agents that report their version already have these limits. No agent reports them, because
     // the resources are valid.
     if status.at("/version").is_null() {
-        let entries = narrowed_service_entries(&state.objects, &state.settings)
-            .into_iter()
-            .map(Problem::from);
+        let entries = narrowed_service_entries(&state.objects, &state.settings).into_iter();
         let entries: Vec<_> = entries.filter(|entry| !problems.contains(entry)).collect();
         problems.extend(entries);
         problems.extend(narrowed_shared_policies(state));
@@ -61,10 +59,12 @@ pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Valu
     status.list("/source/problems").iter().any(|reported| {
         reported.text("/object") == object
             && reported.text("/reason") == problem.reason.as_str()
-            && reported
-                .at("/field")
-                .as_str()
-                .is_none_or(|field| Some(field) == problem.field.as_deref())
+            && reported.at("/field").as_str().is_none_or(|field| {
+                problem
+                    .field
+                    .as_ref()
+                    .is_some_and(|path| path.to_string() == field)
+            })
     })
 }
 

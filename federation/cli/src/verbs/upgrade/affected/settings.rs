@@ -59,6 +59,7 @@ pub(super) fn from_values(values: &Value, system: &str) -> Result<Option<MeshSet
     };
 
     Ok(Some(MeshSettings {
+        cluster_domain: values.text("/clusterDomain").parse().unwrap_or_default(),
         root: root.flat_map(str::parse).collect(),
         ingress_namespace: if has_envoys {
             system.parse().ok()
