@@ -19,6 +19,7 @@ use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 mod ambient;
 pub(crate) mod endpoints;
 pub mod machines;
+mod pod;
 mod topology;
 
 use agent_exports::derive::{cluster_ip_ports, service_backends};

@@ -1,67 +1,10 @@
-//! Reads and merges the JSON of `kubectl` and `helm`. A missing field reads as empty.
+//! Decodes and merges the JSON of `kubectl` and `helm`.
+
+mod reader;
 
 use serde_json::Value;
 
-/// Fields by their JSON pointer.
-pub(crate) trait Fields {
-    fn at(&self, pointer: &str) -> &Value;
-
-    fn text(&self, pointer: &str) -> &str {
-        self.at(pointer).as_str().unwrap_or_default()
-    }
-
-    fn number(&self, pointer: &str) -> u64 {
-        self.at(pointer).as_u64().unwrap_or_default()
-    }
-
-    fn is_true(&self, pointer: &str) -> bool {
-        self.at(pointer).as_bool().unwrap_or_default()
-    }
-
-    fn list(&self, pointer: &str) -> &[Value] {
-        self.at(pointer)
-            .as_array()
-            .map(Vec::as_slice)
-            .unwrap_or_default()
-    }
-
-    /// The name of a Kubernetes object.
-    fn name(&self) -> &str {
-        self.text("/metadata/name")
-    }
-
-    /// `namespace/name` of a Kubernetes object.
-    fn key(&self) -> String {
-        format!("{}/{}", self.text("/metadata/namespace"), self.name())
-    }
-
-    fn annotation(&self, name: &str) -> &str {
-        self.at("/metadata/annotations")
-            .get(name)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    }
-
-    /// The condition of a Kubernetes object, if it has this status.
-    fn condition(&self, kind: &str, status: &str) -> Option<&Value> {
-        self.list("/status/conditions")
-            .iter()
-            .find(|it| it.text("/type") == kind && it.text("/status") == status)
-    }
-}
-
-impl Fields for Value {
-    fn at(&self, pointer: &str) -> &Value {
-        self.pointer(pointer).unwrap_or(&Self::Null)
-    }
-}
-
-/// The objects of one kind.
-pub(crate) fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
-    objects
-        .iter()
-        .filter(move |object| object.text("/kind") == kind)
-}
+pub(crate) use self::reader::{decode, decode_lossy};
 
 /// Merges values as Helm does: maps by key, and otherwise the later layer wins.
 pub(crate) fn merged<'a>(layers: impl IntoIterator<Item = &'a Value>) -> Value {
@@ -98,6 +41,14 @@ pub(crate) fn without(value: &Value, keys: &[&str]) -> Value {
     )
 }
 
+/// A map with only this key; empty if the key is missing or null.
+pub(crate) fn only(value: &Value, key: &str) -> Value {
+    match value.get(key) {
+        None | Some(Value::Null) => serde_json::json!({}),
+        Some(entry) => serde_json::json!({key: entry}),
+    }
+}
+
 /// For Helm, null would remove the default.
 pub(crate) fn without_nulls(mut value: Value) -> Value {
     if let Some(map) = value.as_object_mut() {
@@ -106,6 +57,12 @@ pub(crate) fn without_nulls(mut value: Value) -> Value {
             .for_each(|entry| *entry = without_nulls(entry.take()));
     }
     value
+}
+
+/// Decodes the input of a test.
+#[cfg(test)]
+pub(crate) fn typed<T: serde::de::DeserializeOwned>(value: &Value) -> T {
+    decode(value).unwrap()
 }
 
 #[cfg(test)]

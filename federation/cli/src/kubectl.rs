@@ -1,6 +1,7 @@
 //! Runs `kubectl`, which knows how to reach and authenticate to a cluster.
 
 mod agent;
+mod agent_status;
 mod cluster;
 mod pages;
 
@@ -10,7 +11,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
 pub(crate) use self::agent::{AGENT_PORT, Agent};
-pub(crate) use self::cluster::Cluster;
+pub(crate) use self::agent_status::AgentStatus;
+pub(crate) use self::cluster::{Cluster, parse_objects};
 pub(crate) use self::pages::Pages;
 use crate::failure::{Failure, Kind};
 

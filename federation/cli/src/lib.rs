@@ -7,6 +7,7 @@
 //!
 //! Reading order: [`arguments`] → [`client`] → [`verbs`] (one file per command) → [`output`] and
 //! [`failure`]. `setup` has the steps of the commands that install, and `home` what they save.
+//! `kubernetes` and `values` have the types of the objects and chart values that the commands read.
 //!
 //! Tests: parsers and small reports next to the code; snapshots of all reports in `tests/it`;
 //! against real servers in `multi-cluster-e2e/scenarios`.
@@ -19,9 +20,11 @@ pub mod failure;
 mod home;
 mod json;
 mod kubectl;
+mod kubernetes;
 mod migration;
 pub mod output;
 mod setup;
+mod values;
 pub mod verbs;
 
 use std::process::ExitCode;

@@ -13,7 +13,9 @@ mod gateways;
 mod input;
 mod mesh_config;
 mod operator;
+mod pointer;
 mod releases;
+mod specs;
 mod values;
 mod workloads;
 
@@ -30,8 +32,11 @@ use serde_json::{Value, json};
 
 use self::controllers::{Controllers, Owner};
 pub(crate) use self::input::{Input, Source};
-use crate::json::{Fields, merged};
+use self::pointer::Fields;
+use crate::json::{decode_lossy, merged};
+use crate::kubernetes::{api_version_of, kind_of};
 use crate::output::note;
+use crate::values::Values;
 
 /// The result of a comparison.
 #[derive(Debug, Default, Serialize)]
@@ -75,6 +80,11 @@ struct Installation {
 }
 
 impl Installation {
+    /// The chart values so far. Some are copies of Istio's fields, which Helm validates later.
+    fn chart_values(&self) -> Values {
+        decode_lossy(&self.values)
+    }
+
     /// Sets the chart value at a path such as `sidecars/enabled`. Null changes nothing.
     fn set(&mut self, path: &str, value: impl Serialize) {
         if let Some(value) = Some(json!(value)).filter(|value| !value.is_null()) {
@@ -116,15 +126,15 @@ impl Installation {
     /// The settings of an agent with these values, as far as the translation of files depends on
     /// them.
     fn settings(&self) -> MeshSettings {
-        let names = self.values.list("/sidecars/rootNamespaces").iter();
+        let names = self.chart_values().sidecars.root_namespaces.into_iter();
         let root = names
-            .filter_map(|name| name.text("").parse::<Namespace>().ok())
+            .filter_map(|name| name.parse::<Namespace>().ok())
             .collect();
         MeshSettings {
             root,
             cluster_domain: self
-                .values
-                .text("/clusterDomain")
+                .chart_values()
+                .cluster_domain
                 .parse()
                 .unwrap_or_default(),
             ..MeshSettings::default()
@@ -170,7 +180,7 @@ impl Migration {
             match controllers.owner(&source.object) {
                 Owner::Other => migration.other_controllers += 1,
                 Owner::Istio(comparison) => migration.push(source, comparison),
-                Owner::Mesh if is_mesh_api(source.object.text("/apiVersion")) => {
+                Owner::Mesh if is_mesh_api(api_version_of(&source.object)) => {
                     resources.push(source)
                 }
                 Owner::Mesh => {
@@ -184,7 +194,7 @@ impl Migration {
 
         let services = sources
             .iter()
-            .filter(|source| source.object.text("/kind") == "Service");
+            .filter(|source| kind_of(&source.object) == "Service");
 
         let translated: Vec<_> = resources
             .iter()

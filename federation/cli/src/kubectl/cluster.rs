@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::{ForwardedPort, command, execute, forward_with, run};
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
+use crate::kubernetes::{List, decode_all, decode_object, kind_of};
 
 /// A cluster with its system namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,10 +94,27 @@ impl Cluster {
 
     /// The objects that `kubectl get` finds. Missing objects and kinds are no error.
     pub(crate) async fn get(&self, arguments: &[&str]) -> Result<Vec<Value>, Failure> {
-        objects(&unless_kind_is_missing(
+        parse_objects(&unless_kind_is_missing(
             self.run(&[&["get", "--ignore-not-found", "-o", "json"], arguments].concat())
                 .await,
         )?)
+    }
+
+    /// The objects of [`Self::get`], decoded as one type.
+    pub(crate) async fn list<T: DeserializeOwned>(
+        &self,
+        arguments: &[&str],
+    ) -> Result<Vec<T>, Failure> {
+        decode_all(&self.get(arguments).await?)
+    }
+
+    /// The object with this name, if it exists.
+    pub(crate) async fn find<T: DeserializeOwned>(
+        &self,
+        kind: &str,
+        name: &str,
+    ) -> Result<Option<T>, Failure> {
+        Ok(self.list(&[kind, name]).await?.pop())
     }
 
     /// Deletes objects and waits until they are gone. Missing objects and kinds are no error.
@@ -107,7 +125,7 @@ impl Cluster {
 
     /// Creates objects, and returns them as the API server does.
     pub(crate) async fn create(&self, items: &[Value]) -> Result<Vec<Value>, Failure> {
-        objects(
+        parse_objects(
             &self
                 .run_with(
                     &["create", "--validate=false", "-o", "json", "-f", "-"],
@@ -160,7 +178,7 @@ fn unless_kind_is_missing(result: Result<String, Failure>) -> Result<String, Fai
 }
 
 /// `kubectl` prints nothing, one object, several objects, or a List.
-fn objects(output: &str) -> Result<Vec<Value>, Failure> {
+pub(crate) fn parse_objects(output: &str) -> Result<Vec<Value>, Failure> {
     let mut objects = Vec::new();
     for document in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
         let document = document.map_err(|error| {
@@ -170,8 +188,8 @@ fn objects(output: &str) -> Result<Vec<Value>, Failure> {
             )
         })?;
 
-        match document.text("/kind") {
-            "List" => objects.extend_from_slice(document.list("/items")),
+        match kind_of(&document) {
+            "List" => objects.extend(decode_object::<List>(&document)?.items),
             _ => objects.push(document),
         }
     }

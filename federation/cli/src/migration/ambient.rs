@@ -5,7 +5,8 @@ use agent_manifests::verdict::{Comparison, Verdict};
 use serde_json::Value;
 
 use super::Installation;
-use crate::json::Fields;
+use super::specs::{GatewayApiSpec, PolicySpec, spec_of};
+use crate::kubernetes::{Object, kind_of};
 
 pub(super) const WAYPOINT_CLASS: &str = "istio-waypoint";
 const USE_WAYPOINT: &str = "istio.io/use-waypoint";
@@ -20,7 +21,7 @@ pub(super) fn enable(installation: &mut Installation) {
 /// With Istio's labels, the node proxies take over its pods. Both must not redirect the connections
 /// of a pod.
 pub(super) fn add_label(installation: &mut Installation) {
-    if !installation.values.is_true("/ambient/enabled") {
+    if !installation.chart_values().ambient.enabled {
         return;
     }
 
@@ -57,7 +58,7 @@ pub(super) fn labels(object: &Value, comparison: &mut Comparison, installation: 
                 }
             }
             (USE_WAYPOINT, "none") => {}
-            (USE_WAYPOINT, _) if object.text("/kind") == "ServiceEntry" => {
+            (USE_WAYPOINT, _) if kind_of(object) == "ServiceEntry" => {
                 unsupported(
                     "waypoints serve no external hosts, so ambient clients connect to them without routes and policies",
                 );
@@ -78,15 +79,15 @@ pub(super) fn labels(object: &Value, comparison: &mut Comparison, installation: 
 
 /// A Gateway of [`WAYPOINT_CLASS`].
 pub(super) fn waypoint(
-    gateway: &Value,
+    gateway: &Object<GatewayApiSpec>,
     comparison: &mut Comparison,
     installation: &mut Installation,
 ) {
     enable(installation);
 
-    for (index, listener) in gateway.list("/spec/listeners").iter().enumerate() {
+    for (index, listener) in gateway.spec.listeners.iter().enumerate() {
         if matches!(
-            listener.text("/allowedRoutes/namespaces/from"),
+            listener.allowed_routes.namespaces.from.as_str(),
             "All" | "Selector"
         ) {
             let detail = format!(
@@ -96,10 +97,7 @@ pub(super) fn waypoint(
         }
     }
 
-    if matches!(
-        gateway.text("/metadata/labels/istio.io~1waypoint-for"),
-        "workload" | "none"
-    ) {
+    if matches!(gateway.label("istio.io/waypoint-for"), "workload" | "none") {
         comparison.add(
             Verdict::Differs,
             "istio.io/waypoint-for: the waypoint also serves the Services that name it",
@@ -113,24 +111,20 @@ pub(super) fn request_authentication(
     comparison: &mut Comparison,
     installation: &Installation,
 ) {
-    let has_target =
-        policy.pointer("/spec/targetRef").is_some() || !policy.list("/spec/targetRefs").is_empty();
-
-    let selects_gateway = policy
-        .at("/spec/selector/matchLabels")
-        .as_object()
-        .is_some_and(|labels| {
-            labels
-                .keys()
-                .any(|name| name == "istio" || name.ends_with("/gateway-name"))
-        });
+    let policy: PolicySpec = spec_of(policy);
+    let has_target = policy.target_ref.is_some() || !policy.target_refs.is_empty();
+    let selects_gateway = policy.selector.match_labels.is_some_and(|labels| {
+        labels
+            .keys()
+            .any(|name| name == "istio" || name.ends_with("/gateway-name"))
+    });
 
     let is_root = comparison.namespace == agent_policy::ISTIO_ROOT
         || installation
-            .values
-            .list("/sidecars/rootNamespaces")
-            .iter()
-            .any(|root| root.text("") == comparison.namespace);
+            .chart_values()
+            .sidecars
+            .root_namespaces
+            .contains(&comparison.namespace);
 
     let ambient = &installation.ambient_namespaces;
     let reaches_ambient =

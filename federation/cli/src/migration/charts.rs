@@ -4,10 +4,11 @@ use agent_inject::{istio, texts};
 use agent_manifests::verdict::{Comparison, Verdict};
 use serde_json::{Value, json};
 
+use super::pointer::Fields;
 use super::releases::{self, Release};
 use super::values::Chart;
 use super::{Installation, Source, gateways, operator};
-use crate::json::{Fields, merged, without};
+use crate::json::{merged, without};
 
 /// `None` if the object does not configure Istio.
 pub(super) fn compare(source: &Source, installation: &mut Installation) -> Option<Comparison> {

@@ -6,8 +6,11 @@ use agent_manifests::istio::{CLASS, INSTEAD_OF_INGRESS, ingress_class, is_mesh_a
 use agent_manifests::verdict::{Comparison, Verdict};
 use serde_json::Value;
 
+use super::pointer::Fields;
+use super::specs::{GatewayApiSpec, ParentRef, spec_of};
 use super::{Installation, Source};
-use crate::json::Fields;
+use crate::json::decode_lossy;
+use crate::kubernetes::{Object, api_version_of, kind_of};
 
 const INGRESS_CONTROLLER: &str = "istio.io/ingress-controller";
 
@@ -22,38 +25,40 @@ pub(super) enum Owner {
 }
 
 /// The kind, namespace and name of a Gateway or a ListenerSet.
-type Parent<'a> = [&'a str; 3];
+type Parent = [String; 3];
 
 #[derive(Default)]
-pub(super) struct Controllers<'a> {
+pub(super) struct Controllers {
     /// The controller of each GatewayClass.
-    gateway_classes: BTreeMap<&'a str, &'a str>,
+    gateway_classes: BTreeMap<String, String>,
     /// Whether each parent belongs to another controller.
-    parents: BTreeMap<Parent<'a>, bool>,
+    parents: BTreeMap<Parent, bool>,
     /// Those of Istio. The empty name stands for an Ingress without a class.
     ingress_classes: BTreeSet<String>,
 }
 
-impl<'a> Controllers<'a> {
-    pub(super) fn new(sources: &'a [Source], installation: &Installation) -> Self {
-        let of_kind = |kind: &'static str| {
+impl Controllers {
+    pub(super) fn new(sources: &[Source], installation: &Installation) -> Self {
+        let with_kind = |kind: &'static str| {
             sources
                 .iter()
                 .map(|source| &source.object)
                 .filter(move |object| gateway_kind(object) == kind)
         };
 
-        let classes =
-            of_kind("GatewayClass").map(|class| (class.name(), class.text("/spec/controllerName")));
+        let classes = with_kind("GatewayClass")
+            .map(decode_lossy::<Object<GatewayApiSpec>>)
+            .map(|class| (class.metadata.name, class.spec.controller_name));
         let mut controllers = Self {
             gateway_classes: classes.collect(),
             ..Self::default()
         };
 
         for kind in ["Gateway", "ListenerSet", "XListenerSet"] {
-            for object in of_kind(kind) {
+            for object in with_kind(kind) {
                 let is_foreign = matches!(controllers.owner(object), Owner::Other);
-                let parent = [kind, object.text("/metadata/namespace"), object.name()];
+                let metadata = decode_lossy::<Object>(object).metadata;
+                let parent = [kind.to_owned(), metadata.namespace, metadata.name];
                 *controllers.parents.entry(parent).or_insert(true) &= is_foreign;
             }
         }
@@ -66,10 +71,12 @@ impl<'a> Controllers<'a> {
             }
         }
 
-        for Source { object: class, .. } in sources
+        let classes: Vec<Object> = sources
             .iter()
             .filter(|source| is_istio_ingress_class(&source.object))
-        {
+            .map(|source| decode_lossy(&source.object))
+            .collect();
+        for class in &classes {
             names.push(class.name());
             if class.annotation("ingressclass.kubernetes.io/is-default-class") == "true" {
                 names.push("");
@@ -86,7 +93,10 @@ impl<'a> Controllers<'a> {
         let istio =
             |verdict, detail: &str| Owner::Istio(Comparison::same(object).with(verdict, detail));
 
-        match (object.text("/kind"), gateway_kind(object)) {
+        let Object { metadata, spec, .. } = decode_lossy::<Object<GatewayApiSpec>>(object);
+        let class = spec.gateway_class_name.as_deref().unwrap_or_default();
+
+        match (kind_of(object), gateway_kind(object)) {
             ("Ingress", _)
                 if self
                     .ingress_classes
@@ -97,22 +107,14 @@ impl<'a> Controllers<'a> {
             _ if is_istio_ingress_class(object) => istio(Verdict::Unsupported, INSTEAD_OF_INGRESS),
             ("Ingress" | "IngressClass", _) => Owner::Other,
             (_, "") => Owner::Mesh,
-            (_, "GatewayClass") if object.text("/spec/controllerName").starts_with("istio.io/") => {
-                istio(
-                    Verdict::NotNeeded,
-                    "Isthmus creates its own classes, so delete it when you remove Istio",
-                )
-            }
-            (_, "Gateway") if !self.is_mesh_class(object.text("/spec/gatewayClassName")) => {
-                Owner::Other
-            }
+            (_, "GatewayClass") if spec.controller_name.starts_with("istio.io/") => istio(
+                Verdict::NotNeeded,
+                "Isthmus creates its own classes, so delete it when you remove Istio",
+            ),
+            (_, "Gateway") if !self.is_mesh_class(class) => Owner::Other,
             _ => {
-                let namespace = object.text("/metadata/namespace");
-                let parents = object
-                    .list("/spec/parentRefs")
-                    .iter()
-                    .chain(object.pointer("/spec/parentRef"));
-                let mut parents = parents.peekable();
+                let namespace = &metadata.namespace;
+                let mut parents = spec.parent_refs.iter().chain(&spec.parent_ref).peekable();
 
                 if parents.peek().is_some()
                     && parents.all(|parent| self.is_foreign(parent, namespace))
@@ -136,12 +138,12 @@ impl<'a> Controllers<'a> {
 
     /// A parent that is not in the input can belong to Istio. In files, a parent can lack its
     /// namespace.
-    fn is_foreign(&self, parent: &Value, own_namespace: &str) -> bool {
-        let kind = parent.at("/kind").as_str().unwrap_or("Gateway");
-        let namespace = parent.at("/namespace").as_str().unwrap_or(own_namespace);
-        let find = |namespace| {
+    fn is_foreign(&self, parent: &ParentRef, own_namespace: &str) -> bool {
+        let kind = parent.kind.as_deref().unwrap_or("Gateway");
+        let namespace = parent.namespace.as_deref().unwrap_or(own_namespace);
+        let find = |namespace: &str| {
             self.parents
-                .get(&[kind, namespace, parent.text("/name")])
+                .get(&[kind, namespace, &parent.name].map(str::to_owned))
                 .copied()
         };
         find(namespace).or_else(|| find("")).unwrap_or(false)
@@ -150,14 +152,15 @@ impl<'a> Controllers<'a> {
 
 /// The kind of an object of the Gateway API; otherwise empty.
 fn gateway_kind(object: &Value) -> &str {
-    let api = object.text("/apiVersion");
+    let api = api_version_of(object);
     if is_mesh_api(api) && api.starts_with("gateway.") {
-        object.text("/kind")
+        kind_of(object)
     } else {
         ""
     }
 }
 
 fn is_istio_ingress_class(object: &Value) -> bool {
-    object.text("/kind") == "IngressClass" && object.text("/spec/controller") == INGRESS_CONTROLLER
+    kind_of(object) == "IngressClass"
+        && spec_of::<GatewayApiSpec>(object).controller == INGRESS_CONTROLLER
 }

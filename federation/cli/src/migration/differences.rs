@@ -6,9 +6,16 @@ use agent_manifests::verdict::{Comparison, Verdict};
 use serde_json::{Value, json};
 
 use super::mesh_config::has_telemetry_provider;
+use super::pointer::Fields;
+use super::specs::{
+    GatewayApiSpec, IstioGatewaySpec, PolicySpec, TelemetryRule, TelemetrySpec, metadata_of,
+    spec_of,
+};
 use super::{Installation, ambient};
-use crate::json::{Fields, merged};
-use crate::setup::helm::with_defaults;
+use crate::json::{decode_lossy, merged};
+use crate::kubernetes::{Object, kind_of};
+use crate::setup::helm::defaults;
+use crate::values::Values;
 
 /// Istio writes it to each Gateway that it deploys.
 const CONTROLLER_VERSION: &str = "gateway.istio.io/controller-version";
@@ -16,33 +23,46 @@ const SERVICE_TYPE: &str = "networking.istio.io/service-type";
 
 /// Also sets the chart values that the resource needs.
 pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mut Installation) {
-    let spec = object.at("/spec");
+    let has_class = spec_of::<GatewayApiSpec>(object)
+        .gateway_class_name
+        .is_some();
     let applies = matches!(comparison.result, Verdict::Same | Verdict::Differs);
 
-    match object.text("/kind") {
-        "Gateway" if spec.get("gatewayClassName").is_some() => gateway(object, comparison, installation),
+    match kind_of(object) {
+        "Gateway" if has_class => gateway(object, comparison, installation),
         _ if !applies => {}
-        "Gateway" if !selects_pods(spec, installation) => installation.warn(
-            comparison,
-            "its selector matches no known gateway; also pass its Deployment, or add it to ingress.gateways",
-        ),
-        "AuthorizationPolicy" if spec.get("provider").is_some() => {
+        "Gateway" if !selects_pods(&spec_of(object), installation) => {
+            let message = "its selector matches no known gateway; also pass its Deployment, or add it to ingress.gateways";
+            installation.warn(comparison, message);
+        }
+        "AuthorizationPolicy" => {
             // Unlike a missing collector, this denies requests.
-            let name = spec.text("/provider/name");
-            if installation.values.at("/sidecars/authorizers").get(name).is_none() {
-                comparison.add(Verdict::Differs, missing_provider(name, installation));
+            let authorizers = installation.chart_values().sidecars.authorizers;
+            if let Some(provider) = spec_of::<PolicySpec>(object).provider
+                && !authorizers.contains_key(&provider.name)
+            {
+                comparison.add(
+                    Verdict::Differs,
+                    missing_provider(&provider.name, installation),
+                );
             }
         }
-        "RequestAuthentication" => ambient::request_authentication(object, comparison, installation),
+        "RequestAuthentication" => {
+            ambient::request_authentication(object, comparison, installation)
+        }
         "ServiceEntry" => {
             ambient::labels(object, comparison, installation);
             for name in istio::unsupported(&texts(object, "annotations")) {
                 comparison.add(Verdict::Differs, format!("{name} has no effect"));
             }
         }
-        "Telemetry" => telemetry(spec, comparison, installation),
+        "Telemetry" => telemetry(&spec_of(object), comparison, installation),
         "EnvoyFilter" => {
-            let namespace = object.at("/metadata/namespace").as_str().unwrap_or("default");
+            let filter: Object = decode_lossy(object);
+            let namespace = match filter.namespace() {
+                "" => "default",
+                namespace => namespace,
+            };
             if namespace != agent_policy::ISTIO_ROOT {
                 installation.add("sidecars/envoyFilterNamespaces", namespace.into());
             }
@@ -51,23 +71,19 @@ pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mu
     }
 }
 
-fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Installation) {
-    let uses_default = |rule: &Value| {
-        !rule.list("/providers").is_empty() && rule.get("randomSamplingPercentage").is_none()
+fn telemetry(spec: &TelemetrySpec, comparison: &mut Comparison, installation: &mut Installation) {
+    let uses_default = |rule: &TelemetryRule| {
+        !rule.providers.is_empty() && rule.random_sampling_percentage.is_none()
     };
 
-    if installation.samples_all_requests && spec.list("/tracing").iter().any(uses_default) {
+    if installation.samples_all_requests && spec.tracing.iter().any(uses_default) {
         let detail = "spec.tracing: 1 % of the requests are traced, and with the profile demo all; set randomSamplingPercentage";
         comparison.add(Verdict::Differs, detail);
     }
 
-    for signal in ["/metrics", "/accessLogging", "/tracing"] {
-        for provider in spec
-            .list(signal)
-            .iter()
-            .flat_map(|rule| rule.list("/providers"))
-        {
-            let name = provider.text("/name");
+    for rules in [&spec.metrics, &spec.access_logging, &spec.tracing] {
+        for provider in rules.iter().flat_map(|rule| &rule.providers) {
+            let name = &provider.name;
             if has_telemetry_provider(installation, name) {
                 continue;
             }
@@ -103,10 +119,15 @@ fn missing_provider(name: &str, installation: &Installation) -> String {
 
 /// A Gateway of the Gateway API.
 fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Installation) {
-    let class = object.text("/spec/gatewayClassName");
+    let gateway: Object<GatewayApiSpec> = decode_lossy(object);
+    let class = gateway
+        .spec
+        .gateway_class_name
+        .as_deref()
+        .unwrap_or_default();
     match class {
         CLASS => installation.set("ingress/istioClass", true),
-        ambient::WAYPOINT_CLASS => ambient::waypoint(object, comparison, installation),
+        ambient::WAYPOINT_CLASS => ambient::waypoint(&gateway, comparison, installation),
         _ if class.starts_with("isthmus") => {}
         "istio-remote" | "istio-east-west" => {
             comparison.add(
@@ -121,8 +142,8 @@ fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Insta
     }
 
     let annotations = merged([
-        object.at("/metadata/annotations"),
-        object.at("/spec/infrastructure/annotations"),
+        &metadata_of(object).annotations.into(),
+        &gateway.spec.infrastructure.annotations,
     ]);
     let mut annotations = texts(
         &json!({"metadata": {"annotations": annotations}}),
@@ -143,19 +164,18 @@ fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Insta
     }
 }
 
-fn selects_pods(spec: &Value, installation: &Installation) -> bool {
-    let values = with_defaults(&installation.values);
+fn selects_pods(spec: &IstioGatewaySpec, installation: &Installation) -> bool {
+    let values: Values = decode_lossy(&merged([&defaults(), &installation.values]));
     let mut all = values
-        .list("/ingress/gateways")
+        .ingress
+        .gateways
         .iter()
         .map(|gateway| gateway.at("/labels"))
         .chain(&installation.own_gateways);
 
     all.any(|labels| {
-        spec.at("/selector")
-            .as_object()
-            .into_iter()
-            .flatten()
+        spec.selector
+            .iter()
             .all(|(name, value)| labels.get(name) == Some(value))
     })
 }

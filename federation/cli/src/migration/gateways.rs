@@ -2,10 +2,14 @@
 
 use agent_inject::fields::Fields;
 use agent_inject::istio::ProxyConfig;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Installation;
-use crate::json::{Fields as _, merged, without_nulls};
+use super::pointer::Fields as _;
+use super::specs::{Selector, metadata_of, spec_of};
+use crate::json::{decode_lossy, merged, without_nulls};
+use crate::kubernetes::{Object, Pod, ServicePort};
 
 /// The ports of the Services of Istio's gateways: the name, the port, and that of the pods.
 const STATUS_PORT: (&str, u16, u16) = ("status-port", 15_021, 15_021);
@@ -22,6 +26,22 @@ const SERVICE_VALUES: [&str; 5] = [
 
 const OWN_DEPLOYMENT: &str = "run the gateway in a Deployment of your own";
 
+/// What a profile defines for ingress or for egress gateways.
+struct Role {
+    /// `ingress` or `egress`.
+    name: &'static str,
+    is_in_profile: bool,
+    service_type: Option<&'static str>,
+    ports: Vec<(&'static str, u16, u16)>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DeploymentSpec {
+    selector: Selector,
+    template: Pod,
+}
+
 /// The gateways of a profile and of `components`. Returns what their Services lose.
 pub(super) fn of_operator(
     fields: &mut Fields,
@@ -37,19 +57,44 @@ pub(super) fn of_operator(
         profile,
         "default" | "demo" | "openshift" | "preview" | "stable"
     );
-    let mut differences = Vec::new();
 
-    for (role, is_in_profile, service_type, ports) in [
-        ("ingress", has_ingress, None, ingress_ports),
-        (
-            "egress",
-            profile == "demo",
-            Some("ClusterIP"),
-            WEB_PORTS.to_vec(),
-        ),
-    ] {
-        let list = format!("/components/{role}Gateways");
-        let default_name = format!("istio-{role}gateway");
+    let ingress = Role {
+        name: "ingress",
+        is_in_profile: has_ingress,
+        service_type: None,
+        ports: ingress_ports,
+    };
+    let egress = Role {
+        name: "egress",
+        is_in_profile: profile == "demo",
+        service_type: Some("ClusterIP"),
+        ports: WEB_PORTS.to_vec(),
+    };
+
+    let mut differences = ingress.convert(fields, namespace, installation);
+    differences.extend(egress.convert(fields, namespace, installation));
+    differences
+}
+
+impl Role {
+    fn default_name(&self) -> String {
+        format!("istio-{}gateway", self.name)
+    }
+
+    /// The pointer to a value that applies to all gateways of the role.
+    fn value(&self, field: &str) -> String {
+        format!("/values/gateways/{}/{field}", self.default_name())
+    }
+
+    /// Declares the enabled gateways. Returns what their Services lose.
+    fn convert(
+        &self,
+        fields: &mut Fields,
+        namespace: &str,
+        installation: &mut Installation,
+    ) -> Vec<String> {
+        let list = format!("/components/{}Gateways", self.name);
+        let default_name = self.default_name();
         let listed = fields.0.list(&list);
 
         // The gateway of the profile has no fields.
@@ -60,47 +105,26 @@ pub(super) fn of_operator(
                     .any(|gateway| gateway.text("/name") == default_name),
             );
 
-        let value = |field: &str| format!("/values/gateways/{default_name}/{field}");
-        let ports = ports
-            .iter()
-            .map(|(name, port, target)| json!({"name": name, "port": port, "targetPort": target}));
-        let mut service = json!({"type": service_type, "ports": Vec::from_iter(ports)});
-
-        for field in SERVICE_VALUES {
-            if let Some(set) = fields.take(&value(field)).filter(is_set) {
-                service = merged([&service, &json!({ field: set })]);
-            }
-        }
-
+        let service = self.take_service(fields);
         let annotations: Value = fields
-            .take(&value("serviceAnnotations"))
+            .take(&self.value("serviceAnnotations"))
             .unwrap_or_default();
-        fields.accept(&value("injectionTemplate"), "gateway");
+        fields.accept(&self.value("injectionTemplate"), "gateway");
 
+        let mut differences = Vec::new();
         for index in 0..count {
             let mut take = |field: &str| fields.take::<Value>(&format!("{list}/{index}{field}"));
             let name = take("/name").unwrap_or_else(|| json!(default_name));
-            if !take("/enabled").map_or(is_in_profile && name == default_name, |enabled| {
-                enabled == true
-            }) {
+            let is_enabled = match take("/enabled") {
+                Some(enabled) => enabled == true,
+                None => self.is_in_profile && name == default_name,
+            };
+            if !is_enabled {
                 take("");
                 continue;
             }
 
-            let labels = json!({"app": default_name, "istio": format!("{role}gateway")});
-            let gateway = json!({
-                "name": name,
-                "namespace": take("/namespace").unwrap_or_else(|| json!(namespace)),
-                "labels": merged([&labels, &take("/label").unwrap_or_default()]),
-                "topology": topology(take("/k8s/podAnnotations/proxy.istio.io~1config").unwrap_or_default().text("")),
-                "parameters": {
-                    "replicas": take("/k8s/replicaCount"),
-                    "resources": take("/k8s/resources"),
-                    "nodeSelector": take("/k8s/nodeSelector"),
-                    "serviceAnnotations": Some(merged([&annotations, &take("/k8s/serviceAnnotations").unwrap_or_default()])).filter(is_set),
-                },
-            });
-
+            let gateway = self.take_gateway(&name, namespace, &annotations, &mut take);
             let spec = |field: &str| {
                 take(&format!("/k8s/service/{field}"))
                     .filter(is_set)
@@ -108,9 +132,54 @@ pub(super) fn of_operator(
             };
             differences.extend(declare(gateway, spec, installation));
         }
+
+        differences
     }
 
-    differences
+    /// The `spec` of the Services, before the fields of a single gateway apply.
+    fn take_service(&self, fields: &mut Fields) -> Value {
+        let ports = self
+            .ports
+            .iter()
+            .map(|(name, port, target)| json!({"name": name, "port": port, "targetPort": target}));
+        let mut service = json!({"type": self.service_type, "ports": Vec::from_iter(ports)});
+
+        for field in SERVICE_VALUES {
+            if let Some(set) = fields.take(&self.value(field)).filter(is_set) {
+                service = merged([&service, &json!({ field: set })]);
+            }
+        }
+        service
+    }
+
+    /// An entry of `ingress.gateways`. `take` removes a field from the gateway's component.
+    fn take_gateway(
+        &self,
+        name: &Value,
+        namespace: &str,
+        common_annotations: &Value,
+        mut take: impl FnMut(&str) -> Option<Value>,
+    ) -> Value {
+        let namespace = take("/namespace").unwrap_or_else(|| json!(namespace));
+        let labels = json!({"app": self.default_name(), "istio": format!("{}gateway", self.name)});
+        let labels = merged([&labels, &take("/label").unwrap_or_default()]);
+        let config = take("/k8s/podAnnotations/proxy.istio.io~1config").unwrap_or_default();
+        let annotations = take("/k8s/serviceAnnotations").unwrap_or_default();
+        let annotations = merged([common_annotations, &annotations]);
+
+        json!({
+            "name": name,
+            "namespace": namespace,
+            "labels": labels,
+            "topology": topology(config.as_str().unwrap_or_default()),
+            "parameters": {
+                "replicas": take("/k8s/replicaCount"),
+                "resources": take("/k8s/resources"),
+                "nodeSelector": take("/k8s/nodeSelector"),
+                "serviceAnnotations": Some(annotations).filter(is_set),
+            },
+        })
+    }
 }
 
 /// Istio's charts have empty defaults.
@@ -124,12 +193,14 @@ pub(super) fn of_deployment(
     service: &Value,
     installation: &mut Installation,
 ) -> Vec<String> {
-    let pod = deployment.at("/spec/template");
-    let mut annotations = service
-        .at("/metadata/annotations")
-        .as_object()
-        .cloned()
-        .unwrap_or_default();
+    let deployment: Object<DeploymentSpec> = decode_lossy(deployment);
+    let pod = &deployment.spec.template;
+    let namespace = match deployment.namespace() {
+        "" => agent_policy::ISTIO_ROOT,
+        namespace => namespace,
+    };
+
+    let mut annotations = metadata_of(service).annotations;
 
     annotations.retain(|name, _| {
         !["kubectl.", "meta.helm.", "argocd."]
@@ -139,13 +210,14 @@ pub(super) fn of_deployment(
 
     let gateway = json!({
         "name": deployment.name(),
-        "namespace": deployment.at("/metadata/namespace").as_str().unwrap_or(agent_policy::ISTIO_ROOT),
-        "labels": deployment.at("/spec/selector/matchLabels"),
+        "namespace": namespace,
+        "labels": deployment.spec.selector.match_labels,
         "topology": topology(pod.annotation("proxy.istio.io/config")),
-        "parameters": {"nodeSelector": pod.at("/spec/nodeSelector"), "serviceAnnotations": annotations, "serviceType": "ClusterIP"},
+        "parameters": {"nodeSelector": pod.spec.node_selector, "serviceAnnotations": annotations, "serviceType": "ClusterIP"},
     });
 
-    let spec = |field: &str| service.at("/spec").get(field).cloned();
+    let service: Value = spec_of(service);
+    let spec = |field: &str| service.get(field).cloned();
     let defaults = [
         ("allocateLoadBalancerNodePorts", json!(true)),
         ("externalIPs", json!([])),
@@ -169,7 +241,7 @@ pub(super) fn of_deployment(
 pub(super) fn remove_defaults(installation: &mut Installation) {
     installation.set(
         "ingress/gateways",
-        installation.values.list("/ingress/gateways").to_vec(),
+        installation.chart_values().ingress.gateways,
     );
 }
 
@@ -181,10 +253,10 @@ fn declare(
     installation: &mut Installation,
 ) -> Vec<String> {
     let listed = service("ports").unwrap_or_default();
-    let (tcp, others): (Vec<_>, Vec<_>) = listed
-        .list("")
+    let all_ports: Vec<ServicePort> = decode_lossy(&listed);
+    let (tcp, others): (Vec<_>, Vec<_>) = all_ports
         .iter()
-        .partition(|port| matches!(port.text("/protocol"), "" | "TCP"));
+        .partition(|port| matches!(port.protocol.as_str(), "" | "TCP"));
 
     let ports = if listed.is_null() {
         None
@@ -193,8 +265,8 @@ fn declare(
     };
 
     let lost = others.into_iter().map(|port| {
-        let protocol = port.text("/protocol");
-let number = port.number("/port");
+        let protocol = &port.protocol;
+let number = port.port.as_u64().unwrap_or_default();
 let name = gateway.text("/name");
         format!("the {protocol} port {number} of {name} has no equivalent: Istio Gateways serve no HTTP/3")
     });
@@ -212,7 +284,7 @@ let name = gateway.text("/name");
         &without_nulls(gateway),
         &without_nulls(json!({"ports": ports, "parameters": parameters})),
     ]);
-    let mut all = installation.values.list("/ingress/gateways").to_vec();
+    let mut all = installation.chart_values().ingress.gateways;
 
     all.retain(|other| {
         ["/name", "/namespace"]
@@ -225,15 +297,13 @@ let name = gateway.text("/name");
 }
 
 /// A named target port is left out: Envoy then listens on the port of the Service.
-fn port(port: &Value) -> Value {
-    let number = |field: &str| port.at(field).as_u64().filter(|number| *number > 0);
-    let text = |field: &str| Some(port.text(field)).filter(|text| !text.is_empty());
+fn port(port: &ServicePort) -> Value {
     without_nulls(json!({
-        "name": text("/name"),
-        "port": port.at("/port"),
-        "targetPort": number("/targetPort"),
-        "nodePort": number("/nodePort"),
-        "appProtocol": text("/appProtocol"),
+        "name": Some(&port.name).filter(|name| !name.is_empty()),
+        "port": port.port,
+        "targetPort": port.target_port.as_u64().filter(|number| *number > 0),
+        "nodePort": Some(port.node_port).filter(|number| *number > 0),
+        "appProtocol": Some(&port.app_protocol).filter(|name| !name.is_empty()),
     }))
 }
 

@@ -6,7 +6,8 @@ use agent_manifests::yaml::{self, Node};
 use agent_objects::source_state::{Problem, Severity};
 use serde_json::Value;
 
-use crate::json::Fields;
+use crate::json::decode_lossy;
+use crate::kubernetes::{List, kind_of};
 
 /// Maximum number of files that a warning names.
 const MAX_NAMES: usize = 5;
@@ -66,8 +67,8 @@ impl Source {
 }
 
 fn items(object: Value) -> Vec<Value> {
-    if object.text("/kind").ends_with("List") {
-        object.list("/items").to_vec()
+    if kind_of(&object).ends_with("List") {
+        decode_lossy::<List>(&object).items
     } else {
         vec![object]
     }
@@ -99,7 +100,7 @@ pub(super) fn not_understood(unrelated: &[&Source]) -> Vec<String> {
         };
 
         let is_for_helm = matches!(
-            object.text("/kind"),
+            kind_of(object),
             "" | "HelmRelease" | "Application" | "ApplicationSet"
         );
         let text = object.to_string();

@@ -10,11 +10,11 @@ use agent_policy::{Authorizer, ISTIO_ROOT};
 use serde_json::{Value, json};
 
 use super::Installation;
-use crate::json::{Fields as _, without_nulls};
+use super::pointer::Fields as _;
+use crate::json::without_nulls;
 
 /// Returns the fields without an equivalent.
 pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<String> {
-    let providers = config.list("/extensionProviders").len();
     let mut fields = Fields(config);
     for always in [
         "/enableAutoMtls",
@@ -25,6 +25,7 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
     }
 
     fields.take::<String>("/defaultConfig/discoveryAddress");
+
     if let Some(root) = fields
         .take::<String>("/rootNamespace")
         .filter(|root| root != ISTIO_ROOT)
@@ -32,6 +33,23 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
         installation.add("sidecars/rootNamespaces", root.into());
     }
 
+    trust_domains(&mut fields, installation);
+    traffic(&mut fields, installation);
+    extension_providers(&mut fields, installation);
+    access_log(&mut fields, installation);
+    default_providers(&mut fields, installation);
+    let of_proxies = proxy_config(&mut fields, installation);
+
+    let mut rest = fields.rest();
+    rest.extend(
+        of_proxies
+            .iter()
+            .map(|field| format!("defaultConfig.{field}")),
+    );
+    rest
+}
+
+fn trust_domains(fields: &mut Fields, installation: &mut Installation) {
     // Each cluster has its own trust domain, so that of Istio becomes another name for it.
     let domains = fields.take("/trustDomain").into_iter().chain(
         fields
@@ -42,7 +60,9 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
     for domain in domains.filter(|domain| domain != "cluster.local") {
         installation.add("sidecars/trustDomainAliases", domain.into());
     }
+}
 
+fn traffic(fields: &mut Fields, installation: &mut Installation) {
     installation.set(
         "sidecars/outboundTrafficPolicy",
         fields.take::<String>("/outboundTrafficPolicy/mode"),
@@ -61,14 +81,14 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             installation.set("sidecars/pathNormalization", level);
         }
     }
+}
 
+fn extension_providers(fields: &mut Fields, installation: &mut Installation) {
+    let providers = fields.0.list("/extensionProviders").len();
     for index in 0..providers {
         let at = format!("/extensionProviders/{index}");
         let name: String = fields.take(&format!("{at}/name")).unwrap_or_default();
-        let mut provider = Provider {
-            fields: &mut fields,
-            at,
-        };
+        let mut provider = Provider { fields, at };
 
         installation.set(
             &format!("sidecars/authorizers/{name}"),
@@ -79,8 +99,10 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             provider.telemetry().map(without_nulls),
         );
     }
+}
 
-    access_log(&mut fields, installation);
+/// A list with an unknown provider stays in `fields`, so that it is reported.
+fn default_providers(fields: &mut Fields, installation: &mut Installation) {
     for signal in ["metrics", "accessLogging", "tracing"] {
         let path = format!("/defaultProviders/{signal}");
         let known = |name: &Value| has_telemetry_provider(installation, name.text(""));
@@ -88,7 +110,10 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
             installation.set(&format!("telemetry{path}"), fields.take::<Value>(&path));
         }
     }
+}
 
+/// Returns the fields of `defaultConfig` without an equivalent.
+fn proxy_config(fields: &mut Fields, installation: &mut Installation) -> Vec<String> {
     let ProxyConfig {
         concurrency,
         topology,
@@ -101,30 +126,19 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
     installation.set("ingress/topology/trustedProxies", topology.trusted_proxies);
     installation.set("ingress/topology/proxyProtocol", topology.proxy_protocol);
 
-    unsupported.extend(
-        concurrency
-            .filter(|threads| threads.get() != 2)
-            .map(|_| "concurrency".to_owned()),
-    );
-
-    fields
-        .rest()
-        .into_iter()
-        .chain(
-            unsupported
-                .iter()
-                .map(|field| format!("defaultConfig.{field}")),
-        )
-        .collect()
+    if concurrency.is_some_and(|threads| threads.get() != 2) {
+        unsupported.push("concurrency".to_owned());
+    }
+    unsupported
 }
 
 pub(super) fn has_telemetry_provider(installation: &Installation, name: &str) -> bool {
     ["prometheus", "envoy"].contains(&name)
         || installation
-            .values
-            .at("/telemetry/providers")
-            .get(name)
-            .is_some()
+            .chart_values()
+            .telemetry
+            .providers
+            .contains_key(name)
 }
 
 fn access_log(fields: &mut Fields, installation: &mut Installation) {

@@ -4,8 +4,9 @@ use agent_inject::fields::Fields;
 use agent_policy::ISTIO_ROOT;
 use serde_json::{Value, json};
 
+use super::pointer::Fields as _;
 use super::{Installation, ambient, gateways, mesh_config};
-use crate::json::{Fields as _, merged, without_nulls};
+use crate::json::{merged, without_nulls};
 
 /// Fields that describe Istio's own images and components, and not the mesh.
 const OF_ISTIO: &str = "/hub /tag /revision /components/base /components/pilot/enabled /values/base /values/defaultRevision \
@@ -72,43 +73,8 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         ambient::enable(installation);
     }
 
-    installation.set(
-        "ambient/cni/binDir",
-        fields.take::<String>("/values/cni/cniBinDir"),
-    );
-    installation.set(
-        "ambient/cni/confDir",
-        fields.take::<String>("/values/cni/cniConfDir"),
-    );
-
-    installation.set("network", fields.take::<String>("/values/global/network"));
-    installation.set(
-        "clusterDomain",
-        fields.take::<String>("/values/global/proxy/clusterDomain"),
-    );
-    installation.set(
-        "sidecars/resources",
-        fields.take::<Value>("/values/global/proxy/resources"),
-    );
-
-    installation.set(
-        "sidecars/capture",
-        take_switches(&mut fields, CNI).then_some("node"),
-    );
-    installation.set(
-        "telemetry/defaultProviders/metrics",
-        (fields.take("/values/telemetry/enabled") == Some(false)).then_some([""; 0]),
-    );
-
-    if fields
-        .take::<Value>("/values/global/multiCluster")
-        .is_some()
-    {
-        installation.set("sidecars/clusterLocalFailover", true);
-        let steps = "create a ServiceExport for each shared Service, \
-            and add the trust domains of the other clusters to sidecars.trustDomainAliases";
-        differences.push(format!("values.global.multiCluster: {steps}"));
-    }
+    chart_values(&mut fields, installation);
+    differences.extend(multi_cluster(&mut fields, installation));
 
     let [of_chart, own] = ["/values/meshConfig", "/meshConfig"]
         .map(|pointer| fields.take(pointer).unwrap_or_default());
@@ -140,6 +106,45 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
 
     differences.dedup();
     differences
+}
+
+/// Converts the values that have a direct equivalent in the chart.
+fn chart_values(fields: &mut Fields, installation: &mut Installation) {
+    installation.set(
+        "ambient/cni/binDir",
+        fields.take::<String>("/values/cni/cniBinDir"),
+    );
+    installation.set(
+        "ambient/cni/confDir",
+        fields.take::<String>("/values/cni/cniConfDir"),
+    );
+
+    installation.set("network", fields.take::<String>("/values/global/network"));
+    installation.set(
+        "clusterDomain",
+        fields.take::<String>("/values/global/proxy/clusterDomain"),
+    );
+    installation.set(
+        "sidecars/resources",
+        fields.take::<Value>("/values/global/proxy/resources"),
+    );
+
+    if take_switches(fields, CNI) {
+        installation.set("sidecars/capture", "node");
+    }
+    if fields.take("/values/telemetry/enabled") == Some(false) {
+        installation.set("telemetry/defaultProviders/metrics", [""; 0]);
+    }
+}
+
+/// Returns the steps that remain for the operator, if Istio spans several clusters.
+fn multi_cluster(fields: &mut Fields, installation: &mut Installation) -> Option<String> {
+    fields.take::<Value>("/values/global/multiCluster")?;
+    installation.set("sidecars/clusterLocalFailover", true);
+
+    let steps = "create a ServiceExport for each shared Service, \
+                 and add the trust domains of the other clusters to sidecars.trustDomainAliases";
+    Some(format!("values.global.multiCluster: {steps}"))
 }
 
 /// The providers of the profile `demo` that have an equivalent. A `meshConfig` with providers

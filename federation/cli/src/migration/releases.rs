@@ -1,11 +1,16 @@
 //! Finds the configuration of Istio in the resources of the tools that install it.
 
+mod tools;
+
 use agent_manifests::limits::MAX_DEPTH;
 use serde_json::{Value, json};
 
+use self::tools::{ArgoHelm, ArgoParameter, ArgoSpec, FluxSpec, KustomizeChart};
 use super::input::{Source, embedded};
+use super::pointer::Fields;
 use super::values::{self, Chart};
-use crate::json::{Fields, merged};
+use crate::json::{decode_lossy, merged};
+use crate::kubernetes::{Object, api_version_of, kind_of};
 
 /// The settings in the ConfigMap of the injection that affect pods. The others describe Istio's
 /// images and components.
@@ -45,11 +50,7 @@ impl Release {
 /// Empty if the object does not configure Istio.
 pub(super) fn find(source: &Source) -> Vec<Release> {
     let object = &source.object;
-    let group = object
-        .text("/apiVersion")
-        .split('/')
-        .next()
-        .unwrap_or_default();
+    let group = api_version_of(object).split('/').next().unwrap_or_default();
 
     let spec = object.at("/spec");
     let sail = |chart| {
@@ -57,7 +58,7 @@ pub(super) fn find(source: &Source) -> Vec<Release> {
         vec![Release::new(chart, values)]
     };
 
-    match (group, object.text("/kind")) {
+    match (group, kind_of(object)) {
         (_, "IstioOperator") => {
             vec![Release::new(
                 Chart::Operator,
@@ -101,7 +102,8 @@ fn of_values(values: &Value, origin: &str) -> Vec<Release> {
 }
 
 fn config_map(object: &Value) -> Vec<Release> {
-    let is_of_istio = object.name().starts_with("istio");
+    let name = decode_lossy::<Object>(object).metadata.name;
+    let is_of_istio = name.starts_with("istio");
     let data = |key: &str| {
         object
             .at("/data")
@@ -126,7 +128,7 @@ fn config_map(object: &Value) -> Vec<Release> {
         _ => {}
     }
 
-    if object.name().starts_with("istio-sidecar-injector")
+    if name.starts_with("istio-sidecar-injector")
         && let Some(Some(all)) = data("values")
     {
         let parts =
@@ -137,51 +139,61 @@ fn config_map(object: &Value) -> Vec<Release> {
     // The default key for `valuesFrom` of Flux.
     data("values.yaml")
         .flatten()
-        .map(|values| of_values(&values, object.name()))
+        .map(|values| of_values(&values, &name))
         .unwrap_or_default()
 }
 
 fn flux(object: &Value) -> Vec<Release> {
-    let spec = object.at("/spec");
-    let name = match (spec.text("/releaseName"), spec.text("/targetNamespace")) {
+    let object: Object<FluxSpec> = decode_lossy(object);
+    let spec = &object.spec;
+    let name = match (spec.release_name.as_str(), spec.target_namespace.as_str()) {
         ("", "") => object.name().to_owned(),
         ("", namespace) => format!("{namespace}-{}", object.name()),
         (name, _) => name.to_owned(),
     };
 
     let chart = spec
-        .at("/chart/spec/chart")
-        .as_str()
-        .unwrap_or_else(|| spec.text("/chartRef/name"));
-    let origin = format!("{name} {}", spec.text("/chart/spec/sourceRef/name"));
-    let unread = present(spec, &["valuesFrom"]);
-    of_chart(chart, &origin, &name, spec.at("/values"), &unread)
+        .chart
+        .spec
+        .chart
+        .as_ref()
+        .unwrap_or(&spec.chart_ref.name);
+    let origin = format!("{name} {}", spec.chart.spec.source_ref.name);
+    let unread: &[&str] = if spec.values_from.is_some() {
+        &["valuesFrom"]
+    } else {
+        &[]
+    };
+    of_chart(chart, &origin, &name, &spec.values, unread)
 }
 
 fn argo(application: &Value) -> Vec<Release> {
+    let application: Object<ArgoSpec> = decode_lossy(application);
     let sources = application
-        .list("/spec/sources")
+        .spec
+        .sources
         .iter()
-        .chain(application.pointer("/spec/source"));
+        .chain(&application.spec.source);
 
     let releases = sources.flat_map(|source| {
-        let helm = source.at("/helm");
-        let mut unread = present(helm, &["valueFiles", "fileParameters"]);
+        let helm: ArgoHelm = decode_lossy(&source.helm);
+        let mut unread = present(&source.helm, &["valueFiles", "fileParameters"]);
 
         // Argo CD ignores the text if there is an object.
-        let inline = helm
+        let inline = source
+            .helm
             .get("valuesObject")
             .cloned()
-            .or_else(|| embedded(helm.text("/values")));
+            .or_else(|| embedded(&helm.values));
 
         if inline.is_none() {
             unread.push("values");
         }
 
         let (plain, others): (Vec<_>, Vec<_>) = helm
-            .list("/parameters")
+            .parameters
             .iter()
-            .partition(|it| !it.text("/name").contains(['[', '\\']));
+            .partition(|it| !it.name.contains(['[', '\\']));
 
         if !others.is_empty() {
             unread.push("parameters");
@@ -192,19 +204,19 @@ fn argo(application: &Value) -> Vec<Release> {
             .chain(plain.into_iter().map(parameter))
             .collect();
         let name = helm
-            .at("/releaseName")
-            .as_str()
+            .release_name
+            .as_deref()
             .unwrap_or_else(|| application.name());
 
         // Without settings for Helm, a path such as `istio/base` can have plain manifests.
-        let path = if helm.is_null() {
+        let path = if source.helm.is_null() {
             ""
         } else {
-            source.text("/path")
+            &source.path
         };
 
-        let chart = source.at("/chart").as_str().unwrap_or(path);
-        let origin = format!("{name} {}", source.text("/repoURL"));
+        let chart = source.chart.as_deref().unwrap_or(path);
+        let origin = format!("{name} {}", source.repo_url);
         of_chart(chart, &origin, name, &merged(&layers), &unread)
     });
 
@@ -212,27 +224,28 @@ fn argo(application: &Value) -> Vec<Release> {
 }
 
 /// As `helm --set` reads it.
-fn parameter(parameter: &Value) -> Value {
-    let text = parameter.text("/value");
-    let typed = serde_json::from_str::<Value>(text)
+fn parameter(parameter: &ArgoParameter) -> Value {
+    let text = parameter.value.as_str();
+    let parsed = serde_json::from_str::<Value>(text)
         .ok()
         .filter(|it| it.is_boolean() || it.is_i64());
-    let value = match typed {
-        Some(value) if !parameter.is_true("/forceString") => value,
+    let value = match parsed {
+        Some(value) if !parameter.force_string => value,
         _ => text.into(),
     };
 
     // The depth of a value is bounded, as in a file.
-    nested(parameter.text("/name").splitn(MAX_DEPTH, '.'), value)
+    nested(parameter.name.splitn(MAX_DEPTH, '.'), value)
 }
 
 fn kustomize(chart: &Value) -> Vec<Release> {
     let unread = present(chart, &["valuesFile", "additionalValuesFiles"]);
+    let chart: KustomizeChart = decode_lossy(chart);
     of_chart(
-        chart.text("/name"),
-        chart.text("/repo"),
-        chart.text("/releaseName"),
-        chart.at("/valuesInline"),
+        &chart.name,
+        &chart.repo,
+        &chart.release_name,
+        &chart.values_inline,
         &unread,
     )
 }

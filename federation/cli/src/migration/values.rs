@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::json::{Fields, merged, without_nulls};
+use super::pointer::Fields;
+use crate::json::{merged, without_nulls};
 
 /// The fields of `meshConfig` that only it is likely to have.
 const TYPICAL_MESH_FIELDS: [&str; 4] = [

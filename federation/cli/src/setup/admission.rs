@@ -3,6 +3,8 @@
 
 mod objects;
 
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -11,8 +13,9 @@ use super::checks::{Check, warn};
 use super::facts::Facts;
 use super::{AGENT, Progress, problem};
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
-use crate::kubectl::{Cluster, execute};
+use crate::kubectl::{Cluster, execute, parse_objects};
+use crate::kubernetes::{Object, decode_all};
+use crate::values::Values;
 
 /// The dry runs for one cluster.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +23,7 @@ pub(crate) struct DryRun<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) facts: &'a Facts,
     /// All chart values, with the defaults.
-    pub(crate) values: &'a Value,
+    pub(crate) values: &'a Values,
     pub(crate) skipped: &'a [Check],
     pub(crate) progress: &'a Progress,
 }
@@ -33,104 +36,44 @@ pub(crate) struct Verdict {
     pub(crate) used_stand_in: bool,
 }
 
+type SelfSubjectReview = Object<IgnoredAny, ReviewStatus>;
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReviewStatus {
+    user_info: UserInfo,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct UserInfo {
+    groups: Vec<String>,
+}
+
 impl DryRun<'_> {
     pub(crate) async fn run(&self, manifests: &str) -> Result<Verdict, Failure> {
-        let Self {
-            cluster,
-            skipped,
-            progress,
-            ..
-        } = self;
-
         let objects = objects::parse(manifests)?;
         if objects.is_empty() {
             return Ok(Verdict::default());
         }
 
-        let found = kubectl(
-            cluster,
-            &["get", "--ignore-not-found", "-o=json"],
-            &objects::with_namespaces(&objects),
-        )
-        .await?;
-
-        let found: Value = serde_json::from_str(&found).unwrap_or_default();
-        let existing = if found.text("/kind") == "List" {
-            found.list("/items")
-        } else {
-            std::slice::from_ref(&found)
-        };
-
-        let plan = Plan::new(&objects, existing, &cluster.namespace);
-        if plan.namespace != cluster.namespace {
-            progress.step(format_args!(
-                "{} does not exist yet, so the dry runs use the namespace {STAND_IN}",
-                cluster.namespace
-            ));
-        }
-
-        for namespace in &plan.untested_namespaces {
-            progress.step(format_args!(
-                "{namespace} does not exist yet, so its objects get no dry run"
-            ));
-        }
-
-        let test = async |check: Check, objects: &[Value]| {
-            if skipped.contains(&check) || objects.is_empty() {
-                None
-            } else {
-                rejection(cluster, &[], objects).await
-            }
-        };
-
+        let plan = self.plan(&objects).await?;
         let (of_chart, of_pods, of_agent) = tokio::join!(
-            test(Check::Objects, &plan.new_objects),
-            test(Check::Pods, &plan.pods),
+            self.create(Check::Objects, &plan.new_objects),
+            self.create(Check::Pods, &plan.pods),
             self.write_as_agent(&plan.namespace)
         );
-
         let rejections = [
-            (
-                Check::Objects,
-                of_chart,
-                "objects of the chart",
-                "allow them, or change the chart values",
-            ),
-            (
-                Check::Pods,
-                of_pods,
-                "pods of Isthmus",
-                "allow them, or change the values resources, podSecurityContext or securityContext of the component; \
-                 DaemonSets need a privileged namespace, which nodeNamespace selects",
-            ),
-            (
-                Check::AgentWrites,
-                of_agent,
-                "the objects of an import",
-                "allow them for the ServiceAccount isthmus-agent; only imports.addresses=vip needs load balancers",
-            ),
+            (Check::Objects, of_chart),
+            (Check::Pods, of_pods),
+            (Check::AgentWrites, of_agent),
         ];
 
-        let mut verdict = Verdict {
-            used_stand_in: plan.namespace != cluster.namespace,
-            ..Verdict::default()
-        };
-
-        for (check, rejection, what, next) in rejections {
+        let used_stand_in = plan.namespace != self.cluster.namespace;
+        let mut problems = Vec::new();
+        for (check, rejection) in rejections {
             let Some(reasons) = rejection else { continue };
-            let stand_in = if verdict.used_stand_in {
-                format!(
-                    "; if that rule is only for {STAND_IN}, create the namespace {} first",
-                    cluster.namespace
-                )
-            } else {
-                String::new()
-            };
-
-            let failure = problem(
-                format!("{} rejects {what}: {reasons}", cluster.context),
-                format!("{next}{stand_in}"),
-            );
+            let failure = self.describe(check, &reasons, used_stand_in);
 
             // The pods that run already count against the quota, and may stay or be replaced one by
             // one.
@@ -140,11 +83,75 @@ impl DryRun<'_> {
             {
                 warn(&failure);
             } else {
-                verdict.problems.push(check.failed(failure));
+                problems.push(check.failed(failure));
             }
         }
 
-        Ok(verdict)
+        Ok(Verdict {
+            problems,
+            used_stand_in,
+        })
+    }
+
+    /// Reads which objects exist, and prints which namespaces are missing.
+    async fn plan(&self, objects: &[Value]) -> Result<Plan, Failure> {
+        let system = &self.cluster.namespace;
+        let get = ["get", "--ignore-not-found", "-o=json"];
+        let found = kubectl(self.cluster, &get, &objects::with_namespaces(objects)?).await?;
+        let existing: Vec<Object> = decode_all(&parse_objects(&found)?)?;
+        let plan = Plan::new(objects, &existing, system)?;
+
+        if plan.namespace != *system {
+            self.progress.step(format_args!(
+                "{system} does not exist yet, so the dry runs use the namespace {STAND_IN}"
+            ));
+        }
+        for namespace in &plan.untested_namespaces {
+            self.progress.step(format_args!(
+                "{namespace} does not exist yet, so its objects get no dry run"
+            ));
+        }
+
+        Ok(plan)
+    }
+
+    /// Why the API server would not create the objects, unless the check is skipped.
+    async fn create(&self, check: Check, objects: &[Value]) -> Option<String> {
+        if self.skipped.contains(&check) || objects.is_empty() {
+            return None;
+        }
+        rejection(self.cluster, &[], objects).await
+    }
+
+    fn describe(&self, check: Check, reasons: &str, used_stand_in: bool) -> Failure {
+        let (what, next) = match check {
+            Check::Pods => (
+                "pods of Isthmus",
+                "allow them, or change the values resources, podSecurityContext or securityContext of the component; \
+                 DaemonSets need a privileged namespace, which nodeNamespace selects",
+            ),
+            Check::AgentWrites => (
+                "the objects of an import",
+                "allow them for the ServiceAccount isthmus-agent; only imports.addresses=vip needs load balancers",
+            ),
+            _ => (
+                "objects of the chart",
+                "allow them, or change the chart values",
+            ),
+        };
+
+        let mut next = next.to_owned();
+        if used_stand_in {
+            next += &format!(
+                "; if that rule is only for {STAND_IN}, create the namespace {} first",
+                self.cluster.namespace
+            );
+        }
+
+        problem(
+            format!("{} rejects {what}: {reasons}", self.cluster.context),
+            next,
+        )
     }
 
     /// The agent has no permissions before the installation, and some platforms forbid
@@ -157,7 +164,7 @@ impl DryRun<'_> {
             skipped,
             progress,
         } = self;
-        if skipped.contains(&Check::AgentWrites) || !values.is_true("/agent/write") {
+        if skipped.contains(&Check::AgentWrites) || !values.agent.write {
             return None;
         }
 
@@ -181,15 +188,12 @@ impl DryRun<'_> {
                 .await
                 .unwrap_or_default();
 
-            let user: Value = serde_json::from_str(&user).unwrap_or_default();
+            let user: SelfSubjectReview = serde_json::from_str(&user).unwrap_or_default();
             let of_agent = [
                 "system:serviceaccounts".to_owned(),
                 format!("system:serviceaccounts:{}", cluster.namespace),
             ];
-            let groups = user
-                .list("/status/userInfo/groups")
-                .iter()
-                .map(|group| group.text("").to_owned());
+            let groups = user.status.user_info.groups.into_iter();
 
             flags.extend(
                 groups

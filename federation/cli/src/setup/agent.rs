@@ -6,15 +6,17 @@ use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
 use super::checks::warn;
-use super::helm::{has_ambient, has_webhook, with_defaults};
+use super::helm::with_defaults;
 use super::rollout::{self, Until};
 use super::target::TargetCluster;
 use super::{AGENT, GATEWAY, inbound, problem};
 use crate::arguments::ConnectionArgs;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::json::{Fields, merged, without};
+use crate::json::{merged, without};
 use crate::kubectl::Cluster;
+use crate::kubernetes::{ConfigMap, Secret};
+use crate::values::Values;
 use crate::verbs::trust::assign::assign;
 
 /// On a namespace that the CLI has created for the DaemonSets. Its value is the system namespace.
@@ -23,8 +25,8 @@ pub(super) const NODE_NAMESPACE_LABEL: &str = "isthmus.dev/node-namespace-of";
 const TOKEN_SECONDS: u64 = 3_600;
 
 /// The Secret in which the agent keeps its identity, if an agent has run in this cluster.
-pub(crate) async fn identity(target: &TargetCluster<'_>) -> Result<Option<Value>, Failure> {
-    Ok(target.cluster.get(&["secret", AGENT]).await?.pop())
+pub(crate) async fn identity(target: &TargetCluster<'_>) -> Result<Option<Secret>, Failure> {
+    target.cluster.find("secret", AGENT).await
 }
 
 pub(crate) async fn install(
@@ -40,18 +42,18 @@ pub(crate) async fn install(
         ..
     } = target;
 
-    let all = with_defaults(values);
+    let all = with_defaults(values)?;
     let has_joined = identity(target)
         .await?
-        .is_some_and(|secret| !secret.text("/data/membership.json").is_empty());
+        .is_some_and(|secret| !secret.file("membership.json").is_empty());
     let read_catalog = async || Client::connect(connection).await?.catalog(None).await;
     let view = progress.retry(read_catalog).await?.view;
-    inbound::unusable_relays(name, values, &view)
+    inbound::unusable_relays(name, &all, &view)
         .iter()
         .for_each(warn);
 
     let registered = view.clusters.get(name).map(|cluster| &cluster.trust_domain);
-    let default = format!("{name}.{}", all.text("/clusterset"));
+    let default = format!("{name}.{}", all.clusterset);
     let domain = domain_to_assign(
         &all,
         &target.given,
@@ -82,7 +84,7 @@ pub(crate) async fn install(
 
     if let Some(token) = progress.retry(create_token).await? {
         cluster
-            .apply_secret(all.text("/agent/join/secret"), json!({"token": token}))
+            .apply_secret(&all.agent.join.secret, json!({"token": token}))
             .await?;
     }
 
@@ -93,7 +95,7 @@ pub(crate) async fn install(
     helm.apply(cluster, &target.agent, values).await?;
     rollout::wait(cluster, AGENT, Until::Ready, progress).await?;
 
-    if all.is_true("/gateway/enabled") {
+    if all.gateway.enabled {
         rollout::wait(cluster, GATEWAY, Until::Ready, progress).await?;
         inbound::establish(target, connection, values).await?;
     }
@@ -109,11 +111,11 @@ pub(crate) async fn install(
 /// An existing namespace keeps its pod security level.
 pub(crate) async fn create_node_namespace(
     cluster: &Cluster,
-    values: &Value,
+    values: &Values,
 ) -> Result<(), Failure> {
-    let name = values.text("/nodeNamespace");
+    let name = values.node_namespace.as_str();
     let has_daemon_set =
-        has_ambient(values) || (has_webhook(values) && values.text("/sidecars/capture") == "node");
+        values.has_ambient() || (values.has_webhook() && values.sidecars.capture == "node");
     if !has_daemon_set
         || name == "kube-system"
         || !cluster.get(&["namespace", name]).await?.is_empty()
@@ -124,11 +126,7 @@ pub(crate) async fn create_node_namespace(
     let metadata = json!({"name": name, "labels": {"pod-security.kubernetes.io/enforce": "privileged", NODE_NAMESPACE_LABEL: cluster.namespace}});
     let mut objects = vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})];
 
-    for secret in values
-        .list("/image/pullSecrets")
-        .iter()
-        .map(|secret| secret.text(""))
-    {
+    for secret in &values.image.pull_secrets {
         let metadata = json!({"metadata": {"name": secret, "labels": {"app.kubernetes.io/part-of": "isthmus"}}});
         let found = cluster.get(&["secret", secret]).await?;
         objects.extend(
@@ -145,16 +143,16 @@ pub(crate) async fn create_node_namespace(
 /// have `given` it: the other values can come from the cluster's Helm release, which the cluster's
 /// own administrators control.
 fn domain_to_assign(
-    values: &Value,
-    given: &Value,
+    values: &Values,
+    given: &Values,
     allowed: &str,
 ) -> Result<Option<TrustDomain>, Failure> {
-    let domain = values.text("/trustDomain");
+    let domain = values.trust_domain.as_str();
     if domain.is_empty() || domain == allowed {
         return Ok(None);
     }
 
-    if given.text("/trustDomain") != domain {
+    if given.trust_domain != domain {
         return Err(problem(
             format!(
                 "the Helm release has the trust domain {domain}, and the federation servers expect {allowed}"
@@ -173,8 +171,8 @@ fn domain_to_assign(
 }
 
 /// A value in the ConfigMap of the agent, without quotes. The chart writes one key on each line.
-pub(crate) fn setting<'a>(config_map: &'a Value, key: &str) -> Option<&'a str> {
-    let mut lines = config_map.text("/data/agent.toml").lines();
+pub(crate) fn setting<'a>(config_map: &'a ConfigMap, key: &str) -> Option<&'a str> {
+    let mut lines = config_map.file("agent.toml").lines();
     lines.find_map(|line| {
         Some(
             line.strip_prefix(key)?
@@ -187,11 +185,13 @@ pub(crate) fn setting<'a>(config_map: &'a Value, key: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::typed;
 
     #[test]
     fn only_a_trust_domain_that_the_operator_gives_is_assigned() {
         let decide = |in_values: &str, given: &str| {
-            let [values, given] = [in_values, given].map(|domain| json!({"trustDomain": domain}));
+            let [values, given] =
+                [in_values, given].map(|domain| typed::<Values>(&json!({"trustDomain": domain})));
             domain_to_assign(&values, &given, "west.lab")
                 .ok()
                 .map(|domain| domain.map(String::from))

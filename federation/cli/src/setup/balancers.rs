@@ -4,15 +4,16 @@
 use std::io::{IsTerminal, stderr, stdin};
 
 use clap::ValueEnum;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::facts::Facts;
-use super::helm::{Release, exposes_gateways, with_defaults};
+use super::helm::{Release, with_defaults};
 use super::platforms::Platform;
 use super::{GATEWAY, SERVER, problem};
 use crate::failure::{Failure, Kind};
-use crate::json::{Fields, merged, of_kind};
+use crate::json::{decode_lossy, merged};
 use crate::output::note;
+use crate::values::{ServiceValues, Values};
 
 /// Which networks reach a load balancer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -30,7 +31,7 @@ pub(crate) struct Service<'a> {
     facts: &'a Facts,
     platform: &'a Platform,
     /// Its values in the release and on the command line.
-    own: Value,
+    own: ServiceValues,
     /// Whether its release exists.
     is_installed: bool,
 }
@@ -43,36 +44,38 @@ impl<'a> Service<'a> {
         platform: &'a Platform,
         release: &Release,
         given: &Value,
-    ) -> Self {
-        let pointer = if name == SERVER {
-            "/server/service"
+    ) -> Result<Self, Failure> {
+        let values = Values::decode(&merged([&release.values, given]))?;
+        let own = if name == SERVER {
+            values.server.service
+        } else if values.exposes_gateways() {
+            values.gateway.service
         } else {
-            "/gateway/service"
+            ServiceValues {
+                r#type: "ClusterIP".to_owned(),
+                ..ServiceValues::default()
+            }
         };
 
-        let values = merged([&release.values, given]);
-        let own = if name == SERVER || exposes_gateways(&values) {
-            values.at(pointer).clone()
-        } else {
-            json!({"type": "ClusterIP"})
-        };
-
-        Self {
+        Ok(Self {
             name,
             facts,
             platform,
             own,
             is_installed: release.version.is_some(),
-        }
+        })
     }
 
     /// Other annotations would replace an existing load balancer and its address.
     fn is_settled(&self) -> bool {
-        let kind = self.own.text("/type");
-        let mut existing =
-            of_kind(&self.facts.objects, "Service").filter(|service| service.name() == self.name);
+        let kind = self.own.r#type.as_str();
+        let mut existing = self
+            .facts
+            .services
+            .iter()
+            .filter(|service| service.name() == self.name);
 
-        let is_kept = |service: &Value| match service.text("/spec/type") {
+        let is_kept = |service: &crate::kubernetes::Service| match service.spec.r#type.as_str() {
             "LoadBalancer" => true,
             // The cluster had no inbound address. The chart's default would give it a public load
             // balancer.
@@ -82,48 +85,50 @@ impl<'a> Service<'a> {
         !matches!(kind, "" | "LoadBalancer") || (self.is_installed && existing.any(is_kept))
     }
 
-    fn annotations(&self) -> impl Iterator<Item = (&String, &Value)> {
-        self.own
-            .at("/annotations")
-            .as_object()
-            .into_iter()
-            .flatten()
-    }
-
     /// Whether its values say who reaches its load balancer. Most annotations are about something
     /// else.
     fn has_exposure(&self) -> bool {
         let known = self.platform.load_balancer();
         let is_about_exposure = |(key, value): (&String, &Value)| match &known {
-            Some(known) => ["/internal/annotations", "/public/annotations"]
-                .iter()
-                .any(|map| known.at(map).get(key).is_some()),
+            Some(known) => [&known.internal, &known.public]
+                .into_iter()
+                .any(|values| annotations(values).contains_key(key)),
             None => ["internal", "intranet", "public"]
                 .iter()
                 .any(|word| format!("{key}{value}").to_lowercase().contains(word)),
         };
 
-        self.annotations().any(is_about_exposure)
-            || !self.own.text("/loadBalancerClass").is_empty()
-            || !self.own.list("/loadBalancerSourceRanges").is_empty()
+        let class = self.own.load_balancer_class.as_ref();
+        let ranges = self.own.load_balancer_source_ranges.as_ref();
+        self.own.annotations.iter().any(is_about_exposure)
+            || class.is_some_and(|class| !class.is_empty())
+            || ranges.is_some_and(|ranges| !ranges.is_empty())
     }
 
     /// Whether it has one of the annotations for an internal load balancer. The controller of the
     /// cluster may read another one.
     fn asks_for_internal(&self) -> bool {
         let known = self.platform.load_balancer().unwrap_or_default();
-        self.annotations()
-            .any(|(key, value)| known.at("/internal/annotations").get(key) == Some(value))
+        let internal = annotations(&known.internal);
+        self.own
+            .annotations
+            .iter()
+            .any(|(key, value)| internal.get(key) == Some(value))
     }
 
     /// The first load balancer of a cluster shows only in the operator's settings.
     fn has_balancers(&self) -> bool {
-        self.facts.has_load_balancers || self.own.to_string().to_lowercase().contains("balancer")
+        let annotations = json!(self.own.annotations).to_string();
+        self.facts.has_load_balancers
+            || self.own.r#type == "LoadBalancer"
+            || self.own.load_balancer_class.is_some()
+            || self.own.load_balancer_source_ranges.is_some()
+            || annotations.to_lowercase().contains("balancer")
     }
 
     /// Whether its values ask for a load balancer that the CLI cannot make internal.
     fn has_unknown_balancer(&self) -> bool {
-        self.platform.load_balancer().is_none() && self.own.text("/type") == "LoadBalancer"
+        self.platform.load_balancer().is_none() && self.own.r#type == "LoadBalancer"
     }
 
     fn is_configured(&self) -> bool {
@@ -162,11 +167,11 @@ impl<'a> Service<'a> {
 
         if let Some(known) = self.platform.load_balancer() {
             let by_exposure = match exposure {
-                Some(Exposure::Internal) => known.at("/internal"),
-                Some(Exposure::Public) => known.at("/public"),
+                Some(Exposure::Internal) => &known.internal,
+                Some(Exposure::Public) => &known.public,
                 None => &Value::Null,
             };
-            return merged([&balancer, known.at("/service"), by_exposure]);
+            return merged([&balancer, &known.service, by_exposure]);
         }
 
         let is_balanced = match exposure {
@@ -181,6 +186,11 @@ impl<'a> Service<'a> {
             json!({"type": "NodePort"})
         }
     }
+}
+
+/// The annotations in the values that the table of platforms has for a Service.
+fn annotations(service: &Value) -> Map<String, Value> {
+    decode_lossy::<ServiceValues>(service).annotations
 }
 
 /// The exposure of the `services` whose values do not choose: `--load-balancer`, or the answer to a
@@ -216,12 +226,19 @@ pub(crate) fn of_upgrade(
     chosen: Option<Exposure>,
     context: &str,
 ) -> Result<Value, Failure> {
-    let all = with_defaults(&merged([&release.values, given]));
-    let (keys, services): (Vec<_>, Vec<_>) = [("server", SERVER), ("gateway", GATEWAY)]
-        .into_iter()
-        .map(|(key, name)| (key, Service::new(name, facts, platform, release, given)))
-        .filter(|(key, service)| all.is_true(&format!("/{key}/enabled")) && !service.is_settled())
-        .unzip();
+    let all = with_defaults(&merged([&release.values, given]))?;
+    let mut keys = Vec::new();
+    let mut services = Vec::new();
+    for (key, name, is_enabled) in [
+        ("server", SERVER, all.server.enabled),
+        ("gateway", GATEWAY, all.gateway.enabled),
+    ] {
+        let service = Service::new(name, facts, platform, release, given)?;
+        if is_enabled && !service.is_settled() {
+            keys.push(key);
+            services.push(service);
+        }
+    }
 
     let answer = choose(&services, chosen, context)?;
     let values = services

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::problem;
 use super::target::TargetCluster;
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
+use crate::kubernetes::{Secret, decode_object};
 use crate::verbs::ca;
 
 /// The Secret that the CLI writes, with the keys of Istio's `cacerts`.
@@ -39,10 +39,10 @@ impl ClusterCa {
         clusterset: &TrustDomain,
         root: Option<&Path>,
     ) -> Result<Self, Failure> {
-        let values = target.all_values();
+        let values = &target.values.agent.ca;
         let domain = trust_domain(target, clusterset)?;
         let namespace = &target.cluster.namespace;
-        let configured = values.text("/agent/ca/secret");
+        let configured = &values.secret;
 
         if let Some(key) = &target.arguments.ca_secret {
             return Ok(Self::Store(read(target, key, &domain).await?.0.into()));
@@ -71,11 +71,7 @@ impl ClusterCa {
             });
         }
 
-        if values
-            .at("/agent/ca/issuerRef")
-            .as_object()
-            .is_some_and(|issuer| !issuer.is_empty())
-        {
+        if !values.issuer_ref.is_empty() {
             if target
                 .cluster
                 .get(&["crd", "certificates.cert-manager.io"])
@@ -93,7 +89,7 @@ impl ClusterCa {
 
         if !configured.is_empty() {
             let (_, format) = read(target, &key, &domain).await?;
-            if format != values.text("/agent/ca/format") {
+            if format != values.format {
                 return Err(problem(
                     format!("the Secret {configured} has the format {format}"),
                     format!("add --set agent.ca.format={format}"),
@@ -151,7 +147,7 @@ fn trust_domain(
     target: &TargetCluster<'_>,
     clusterset: &TrustDomain,
 ) -> Result<TrustDomain, Failure> {
-    let domain = match target.all_values().text("/trustDomain") {
+    let domain = match target.values.trust_domain.as_str() {
         "" => TrustDomain::of_cluster(&target.name, clusterset).map_err(|error| error.to_string()),
         given => given
             .parse::<TrustDomain>()
@@ -217,12 +213,11 @@ async fn read(
         .check_validity(SystemTime::now())
         .map_err(|error| unusable(&error.to_string()))?;
 
-    Ok((
-        ca,
-        if secret.text("/data/ca-key.pem").is_empty() {
-            "tls"
-        } else {
-            "istio"
-        },
-    ))
+    let secret: Secret = decode_object(&secret)?;
+    let format = if secret.file("ca-key.pem").is_empty() {
+        "tls"
+    } else {
+        "istio"
+    };
+    Ok((ca, format))
 }

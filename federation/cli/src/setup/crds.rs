@@ -1,20 +1,54 @@
 //! The CRDs of the chart in a cluster.
 
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::helm::{Release, crd_names};
 use crate::failure::Failure;
-use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::kubernetes::Object;
 
 const RELEASE_NAME: &str = "meta.helm.sh/release-name";
 const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
+pub(crate) type Crd = Object<CrdSpec>;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct CrdSpec {
+    names: Names,
+    versions: Vec<Version>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Names {
+    kind: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Version {
+    schema: Validation,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Validation {
+    #[serde(rename = "openAPIV3Schema")]
+    open_api: Schema,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Schema {
+    description: String,
+}
+
 /// The installed CRDs that are copies of ours, of any release.
-pub(crate) async fn own(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
+pub(crate) async fn own(cluster: &Cluster) -> Result<Vec<Crd>, Failure> {
     let names = crd_names();
     let mut found = cluster
-        .get(
+        .list(
             &["crd"]
                 .into_iter()
                 .chain(names.iter().map(String::as_str))
@@ -29,11 +63,15 @@ pub(crate) async fn own(cluster: &Cluster) -> Result<Vec<Value>, Failure> {
 /// Release 0.1 left no owner in its CRDs, and Istio leaves our annotations in those that it
 /// overwrites. So the description decides: ours begin with an article and the kind, those of the
 /// Kubernetes SIGs with the kind, and Istio's have none.
-fn is_own(crd: &Value) -> bool {
-    let description = crd.text("/spec/versions/0/schema/openAPIV3Schema/description");
-    ["A", "An"].iter().any(|article| {
-        description.starts_with(&format!("{article} {} ", crd.text("/spec/names/kind")))
-    })
+fn is_own(crd: &Crd) -> bool {
+    let Some(version) = crd.spec.versions.first() else {
+        return false;
+    };
+
+    let description = &version.schema.open_api.description;
+    ["A", "An"]
+        .iter()
+        .any(|article| description.starts_with(&format!("{article} {} ", crd.spec.names.kind)))
 }
 
 /// Gives our CRDs without an owner to a release, so that the chart upgrades them.
@@ -42,7 +80,7 @@ pub(crate) async fn adopt(cluster: &Cluster, release: &Release) -> Result<(), Fa
     let names: Vec<&str> = own
         .iter()
         .filter(|crd| crd.annotation(RELEASE_NAME).is_empty())
-        .map(Fields::name)
+        .map(Crd::name)
         .collect();
     if names.is_empty() {
         return Ok(());
@@ -73,19 +111,18 @@ pub(crate) async fn adopt(cluster: &Cluster, release: &Release) -> Result<(), Fa
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::json::typed;
 
     #[test]
     fn only_crds_of_the_chart_are_recognized() {
         let directory =
             std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/crds")).unwrap();
         for file in directory.map(|entry| entry.unwrap().path()) {
-            assert!(
-                is_own(&serde_saphyr::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap()),
-                "{file:?}"
-            );
+            let crd = serde_saphyr::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+            assert!(is_own(&typed(&crd)), "{file:?}");
         }
 
         for description in [
@@ -95,9 +132,9 @@ mod tests {
             Value::Null,
         ] {
             let versions = json!([{"schema": {"openAPIV3Schema": {"description": description}}}]);
-            assert!(!is_own(
+            assert!(!is_own(&typed(
                 &json!({"spec": {"names": {"kind": "ServiceExport"}, "versions": versions}})
-            ));
+            )));
         }
     }
 }

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 
 use futures::future::try_join_all;
 use ipnet::IpNet;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::admission::enforces_baseline;
@@ -12,8 +14,12 @@ use super::checks::Check;
 use super::helm::parse_version;
 use super::{platforms, problem};
 use crate::failure::{Failure, Kind};
-use crate::json::{Fields, of_kind, without_nulls};
+use crate::json::without_nulls;
 use crate::kubectl::Cluster;
+use crate::kubernetes::{
+    ConfigMap, EndpointSlice, LoadBalancerIngress, NetworkPolicy, Node, Object, Service, Workload,
+    decode_all, of_kind,
+};
 
 const OLDEST_KUBERNETES: (u64, u64) = (1, 29);
 /// What the operator must be allowed: verb, API group and resource.
@@ -44,6 +50,12 @@ const PERMISSIONS: [(&str, &str, &str); 11] = [
 pub(crate) struct Facts {
     /// What was read, and one object of the kind `Cluster` for the table of platforms.
     pub(crate) objects: Vec<Value>,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) services: Vec<Service>,
+    /// The NetworkPolicies of the system namespace.
+    pub(crate) network_policies: Vec<NetworkPolicy>,
+    config_maps: Vec<ConfigMap>,
+    deployments: Vec<Workload>,
     /// The uid of `kube-system`.
     pub(crate) uid: String,
     /// Internal addresses of the ready nodes. Nodes that are least likely to be replaced come
@@ -67,16 +79,40 @@ pub(crate) struct Facts {
     enforces_baseline: bool,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Version {
+    git_version: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AccessReviewStatus {
+    allowed: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ServiceCidrSpec {
+    cidrs: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PersistentVolumeSpec {
+    storage_class_name: String,
+}
+
 /// The uid of `kube-system`, which identifies a cluster. Fails with a next step if the API server
 /// does not answer.
 pub(crate) async fn uid(cluster: &Cluster) -> Result<String, Failure> {
     let found = cluster
-        .get(&["namespace/kube-system", "--request-timeout=20s"])
+        .list::<Object>(&["namespace/kube-system", "--request-timeout=20s"])
         .await
         .map_err(unreachable)?;
     Ok(found
         .first()
-        .map(|namespace| namespace.text("/metadata/uid").to_owned())
+        .map(|namespace| namespace.metadata.uid.clone())
         .unwrap_or_default())
 }
 
@@ -96,10 +132,9 @@ pub(crate) async fn check_access(cluster: &Cluster, skipped: &[Check]) -> Result
         .run(&["get", "--raw", "/version", "--request-timeout=20s"])
         .await
         .map_err(unreachable)?;
-    let version = serde_json::from_str::<Value>(&version)
+    let version = serde_json::from_str::<Version>(&version)
         .unwrap_or_default()
-        .text("/gitVersion")
-        .to_owned();
+        .git_version;
 
     if skipped.contains(&Check::Access) {
         return Ok(version);
@@ -123,11 +158,12 @@ pub(crate) async fn check_access(cluster: &Cluster, skipped: &[Check]) -> Result
         json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}})
     });
 
-    let answers = cluster.create(&reviews).await?;
+    let answers: Vec<Object<IgnoredAny, AccessReviewStatus>> =
+        decode_all(&cluster.create(&reviews).await?)?;
     let denied = PERMISSIONS
         .iter()
         .zip(&answers)
-        .filter(|(_, answer)| !answer.is_true("/status/allowed"));
+        .filter(|(_, answer)| !answer.status.allowed);
 
     let denied: Vec<String> = denied
         .map(|((verb, _, resource), _)| format!("{verb} {resource}"))
@@ -178,92 +214,69 @@ impl Facts {
         let (objects, enforces_baseline) = tokio::join!(reads, enforces_baseline(cluster));
         let mut facts = Self {
             enforces_baseline,
-            ..Self::new(objects?.concat())
+            ..Self::new(objects?.concat())?
         };
 
-        let kubelets = of_kind(&facts.objects, "Node")
-            .map(|node| node.text("/status/nodeInfo/kubeletVersion"));
+        let kubelets = facts
+            .nodes
+            .iter()
+            .map(|node| node.status.node_info.kubelet_version.as_str());
         let versions: BTreeSet<&str> = kubelets.chain([version]).collect();
         let summary = json!({"kind": "Cluster", "versions": versions, "ipv6": facts.has_ipv6()});
         facts.objects.push(summary);
         Ok(facts)
     }
 
-    pub(super) fn new(objects: Vec<Value>) -> Self {
-        let all = |kind| of_kind(&objects, kind);
-        let ranges = |kind, pointer| {
-            all(kind)
-                .flat_map(|object| object.list(pointer))
-                .filter_map(|range| range.as_str()?.parse().ok())
-                .collect()
-        };
+    pub(super) fn new(objects: Vec<Value>) -> Result<Self, Failure> {
+        let nodes: Vec<Node> = of_kind(&objects, "Node")?;
+        let services: Vec<Service> = of_kind(&objects, "Service")?;
+        let namespaces: Vec<Object> = of_kind(&objects, "Namespace")?;
+        let cidrs: Vec<Object<ServiceCidrSpec>> = of_kind(&objects, "ServiceCIDR")?;
+        let slices: Vec<EndpointSlice> = of_kind(&objects, "EndpointSlice")?;
 
-        let mut ready: Vec<&Value> = all("Node")
-            .filter(|node| node.condition("Ready", "True").is_some())
-            .collect();
-
-        ready.sort_by_key(|node| {
-            let is_worker = node
-                .at("/metadata/labels/node-role.kubernetes.io~1control-plane")
-                .is_null();
-            (is_worker, node.text("/metadata/creationTimestamp"))
-        });
-
+        let ready = rank_ready_nodes(&nodes);
         let internal = ready
             .iter()
-            .flat_map(|node| node.list("/status/addresses"))
-            .filter(|it| it.text("/type") == "InternalIP");
-        let of_nodes: BTreeSet<String> = all("Node").flat_map(addresses).collect();
-        let endpoints = all("EndpointSlice").flat_map(|slice| slice.list("/endpoints"));
-        let of_pods = endpoints
-            .filter(|it| it.text("/targetRef/kind") == "Pod")
-            .map(|it| it.text("/addresses/0"));
+            .flat_map(|node| &node.status.addresses)
+            .filter(|it| it.r#type == "InternalIP");
+        let of_nodes: BTreeSet<String> = nodes.iter().flat_map(addresses).collect();
+        let of_pods = slices
+            .iter()
+            .flat_map(|slice| &slice.endpoints)
+            .filter(|endpoint| endpoint.target_ref.kind == "Pod")
+            .filter_map(|endpoint| endpoint.addresses.first());
 
         // The agent sets the addresses of imported services itself.
-        let balanced: Vec<&Value> = all("Service")
+        let balanced: Vec<&Service> = services
+            .iter()
             .filter(|it| {
-                !it.list("/status/loadBalancer/ingress").is_empty()
-                    && it.at("/spec/loadBalancerClass").is_null()
+                !it.balancer_addresses().is_empty() && it.spec.load_balancer_class.is_none()
             })
             .collect();
+        let node_ports = services
+            .iter()
+            .flat_map(|it| it.spec.ports.iter().map(|port| (port.node_port, it.key())));
 
-        let node_ports = all("Service").flat_map(|it| {
-            it.list("/spec/ports")
-                .iter()
-                .map(|port| (port.number("/nodePort"), it.key()))
-        });
-
-        let is_default = |class: &&Value| {
-            class.annotation("storageclass.kubernetes.io/is-default-class") == "true"
-        };
-        let classes = all("StorageClass")
-            .map(Fields::name)
-            .chain(all("StorageClass").find(is_default).map(|_| ""));
-        let of_volumes =
-            all("PersistentVolume").map(|volume| volume.text("/spec/storageClassName"));
-
-        Self {
-            uid: all("Namespace")
-                .map(|namespace| namespace.text("/metadata/uid"))
-                .collect(),
-            node_addresses: internal
-                .filter_map(|address| address.text("/address").parse().ok())
-                .collect(),
+        Ok(Self {
+            uid: namespaces.into_iter().map(|it| it.metadata.uid).collect(),
+            node_addresses: parse_valid(internal.map(|it| &it.address)),
             ranked_nodes: ready.iter().copied().map(addresses).collect(),
-            pod_addresses: of_pods
-                .filter(|it| !of_nodes.contains(*it))
-                .filter_map(|it| it.parse().ok())
-                .collect(),
-            pod_ranges: ranges("Node", "/spec/podCIDRs"),
-            service_ranges: ranges("ServiceCIDR", "/spec/cidrs"),
+            pod_addresses: parse_valid(of_pods.filter(|it| !of_nodes.contains(*it))),
+            pod_ranges: parse_valid(nodes.iter().flat_map(|node| &node.spec.pod_cidrs)),
+            service_ranges: parse_valid(cidrs.iter().flat_map(|it| &it.spec.cidrs)),
             has_load_balancers: !balanced.is_empty(),
             has_only_private_balancers: !balanced.is_empty()
                 && balanced.iter().all(|it| is_private(it, &of_nodes)),
             node_ports: node_ports.filter(|(port, _)| *port != 0).collect(),
-            storage_classes: classes.chain(of_volumes).map(str::to_owned).collect(),
+            storage_classes: storage_classes(&objects)?,
             enforces_baseline: false,
+            network_policies: of_kind(&objects, "NetworkPolicy")?,
+            config_maps: of_kind(&objects, "ConfigMap")?,
+            deployments: of_kind(&objects, "Deployment")?,
+            nodes,
+            services,
             objects,
-        }
+        })
     }
 
     /// The rank of the node with this address; 0 is least likely to be replaced. `None` if no node
@@ -277,17 +290,18 @@ impl Facts {
     /// The address of a node proves nothing. A cluster without pods has at least the Service
     /// `kubernetes`.
     fn has_ipv6(&self) -> bool {
-        let mut of_services =
-            of_kind(&self.objects, "Service").flat_map(|it| it.list("/spec/clusterIPs"));
+        let mut of_services = self.services.iter().flat_map(|it| &it.spec.cluster_ips);
         self.pod_ranges.iter().any(|range| range.addr().is_ipv6())
             || self.pod_addresses.iter().any(IpAddr::is_ipv6)
-            || of_services.any(|address| address.text("").contains(':'))
+            || of_services.any(|address| address.contains(':'))
     }
 
     /// The domain that CoreDNS serves in place of `cluster.local`.
     fn other_domain(&self) -> Option<&str> {
-        let lines =
-            of_kind(&self.objects, "ConfigMap").flat_map(|it| it.text("/data/Corefile").lines());
+        let lines = self
+            .config_maps
+            .iter()
+            .flat_map(|it| it.file("Corefile").lines());
         let zones = lines
             .filter_map(|line| line.trim().strip_prefix("kubernetes "))
             .flat_map(|arguments| {
@@ -310,9 +324,11 @@ impl Facts {
 
     /// The chart values that suit this cluster on any platform.
     pub(crate) fn values(&self) -> Value {
-        let coredns = of_kind(&self.objects, "Deployment").filter(|it| it.name() == "coredns");
-        let has_known_dns = of_kind(&self.objects, "ConfigMap")
-            .any(|it| matches!(it.name(), "coredns" | "kube-dns"));
+        let coredns = self.deployments.iter().filter(|it| it.name() == "coredns");
+        let has_known_dns = self
+            .config_maps
+            .iter()
+            .any(|it| matches!(it.metadata.name.as_str(), "coredns" | "kube-dns"));
         without_nulls(json!({
             "listenAddress": if self.has_ipv6() { "[::]" } else { "0.0.0.0" },
             "clusterDomain": self.other_domain(),
@@ -320,29 +336,57 @@ impl Facts {
             "dns": {
                 "coredns": (!has_known_dns).then_some("print"),
                 // The restart of a single pod would interrupt DNS.
-                "restart": coredns.map(|it| it.number("/status/readyReplicas")).sum::<u64>() > 1,
+                "restart": coredns.map(|it| it.status.ready_replicas).sum::<u64>() > 1,
             },
         }))
     }
 }
 
-fn addresses(node: &Value) -> Vec<String> {
-    node.list("/status/addresses")
+fn parse_valid<'a, T: std::str::FromStr>(texts: impl Iterator<Item = &'a String>) -> Vec<T> {
+    texts.filter_map(|text| text.parse().ok()).collect()
+}
+
+/// The control plane comes first, and then the oldest nodes.
+fn rank_ready_nodes(nodes: &[Node]) -> Vec<&Node> {
+    let mut ready: Vec<&Node> = nodes
         .iter()
-        .map(|it| it.text("/address").to_owned())
-        .collect()
+        .filter(|node| node.status.conditions.is_true("Ready"))
+        .collect();
+    ready.sort_by_key(|&node| {
+        let is_worker = !node.has_label("node-role.kubernetes.io/control-plane");
+        (is_worker, &node.metadata.creation_timestamp)
+    });
+    ready
+}
+
+fn storage_classes(objects: &[Value]) -> Result<BTreeSet<String>, Failure> {
+    let mut names = BTreeSet::new();
+    for class in of_kind::<Object>(objects, "StorageClass")? {
+        if class.annotation("storageclass.kubernetes.io/is-default-class") == "true" {
+            names.insert(String::new());
+        }
+        names.insert(class.metadata.name);
+    }
+
+    let volumes: Vec<Object<PersistentVolumeSpec>> = of_kind(objects, "PersistentVolume")?;
+    names.extend(volumes.into_iter().map(|it| it.spec.storage_class_name));
+    Ok(names)
+}
+
+fn addresses(node: &Node) -> Vec<String> {
+    let addresses = node.status.addresses.iter();
+    addresses.map(|it| it.address.clone()).collect()
 }
 
 /// Whether the load balancer of a Service shows that a new one would be no more public than the
 /// nodes.
-fn is_private(service: &Value, of_nodes: &BTreeSet<String>) -> bool {
-    let annotations = service
-        .at("/metadata/annotations")
+fn is_private(service: &Service, of_nodes: &BTreeSet<String>) -> bool {
+    let annotations = json!(service.metadata.annotations)
         .to_string()
         .to_lowercase();
 
-    let is_private_address = |entry: &Value| match entry.text("/ip").parse() {
-        _ if of_nodes.contains(entry.text("/ip")) => true,
+    let is_private_address = |entry: &LoadBalancerIngress| match entry.ip.parse() {
+        _ if of_nodes.contains(&entry.ip) => true,
         Ok(IpAddr::V4(address)) => address.is_private(),
         Ok(IpAddr::V6(address)) => address.is_unique_local(),
         Err(_) => false,
@@ -351,8 +395,5 @@ fn is_private(service: &Value, of_nodes: &BTreeSet<String>) -> bool {
     !["internal", "private"]
         .iter()
         .any(|word| annotations.contains(word))
-        && service
-            .list("/status/loadBalancer/ingress")
-            .iter()
-            .all(is_private_address)
+        && service.balancer_addresses().iter().all(is_private_address)
 }

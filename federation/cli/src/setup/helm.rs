@@ -3,6 +3,8 @@
 use std::fs;
 
 use include_dir::{Dir, include_dir};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -10,10 +12,12 @@ use tokio::process::Command;
 use super::problem;
 use crate::arguments::ChartArgs;
 use crate::failure::{Failure, Kind};
-use crate::json::{Fields, merged};
+use crate::json::merged;
 use crate::kubectl::{Cluster, execute};
+use crate::kubernetes::Object;
 use crate::migration;
 use crate::output::note;
+use crate::values::Values;
 
 static CHART: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../deploy/chart");
 /// The first version with `--dry-run=server` and all template functions of the chart.
@@ -38,6 +42,22 @@ pub(crate) struct Release {
     pending: Option<u64>,
 }
 
+/// The output of `helm get metadata`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ReleaseMetadata {
+    version: String,
+    status: String,
+    revision: u64,
+}
+
+/// The output of `helm upgrade --dry-run`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DryRunOutput {
+    manifest: String,
+}
+
 /// The numbers of a version such as `v1.34.3-eks`.
 pub(crate) fn parse_version(text: &str) -> (u64, u64) {
     let mut numbers = text
@@ -50,48 +70,16 @@ pub(crate) fn parse_version(text: &str) -> (u64, u64) {
 }
 
 /// The values with the defaults of the chart.
-pub(crate) fn with_defaults(values: &Value) -> Value {
+pub(crate) fn with_defaults(values: &Value) -> Result<Values, Failure> {
+    Values::decode(&merged([&defaults(), values]))
+}
+
+pub(crate) fn defaults() -> Value {
     let text = CHART
         .get_file("values.yaml")
         .and_then(|file| file.contents_utf8())
         .unwrap_or_default();
-    merged([&serde_saphyr::from_str(text).unwrap_or_default(), values])
-}
-
-/// Whether these values run node proxies, as `isthmus.hasAmbient` of the chart decides.
-pub(crate) fn has_ambient(values: &Value) -> bool {
-    [
-        "/ambient/enabled",
-        "/ambient/waypoints",
-        "/ambient/machines",
-    ]
-    .iter()
-    .any(|path| values.is_true(path))
-}
-
-/// Whether these values run the webhook that adds sidecars, as `isthmus.hasSidecars` of the chart
-/// decides.
-pub(crate) fn has_webhook(values: &Value) -> bool {
-    has_ambient(values)
-        || [
-            "/sidecars/enabled",
-            "/sidecars/readSecrets",
-            "/ingress/enabled",
-        ]
-        .iter()
-        .any(|path| values.is_true(path))
-}
-
-/// Whether other clusters can connect to a cluster with these values, as `isthmus.hasInbound` of
-/// the chart decides.
-pub(crate) fn has_inbound(values: &Value) -> bool {
-    values.at("/connectivity/inbound").as_bool().unwrap_or(true)
-}
-
-/// Whether the values of the gateways' Service apply, as `isthmus.exposesGateways` of the chart
-/// decides.
-pub(crate) fn exposes_gateways(values: &Value) -> bool {
-    has_inbound(values) || values.is_true("/connectivity/keepServiceType")
+    serde_saphyr::from_str(text).unwrap_or_default()
 }
 
 /// The names of the chart's CRDs.
@@ -179,7 +167,7 @@ impl Helm {
         workload: &str,
         default: &str,
     ) -> Result<Release, Failure> {
-        let found = cluster.get(&[workload]).await?;
+        let found: Vec<Object> = cluster.list(&[workload]).await?;
         let name = found.first().map_or(default, |object| {
             object.annotation("meta.helm.sh/release-name")
         });
@@ -194,28 +182,27 @@ impl Helm {
             ));
         }
 
-        let get = async |part| {
-            parse(&run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await?)
-        };
+        let get =
+            async |part| run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await;
 
-        let metadata = match get("metadata").await {
+        let metadata: ReleaseMetadata = match get("metadata").await {
             Err(failure) if failure.cause().contains("release: not found") => {
                 return Ok(Release {
                     name: name.to_owned(),
                     ..Release::default()
                 });
             }
-            result => result?,
+            result => parse(&result?)?,
         };
 
         Ok(Release {
             name: name.to_owned(),
-            version: Some(metadata.text("/version").to_owned()),
-            values: get("values").await?,
+            version: Some(metadata.version),
+            values: parse(&get("values").await?)?,
             pending: metadata
-                .text("/status")
+                .status
                 .starts_with("pending")
-                .then(|| metadata.number("/revision")),
+                .then_some(metadata.revision),
         })
     }
 
@@ -239,7 +226,7 @@ impl Helm {
         let invalid = |failure: Failure| {
             failure
                 .with_kind(Kind::Usage)
-                .hint("correct the values; see docs/reference/chart-values.md")
+                .hint(crate::values::CORRECT_VALUES)
         };
 
         let manifests = run(Command::new("helm"), &arguments, &values.to_string())
@@ -309,9 +296,8 @@ impl Helm {
             .await?;
 
         // Helm 3 first prints that the release does not exist.
-        Ok(without_secrets(
-            parse(output.lines().last().unwrap_or_default())?.text("/manifest"),
-        ))
+        let output: DryRunOutput = parse(output.lines().last().unwrap_or_default())?;
+        Ok(without_secrets(&output.manifest))
     }
 
     async fn upgrade(
@@ -378,7 +364,7 @@ async fn run(mut helm: Command, arguments: &[&str], input: &str) -> Result<Strin
     execute(helm, input, arguments.first().unwrap_or(&"")).await
 }
 
-fn parse(output: &str) -> Result<Value, Failure> {
+fn parse<T: DeserializeOwned>(output: &str) -> Result<T, Failure> {
     serde_json::from_str(output)
         .map_err(|error| Failure::new(Kind::Refused, format!("helm printed invalid JSON: {error}")))
 }
@@ -399,12 +385,13 @@ mod tests {
         )
         .unwrap();
 
+        assert_eq!([&chart["version"], &chart["appVersion"]], [VERSION; 2]);
         assert_eq!(
-            [chart.text("/version"), chart.text("/appVersion")],
-            [VERSION; 2]
-        );
-        assert_eq!(
-            with_defaults(&Value::Null).number("/server/service/apiNodePort"),
+            with_defaults(&Value::Null)
+                .unwrap()
+                .server
+                .service
+                .api_node_port,
             30_400
         );
         assert!(crd_names().contains(&"serviceexports.multicluster.x-k8s.io".to_owned()));

@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep};
 use self::evidence::{Observation, may_be_starting, may_detect, outdated, without_inbound};
 pub(crate) use self::evidence::{needs_inbound, unusable_relays};
 use super::checks::{Check, warn};
-use super::helm::has_inbound;
 use super::rollout::{self, Until};
 use super::target::{TargetCluster, releases};
 use super::{AGENT, GATEWAY, POLL_INTERVAL, abbreviate, problem};
@@ -22,6 +21,8 @@ use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::json::merged;
+use crate::kubernetes::Service;
+use crate::values::Values;
 
 /// How long an observation must last. Probes, kube-proxy and the controllers of load balancers
 /// react within seconds.
@@ -44,8 +45,9 @@ pub(super) async fn establish(
         ..
     } = target;
 
-    let mut is_inbound = has_inbound(values);
-    if may_detect(values)
+    let chosen = Values::decode(values)?;
+    let mut is_inbound = chosen.has_inbound();
+    if may_detect(&chosen)
         && !target.with_server
         && !arguments.chart.skipped.contains(&Check::Import)
         && let Some(observed) = detect(target, connection).await?
@@ -62,7 +64,7 @@ pub(super) async fn establish(
         ));
 
         let (release, _) = releases(helm, cluster).await?;
-        let services = cluster.get(&["service", GATEWAY]).await?;
+        let services: Vec<Service> = cluster.list(&["service", GATEWAY]).await?;
         let detected = without_inbound(target.agent.version.is_some(), &services);
         helm.apply(cluster, &release, &merged([values, &detected]))
             .await?;
@@ -111,7 +113,7 @@ async fn detect(
             Observation::NoAddress(observed) | Observation::OneWay(observed)
                 if since.elapsed() >= QUIET =>
             {
-                let services = cluster.get(&["service", GATEWAY]).await?;
+                let services: Vec<Service> = cluster.list(&["service", GATEWAY]).await?;
 
                 // The load balancer of a cloud can need minutes. The decision must still come
                 // before the timeout.

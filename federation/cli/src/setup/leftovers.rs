@@ -1,13 +1,12 @@
 //! Removes what agents and the CLI have written, which `helm uninstall` does not know.
 
 use futures::future::try_join_all;
-use serde_json::Value;
 
 use super::agent::NODE_NAMESPACE_LABEL;
 use super::{AGENT, SERVER, abbreviate};
 use crate::failure::Failure;
-use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::kubernetes::Object;
 use crate::output::note;
 
 const OF_AGENT: &str = "--selector=app.kubernetes.io/managed-by=isthmus";
@@ -57,7 +56,7 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
 /// Deletes the namespaces that the CLI has created for DaemonSets, if they are empty.
 pub(crate) async fn remove_node_namespaces(cluster: &Cluster) -> Result<(), Failure> {
     let of_nodes = format!("--selector={NODE_NAMESPACE_LABEL}={}", cluster.namespace);
-    for namespace in cluster.get(&["namespaces", &of_nodes]).await? {
+    for namespace in cluster.list::<Object>(&["namespaces", &of_nodes]).await? {
         let name = namespace.name();
         let of_nodes = cluster.in_namespace(namespace.name());
         of_nodes.delete(&["secrets", OF_CLI]).await?;
@@ -91,10 +90,10 @@ pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, F
         .lines()
         .filter(|kind| !matches!(*kind, "events" | "events.events.k8s.io" | "endpoints"))
         .collect();
-    let objects = cluster.get(&[&kinds.join(",")]).await?;
+    let objects = cluster.list::<Object>(&[&kinds.join(",")]).await?;
     let kept = objects.iter().filter(|object| belongs_to_user(object));
     let kept: Vec<String> = kept
-        .map(|object| format!("{}/{}", object.text("/kind"), object.name()))
+        .map(|object| format!("{}/{}", object.kind, object.name()))
         .collect();
 
     if kept.is_empty() {
@@ -105,12 +104,10 @@ pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, F
 }
 
 /// Kubernetes creates some objects in each namespace, and removes those with an owner.
-fn belongs_to_user(object: &Value) -> bool {
+fn belongs_to_user(object: &Object) -> bool {
     let is_automatic = matches!(
-        (object.text("/kind"), object.name()),
+        (object.kind.as_str(), object.name()),
         ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt")
     );
-    !is_automatic
-        && object.list("/metadata/ownerReferences").is_empty()
-        && object.at("/metadata/deletionTimestamp").is_null()
+    !is_automatic && object.metadata.owner_references.is_empty() && !object.is_terminating()
 }

@@ -9,10 +9,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::checks::Check;
-use super::helm::{Release, has_ambient, has_webhook, with_defaults};
+use super::helm::{Release, with_defaults};
 use super::problem;
 use crate::failure::Failure;
-use crate::json::{Fields, merged, of_kind, without_nulls};
+use crate::json::{decode_lossy, merged, without_nulls};
+use crate::kubernetes::{Object, kind_of};
+use crate::values::Values;
 
 static TABLE: LazyLock<Table> = LazyLock::new(|| {
     serde_saphyr::from_str(include_str!("platforms/table.yaml")).expect("a test parses the table")
@@ -71,6 +73,16 @@ enum Feature {
     Mesh,
     Ambient,
     CniPlugin,
+}
+
+/// The chart values of a Service with a load balancer of the platform.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct LoadBalancer {
+    /// The values for both exposures.
+    pub(crate) service: Value,
+    pub(crate) internal: Value,
+    pub(crate) public: Value,
 }
 
 /// The rows that apply to a cluster, in the order of the table.
@@ -142,11 +154,11 @@ impl Platform {
         merged(self.0.iter().map(|row| &row.values))
     }
 
-    /// The maps `service`, `internal` and `public`, if the platform creates load balancers.
-    pub(crate) fn load_balancer(&self) -> Option<Value> {
+    /// `None` if the platform creates no load balancers.
+    pub(crate) fn load_balancer(&self) -> Option<LoadBalancer> {
         let layers = || self.0.iter().map(|row| &row.load_balancer);
         if layers().any(|layer| !layer.is_null()) {
-            Some(without_nulls(merged(layers())))
+            Some(decode_lossy(&without_nulls(merged(layers()))))
         } else {
             None
         }
@@ -160,7 +172,11 @@ impl Platform {
     }
 
     /// The notes for these objects and chart `values`, each with the check that it fails.
-    pub(crate) fn notes(&self, objects: &[Value], values: &Value) -> Vec<(Option<Check>, Failure)> {
+    pub(crate) fn notes(
+        &self,
+        objects: &[Value],
+        values: &Values,
+    ) -> Vec<(Option<Check>, Failure)> {
         let applies = |note: &&Note| {
             note.feature
                 .is_none_or(|feature| feature.is_enabled(values))
@@ -178,41 +194,47 @@ impl Platform {
 
 /// The `suggested` values that cannot disturb a release: all for a new one, and otherwise those of
 /// features that it does not use yet.
-pub(crate) fn applicable(suggested: &Value, release: &Release) -> Value {
+pub(crate) fn applicable(suggested: &Value, release: &Release) -> Result<Value, Failure> {
     if release.version.is_none() {
-        return suggested.clone();
+        return Ok(suggested.clone());
     }
 
-    let current = with_defaults(&release.values);
+    let current = with_defaults(&release.values)?;
     let parts = [
-        ("ambient", has_ambient(&current)),
-        ("sidecars", has_webhook(&current)),
-        ("nodeNamespace", has_webhook(&current)),
-        ("nodeTolerations", has_webhook(&current)),
+        ("ambient", current.has_ambient()),
+        ("sidecars", current.has_webhook()),
+        ("nodeNamespace", current.has_webhook()),
+        ("nodeTolerations", current.has_webhook()),
     ];
 
     let unused = parts.into_iter().filter(|(_, is_in_use)| !is_in_use);
-    Value::Object(
+    Ok(Value::Object(
         unused
             .filter_map(|(key, _)| Some((key.to_owned(), suggested.get(key)?.clone())))
             .collect(),
-    )
+    ))
 }
 
 fn any_holds(conditions: &[Condition], objects: &[Value]) -> bool {
     conditions
         .iter()
-        .any(|condition| of_kind(objects, &condition.kind).any(|object| condition.matches(object)))
+        .any(|condition| objects.iter().any(|object| condition.matches(object)))
 }
 
 impl Condition {
     fn matches(&self, object: &Value) -> bool {
-        let is_match = |(pointer, pattern): (&String, &Pattern)| match object.at(pointer) {
-            Value::Null => false,
-            Value::String(text) => pattern.0.is_match(text),
-            other => pattern.0.is_match(&other.to_string()),
+        if kind_of(object) != self.kind {
+            return false;
+        }
+
+        let is_match = |(pointer, pattern): (&String, &Pattern)| match object.pointer(pointer) {
+            None | Some(Value::Null) => false,
+            Some(Value::String(text)) => pattern.0.is_match(text),
+            Some(other) => pattern.0.is_match(&other.to_string()),
         };
-        self.name.as_ref().is_none_or(|name| name == object.name())
+        self.name
+            .as_ref()
+            .is_none_or(|name| name == decode_lossy::<Object>(object).name())
             && self.fields.iter().all(is_match)
             && !self.except.iter().any(is_match)
     }
@@ -227,11 +249,11 @@ impl TryFrom<String> for Pattern {
 }
 
 impl Feature {
-    fn is_enabled(self, values: &Value) -> bool {
+    fn is_enabled(self, values: &Values) -> bool {
         match self {
-            Self::Mesh => values.is_true("/sidecars/enabled") || has_ambient(values),
-            Self::Ambient => has_ambient(values),
-            Self::CniPlugin => has_ambient(values) && values.is_true("/ambient/cni/enabled"),
+            Self::Mesh => values.sidecars.enabled || values.has_ambient(),
+            Self::Ambient => values.has_ambient(),
+            Self::CniPlugin => values.has_ambient() && values.ambient.cni.enabled,
         }
     }
 }

@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 
 use federation_model::{ClusterId, VipRanges};
 use ipnet::IpNet;
-use serde_json::Value;
 
 use super::checks::Check;
 use super::facts::Facts;
-use super::helm::{exposes_gateways, has_inbound};
 use super::{GATEWAY, SERVER, problem};
 use crate::failure::Failure;
 use crate::home::Clusterset;
-use crate::json::{Fields, of_kind};
+use crate::values::Values;
 
 /// A cluster with what is to be installed there.
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +19,7 @@ pub(crate) struct Preflight<'a> {
     pub(crate) namespace: &'a str,
     pub(crate) facts: &'a Facts,
     /// All chart values, with the defaults.
-    pub(crate) values: &'a Value,
+    pub(crate) values: &'a Values,
     pub(crate) with_server: bool,
     /// Whether `--server-address` or an earlier run gives the server its address.
     pub(crate) has_server_address: bool,
@@ -74,20 +72,25 @@ impl Preflight<'_> {
 
     /// The network of the pods.
     pub(crate) fn network(&self) -> &str {
-        Some(self.values.text("/network"))
+        Some(self.values.network.as_str())
             .filter(|network| !network.is_empty())
             .unwrap_or_else(|| self.name.as_str())
     }
 
     /// With load balancers, an autoscaler may add the first node for the pods of Isthmus.
     fn nodes(&self) -> Option<Failure> {
-        let has_node_port =
-            |component| self.values.text(&format!("/{component}/service/type")) == "NodePort";
-        let for_server = self.with_server && has_node_port("server") && !self.has_server_address;
-        let for_gateways = self.values.is_true("/gateway/enabled")
-            && exposes_gateways(self.values)
-            && has_node_port("gateway")
-            && self.values.list("/agent/gateways").is_empty();
+        let Values {
+            server,
+            gateway,
+            agent,
+            ..
+        } = self.values;
+        let for_server =
+            self.with_server && server.service.r#type == "NodePort" && !self.has_server_address;
+        let for_gateways = gateway.enabled
+            && self.values.exposes_gateways()
+            && gateway.service.r#type == "NodePort"
+            && agent.gateways.is_empty();
 
         if self.facts.node_addresses.is_empty() && (for_server || for_gateways) {
             Some(problem(
@@ -110,13 +113,14 @@ impl Preflight<'_> {
             "amd64"
         };
 
-        let of_nodes = of_kind(&self.facts.objects, "Node")
-            .map(|node| node.text("/status/nodeInfo/architecture"));
+        let of_nodes = self
+            .facts
+            .nodes
+            .iter()
+            .map(|node| node.status.node_info.architecture.as_str());
         let others: BTreeSet<&str> = of_nodes.filter(|it| !it.is_empty() && *it != own).collect();
-        let is_selected = !self
-            .values
-            .at("/agent/nodeSelector/kubernetes.io~1arch")
-            .is_null();
+        let selected = self.values.agent.node_selector.get("kubernetes.io/arch");
+        let is_selected = selected.is_some_and(|it| !it.is_null());
 
         if !others.is_empty() && !is_selected {
             Some(problem(
@@ -134,12 +138,9 @@ impl Preflight<'_> {
 
     /// Other policies in the namespace may allow the traffic.
     fn default_deny(&self) -> Option<Failure> {
-        let selects_all = |policy: &&Value| {
-            policy.at("/spec/podSelector/matchLabels").is_null()
-                && policy.list("/spec/podSelector/matchExpressions").is_empty()
-        };
-        let policy = of_kind(&self.facts.objects, "NetworkPolicy").find(selects_all)?;
-        if self.values.is_true("/networkPolicy/enabled") {
+        let mut policies = self.facts.network_policies.iter();
+        let policy = policies.find(|policy| policy.selects_all_pods())?;
+        if self.values.network_policy.enabled {
             return None;
         }
 
@@ -169,7 +170,7 @@ impl Preflight<'_> {
     }
 
     fn server_without_inbound(&self) -> Option<Failure> {
-        if self.with_server && !has_inbound(self.values) {
+        if self.with_server && !self.values.has_inbound() {
             Some(problem(
                 format!(
                     "{} cannot run a federation server without an inbound address",
@@ -183,7 +184,7 @@ impl Preflight<'_> {
     }
 
     fn storage(&self) -> Option<Failure> {
-        let class = self.values.text("/server/storage/className");
+        let class = &self.values.server.storage.class_name;
         if !self.with_server || self.facts.storage_classes.contains(class) {
             return None;
         }
@@ -256,12 +257,12 @@ impl Preflight<'_> {
         ];
         let mut problems = Vec::new();
 
-        for (family, default) in [("v4", IpNet::from(defaults.v4)), ("v6", defaults.v6.into())] {
-            let vips = self
-                .values
-                .text(&format!("/server/vips/{family}"))
-                .parse()
-                .unwrap_or(default);
+        let chosen = self.values.server.vips.clone().unwrap_or_default();
+        for (family, chosen, default) in [
+            ("v4", chosen.v4, IpNet::from(defaults.v4)),
+            ("v6", chosen.v6, defaults.v6.into()),
+        ] {
+            let vips = chosen.and_then(|it| it.parse().ok()).unwrap_or(default);
 
             problems.extend(used.iter().filter_map(|(users, ranges)| {
                 let range = ranges.iter().find(|range| overlap(range, &vips))?;
@@ -276,42 +277,37 @@ impl Preflight<'_> {
     }
 
     fn node_ports(&self) -> Vec<Failure> {
-        let ports = [
-            ("server", "apiNodePort", SERVER),
-            ("server", "raftNodePort", SERVER),
-            ("gateway", "nodePort", GATEWAY),
-        ];
+        let server = &self.values.server.service;
+        let gateway = &self.values.gateway.service;
 
-        let conflict = |(component, key, service): (&str, &str, &str)| {
-            let values = self.values.at(&format!("/{component}/service"));
-            let port = values.number(&format!("/{key}"));
-            let user = self
-                .facts
-                .node_ports
-                .get(&port)
-                .filter(|user| **user != format!("{}/{service}", self.namespace))?;
+        let mut ports = Vec::new();
+        if self.with_server && server.r#type == "NodePort" {
+            ports.push((SERVER, "server.service.apiNodePort", server.api_node_port));
+            ports.push((SERVER, "server.service.raftNodePort", server.raft_node_port));
+        }
+        if self.values.exposes_gateways() && gateway.r#type == "NodePort" {
+            ports.push((GATEWAY, "gateway.service.nodePort", gateway.node_port));
+        }
 
-            let is_exposed = if service == SERVER {
-                self.with_server
-            } else {
-                exposes_gateways(self.values)
-            };
+        ports
+            .into_iter()
+            .filter_map(|(service, key, port)| self.node_port_conflict(service, key, port))
+            .collect()
+    }
 
-            if values.text("/type") == "NodePort" && is_exposed {
-                let cause = format!(
-                    "the Service {user} in {} already uses the node port {port}",
-                    self.name
-                );
-                Some(problem(
-                    cause,
-                    format!("choose another one with --set {component}.service.{key}=PORT"),
-                ))
-            } else {
-                None
-            }
-        };
+    fn node_port_conflict(&self, service: &str, key: &str, port: u64) -> Option<Failure> {
+        let user = self.facts.node_ports.get(&port)?;
+        if *user == format!("{}/{service}", self.namespace) {
+            return None;
+        }
 
-        ports.into_iter().filter_map(conflict).collect()
+        Some(problem(
+            format!(
+                "the Service {user} in {} already uses the node port {port}",
+                self.name
+            ),
+            format!("choose another one with --set {key}=PORT"),
+        ))
     }
 }
 

@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use super::Progress;
 use super::rollout::{self, Until};
 use crate::failure::{Failure, Kind, interrupted};
-use crate::json::{Fields, merged, without};
+use crate::json::{merged, without};
 use crate::kubectl::Cluster;
+use crate::kubernetes::{Object, Workload};
 
 /// The TCP and UDP port of a probe.
 pub(crate) const PORT: u16 = 8080;
@@ -76,7 +77,7 @@ impl Probe {
 
     /// Creates the temporary namespace, with the pull secrets of the `agent` Deployment. It has the
     /// default pod security level of the cluster, as the namespace of a new application does.
-    pub(crate) async fn create_namespace(&self, agent: &Value) -> Result<(), Failure> {
+    pub(crate) async fn create_namespace(&self, agent: &Workload) -> Result<(), Failure> {
         let now = SystemTime::UNIX_EPOCH
             .elapsed()
             .unwrap_or_default()
@@ -96,16 +97,13 @@ impl Probe {
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name, "labels": labels}}),
         ];
 
-        for reference in agent.list("/spec/template/spec/imagePullSecrets") {
-            let secrets = self
-                .cluster
-                .get(&["secret", reference.text("/name")])
-                .await?;
+        for reference in &agent.spec.template.spec.image_pull_secrets {
+            let secrets = self.cluster.get(&["secret", &reference.name]).await?;
 
             let copy = |secret: &Value| {
                 merged([
                     &without(secret, &["metadata"]),
-                    &json!({"metadata": reference}),
+                    &json!({"metadata": {"name": reference.name}}),
                 ])
             };
             objects.extend(secrets.iter().map(copy));
@@ -116,13 +114,13 @@ impl Probe {
     }
 
     /// Starts the pod, on the nodes and with the image of the `agent` Deployment.
-    pub(crate) async fn start(&self, agent: &Value, progress: &Progress) -> Result<(), Failure> {
+    pub(crate) async fn start(&self, agent: &Workload, progress: &Progress) -> Result<(), Failure> {
         self.create(agent).await?;
         rollout::wait(&self.cluster, &self.name, Until::Ready, progress).await
     }
 
     /// The same, without waiting for the pod.
-    pub(crate) async fn create(&self, agent: &Value) -> Result<(), Failure> {
+    pub(crate) async fn create(&self, agent: &Workload) -> Result<(), Failure> {
         let job = json!({
             "apiVersion": "batch/v1",
             "kind": "Job",
@@ -141,8 +139,14 @@ impl Probe {
     }
 
     /// The template of the pod.
-    pub(crate) fn template(&self, agent: &Value) -> Value {
-        let agent = agent.at("/spec/template/spec");
+    pub(crate) fn template(&self, agent: &Workload) -> Value {
+        let of_agent = agent.spec.template.container();
+        let agent = &agent.spec.template.spec;
+        let pull_secrets: Vec<Value> = agent
+            .image_pull_secrets
+            .iter()
+            .map(|secret| json!({"name": secret.name}))
+            .collect();
 
         // OpenShift gives each namespace its own ids. Elsewhere, the pod runs as the user of the
         // image.
@@ -159,9 +163,9 @@ impl Probe {
 
         let container = json!({
             "name": "probe",
-            "image": agent.at("/containers/0/image"),
-            "imagePullPolicy": agent.at("/containers/0/imagePullPolicy"),
-            "securityContext": without(agent.at("/containers/0/securityContext"), ids),
+            "image": of_agent.image,
+            "imagePullPolicy": of_agent.image_pull_policy,
+            "securityContext": without(&of_agent.security_context, ids),
             "command": ["/usr/local/bin/isthmus", "probe", "serve"],
             "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "1", "memory": "128Mi"}},
         });
@@ -172,10 +176,10 @@ impl Probe {
             "terminationGracePeriodSeconds": 1,
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
-            "imagePullSecrets": agent.at("/imagePullSecrets"),
-            "securityContext": without(agent.at("/securityContext"), ids),
-            "nodeSelector": agent.at("/nodeSelector"),
-            "tolerations": agent.at("/tolerations"),
+            "imagePullSecrets": pull_secrets,
+            "securityContext": without(&agent.security_context, ids),
+            "nodeSelector": agent.node_selector,
+            "tolerations": agent.tolerations,
         });
 
         let proxy = self
@@ -206,12 +210,11 @@ impl Probe {
     async fn create_owned<const N: usize>(&self, objects: [Value; N]) -> Result<(), Failure> {
         let job = self
             .cluster
-            .get(&["job", &self.name])
+            .find::<Object>("job", &self.name)
             .await?
-            .pop()
             .unwrap_or_default();
 
-        let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": job.at("/metadata/uid"), "blockOwnerDeletion": true});
+        let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": job.metadata.uid, "blockOwnerDeletion": true});
         let metadata = json!({"metadata": {"name": self.name, "labels": self.labels(), "ownerReferences": [owner]}});
         self.cluster
             .create(&objects.map(|object| merged([&object, &metadata])))

@@ -4,16 +4,15 @@ mod state;
 
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::state::Until;
 use self::state::{Obstacle, State, state};
-use super::helm::has_ambient;
 use super::{POLL_INTERVAL, Progress, problem};
 use crate::failure::Failure;
-use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::kubernetes::Event;
+use crate::values::Values;
 
 /// After this time, the command says what it waits for.
 const QUIET: Duration = Duration::from_secs(20);
@@ -22,12 +21,8 @@ const MAX_DETAIL: usize = 400;
 
 async fn observe(cluster: &Cluster, name: &str, until: Until) -> Result<State, Failure> {
     let selector = format!("--selector=app.kubernetes.io/name={name}");
-    Ok(state(
-        &cluster
-            .get(&["deployments,statefulsets,daemonsets,jobs,pods", &selector])
-            .await?,
-        until,
-    ))
+    let kinds = "deployments,statefulsets,daemonsets,jobs,pods";
+    state(&cluster.get(&[kinds, &selector]).await?, until)
 }
 
 pub(crate) async fn is_ready(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
@@ -84,16 +79,13 @@ pub(crate) async fn wait(
 /// Waits for the node proxies, if the chart `values` enable them.
 pub(crate) async fn wait_for_node_proxies(
     cluster: &Cluster,
-    values: &Value,
+    values: &Values,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    if !has_ambient(values) {
+    if !values.has_ambient() {
         return Ok(());
     }
-    let mut cluster = cluster.clone();
-    values
-        .text("/nodeNamespace")
-        .clone_into(&mut cluster.namespace);
+    let cluster = cluster.in_namespace(&values.node_namespace);
     wait(&cluster, "isthmus-node", Until::Ready, progress).await
 }
 
@@ -123,8 +115,8 @@ async fn explain(cluster: &Cluster, name: &str, obstacle: Obstacle) -> Failure {
             .map(str::to_owned);
         next = format!("{kubectl} logs {pod}");
     } else if obstacle.next.is_none() {
-        let events = cluster
-            .get(&[
+        let events: Vec<Event> = cluster
+            .list(&[
                 "events",
                 "--field-selector=type=Warning",
                 "--sort-by=.lastTimestamp",
@@ -132,11 +124,11 @@ async fn explain(cluster: &Cluster, name: &str, obstacle: Obstacle) -> Failure {
             .await
             .unwrap_or_default();
 
-        let is_own = |event: &&Value| event.text("/involvedObject/name").contains(name);
+        let is_own = |event: &&Event| event.involved_object.name.contains(name);
         detail = events
             .iter()
             .rfind(is_own)
-            .map(|event| event.text("/message").to_owned());
+            .map(|event| event.message.clone());
     }
 
     let detail = detail

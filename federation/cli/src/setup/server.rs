@@ -16,8 +16,10 @@ use crate::arguments::{ConnectionArgs, MembersCommand};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::home::{Clusterset, Home, Member};
-use crate::json::{Fields, merged};
+use crate::json::merged;
+use crate::kubernetes::Service;
 use crate::output::note;
+use crate::values::Values;
 use crate::verbs::version::VERSION;
 use crate::verbs::{ca, members};
 
@@ -50,43 +52,45 @@ pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
 }
 
 /// The server of a release with these values, if it has an address.
-pub(super) fn own_member(values: &Value) -> Option<Member> {
-    let values = with_defaults(values);
-    let own = values
-        .list("/server/members")
-        .iter()
-        .find(|member| member.at("/id") == values.at("/server/id"))?;
-    serde_json::from_value(own.clone())
-        .ok()
-        .filter(|own: &Member| !own.api.starts_with(PENDING))
+pub(super) fn own_member(values: &Value) -> Result<Option<Member>, Failure> {
+    let server = with_defaults(values)?.server;
+    let own = server
+        .members
+        .into_iter()
+        .find(|member| member.id == server.id);
+    Ok(own.filter(|own| !own.api.starts_with(PENDING)))
 }
 
-fn has_balancer(values: &Value) -> bool {
-    values.text("/server/service/type") == "LoadBalancer"
+fn has_balancer(values: &Values) -> bool {
+    values.server.service.r#type == "LoadBalancer"
 }
 
 /// The values that let an agent reach the server in its own cluster without the load balancer. An
 /// internal NLB of AWS drops a connection that returns to the node of its client.
-pub(crate) fn local_server_values(of_server: &Value) -> Value {
-    match own_member(of_server) {
-        Some(own) if has_balancer(of_server) => json!({"localServer": own.api}),
+pub(crate) fn local_server_values(of_server: &Value) -> Result<Value, Failure> {
+    Ok(match own_member(of_server)? {
+        Some(own) if has_balancer(&Values::decode(of_server)?) => json!({"localServer": own.api}),
         _ => Value::Null,
-    }
+    })
 }
 
 impl Server<'_> {
     /// The server of an earlier run, if it has started.
     fn installed(&self) -> Option<Member> {
-        own_member(&self.target.server.values)
+        self.target.installed_server.clone()
     }
 
     pub(crate) fn has_balancer(&self) -> bool {
-        has_balancer(&self.target.all_values())
+        has_balancer(&self.target.values)
     }
 
     /// Adds the [`local_server_values`] to the values of the agent, unless these have their own.
-    pub(crate) fn extend_agent_values(&self, own: &Member, values: &Value) -> Value {
-        merged([&local_server_values(&self.values(own)), values])
+    pub(crate) fn extend_agent_values(
+        &self,
+        own: &Member,
+        values: &Value,
+    ) -> Result<Value, Failure> {
+        Ok(merged([&local_server_values(&self.values(own))?, values]))
     }
 
     fn id(&self, saved: &Clusterset) -> u64 {
@@ -113,20 +117,15 @@ impl Server<'_> {
         let TargetCluster {
             arguments, facts, ..
         } = self.target;
-        let values = self.target.all_values();
-        let service = values.at("/server/service");
+        let service = &self.target.values.server.service;
 
-        let (found, api, raft) = match service.text("/type") {
+        let (found, api, raft) = match service.r#type.as_str() {
             "NodePort" => (
                 facts.node_addresses.first().map(ToString::to_string),
-                service.number("/apiNodePort"),
-                service.number("/raftNodePort"),
+                service.api_node_port,
+                service.raft_node_port,
             ),
-            _ => (
-                balancer.map(str::to_owned),
-                service.number("/apiPort"),
-                7401,
-            ),
+            _ => (balancer.map(str::to_owned), service.api_port, 7401),
         };
 
         let host = arguments
@@ -258,8 +257,7 @@ impl Server<'_> {
     /// An existing Secret stays, because an operator may have rotated the CA.
     async fn store_ca(&self) -> Result<(), Failure> {
         let TargetCluster { cluster, home, .. } = self.target;
-        let values = self.target.all_values();
-        let secret = values.text("/server/ca/secret");
+        let secret = &self.target.values.server.ca.secret;
         if !cluster.get(&["secret", secret]).await?.is_empty() {
             return Ok(());
         }
@@ -296,10 +294,10 @@ impl Server<'_> {
     }
 
     async fn balancer(&self) -> Result<String, Failure> {
-        let services = self.target.cluster.get(&["service", SERVER]).await?;
+        let services: Vec<Service> = self.target.cluster.list(&["service", SERVER]).await?;
         if services
             .iter()
-            .any(|service| service.text("/spec/type") == "ClusterIP")
+            .any(|service| service.spec.r#type == "ClusterIP")
         {
             let cause =
                 "other clusters cannot find a federation server with a Service of type ClusterIP";
@@ -308,11 +306,9 @@ impl Server<'_> {
             );
         }
 
-        let addresses = services
-            .iter()
-            .flat_map(|service| service.list("/status/loadBalancer/ingress"));
+        let addresses = services.iter().flat_map(Service::balancer_addresses);
         let host = addresses
-            .flat_map(|it| [it.text("/hostname"), it.text("/ip")])
+            .flat_map(|it| [it.hostname.as_str(), it.ip.as_str()])
             .filter(|host| !host.is_empty())
             .min_by_key(|host| self.target.facts.node_rank(host));
 
@@ -391,25 +387,12 @@ pub(crate) async fn announce(helm: &Helm, home: &Home, group: &[Member]) -> Resu
             .release(cluster, &format!("statefulset/{SERVER}"), SERVER)
             .await?;
 
-        let is_listed = |member: &&Member| {
-            release
-                .values
-                .list("/server/members")
-                .iter()
-                .any(|it| it.number("/id") == member.id)
-        };
-
-        let added = json!(
-            group
-                .iter()
-                .filter(|member| !is_listed(member))
-                .collect::<Vec<_>>()
-        );
+        let server = Values::decode(&release.values)?.server;
+        let mut added = group.to_vec();
+        added.retain(|member| server.members.iter().all(|listed| listed.id != member.id));
 
         // Another version of the chart would upgrade the server.
-        if added.list("") == release.values.list("/server/addedMembers")
-            || release.version.as_deref() != Some(VERSION)
-        {
+        if added == server.added_members || release.version.as_deref() != Some(VERSION) {
             return Ok(());
         }
 
@@ -444,6 +427,7 @@ mod tests {
             local_server_values(
                 &json!({"server": {"id": 2, "members": members, "service": {"type": kind}}}),
             )
+            .unwrap()
         };
 
         assert_eq!(

@@ -1,23 +1,27 @@
 //! The cluster that `install` or `join` adds: its name, its chart values, and the checks before the
 //! first change.
 
+mod layers;
 mod name;
 mod verify;
 
 use federation_model::{ClusterId, TrustDomain};
 use serde_json::{Value, json};
 
+use self::layers::{Layers, ReleaseValues};
 use self::name::choose_name;
-use super::balancers::{self, Exposure, Service};
 use super::facts::{Facts, check_access};
-use super::helm::{Helm, Release, with_defaults};
-use super::platforms::{Platform, applicable};
-use super::{AGENT, GATEWAY, Progress, SERVER};
+use super::helm::{Helm, Release};
+use super::platforms::Platform;
+use super::server::{Server, own_member};
+use super::{AGENT, Progress, SERVER};
 use crate::arguments::NewClusterArgs;
 use crate::failure::Failure;
-use crate::home::{Clusterset, Home};
-use crate::json::{Fields, merged, of_kind, without};
+use crate::home::{Clusterset, Home, Member};
+use crate::json::{merged, only, without};
 use crate::kubectl::Cluster;
+use crate::kubernetes::{Workload, of_kind};
+use crate::values::Values;
 
 /// Values that the release of the server does not use.
 pub(crate) const AGENT_VALUES: [&str; 14] = [
@@ -53,11 +57,16 @@ pub(crate) struct TargetCluster<'a> {
     pub(crate) agent: Release,
     pub(crate) server: Release,
     /// The values of the command line.
-    pub(crate) given: Value,
+    pub(crate) given: Values,
+    /// The same as JSON, with the values that the CLI does not know.
+    pub(crate) given_json: Value,
+    /// All values of both releases, with the defaults.
+    pub(crate) values: Values,
+    /// The server of an earlier run, if it has started.
+    pub(crate) installed_server: Option<Member>,
     /// Whether it has or gets a federation server.
     pub(crate) with_server: bool,
-    /// For the Services whose values do not choose: `--load-balancer`, or the answer to a question.
-    exposure: Exposure,
+    release_values: ReleaseValues,
 }
 
 /// The releases of the agent and of the server.
@@ -73,13 +82,37 @@ pub(crate) async fn releases(
     )
 }
 
+/// The values of `--relay` and `--relays`.
+fn relay_values(arguments: &NewClusterArgs) -> Value {
+    let mut layers = Vec::new();
+    if arguments.relay {
+        layers.push(json!({"connectivity": {"relay": true}}));
+    }
+    if !arguments.relays.is_empty() {
+        layers.push(json!({"connectivity": {"relays": arguments.relays}}));
+    }
+    merged(&layers)
+}
+
+/// The name that an earlier run has given to the cluster with this uid.
+fn known_name(
+    saved: &Clusterset,
+    uid: &str,
+    agent: &Release,
+) -> Result<Option<ClusterId>, Failure> {
+    match saved.clusters.iter().find(|(_, saved)| saved.uid == uid) {
+        Some((name, _)) => Ok(Some(name.clone())),
+        None => Ok(Values::decode(&agent.values)?.cluster.parse().ok()),
+    }
+}
+
 impl<'a> TargetCluster<'a> {
     /// `flags` are the values of the flags that only this command has.
     pub(crate) async fn read(
         home: Home,
         arguments: &'a NewClusterArgs,
         adds_server: bool,
-        flags: &[Option<Value>],
+        flags: &Value,
     ) -> Result<Self, Failure> {
         let progress = Progress::new(arguments.chart.timeout);
         let saved = home.load()?;
@@ -102,35 +135,14 @@ impl<'a> TargetCluster<'a> {
             releases(&helm, &cluster)
         )?;
 
-        let common = [
-            arguments
-                .relay
-                .then(|| json!({"connectivity": {"relay": true}})),
-            (!arguments.relays.is_empty())
-                .then(|| json!({"connectivity": {"relays": arguments.relays}})),
-        ];
-
-        let given = merged(
-            [&given]
-                .into_iter()
-                .chain(common.iter().chain(flags).flatten()),
-        );
-
-        let known = saved
-            .clusters
-            .iter()
-            .find(|(_, saved)| saved.uid == facts.uid)
-            .map(|(name, _)| name.clone());
-
-        let known = known.or_else(|| agent.values.text("/cluster").parse().ok());
-        let name = choose_name(
-            arguments
-                .cluster
-                .clone()
-                .or_else(|| given.text("/cluster").parse().ok()),
-            known,
-            &cluster.context,
-        )?;
+        let given_json = merged([&given, &relay_values(arguments), flags]);
+        let given = Values::decode(&given_json)?;
+        let wanted = arguments
+            .cluster
+            .clone()
+            .or_else(|| given.cluster.parse().ok());
+        let known = known_name(&saved, &facts.uid, &agent)?;
+        let name = choose_name(wanted, known, &cluster.context)?;
 
         let platform = Platform::detect(&facts.objects, &arguments.platform);
         progress.step(format_args!(
@@ -139,9 +151,20 @@ impl<'a> TargetCluster<'a> {
         ));
 
         let with_server = adds_server || server.version.is_some();
+        let layers = Layers {
+            facts: &facts,
+            platform: &platform,
+            inherited: &saved.values,
+            agent: &agent,
+            server: &server,
+            given: &given_json,
+            exposure: arguments.chart.load_balancer,
+        };
+        let release_values = layers.resolve(with_server, &cluster.context)?;
 
-        let exposure = Exposure::Internal;
-        let mut target = Self {
+        Ok(Self {
+            values: release_values.decode()?,
+            installed_server: own_member(&server.values)?,
             arguments,
             progress,
             home,
@@ -154,56 +177,10 @@ impl<'a> TargetCluster<'a> {
             agent,
             server,
             given,
+            given_json,
             with_server,
-            exposure,
-        };
-
-        let has_gateways = target.all_values().is_true("/gateway/enabled");
-        let names = [
-            with_server.then_some(SERVER),
-            has_gateways.then_some(GATEWAY),
-        ];
-
-        let services: Vec<_> = names
-            .into_iter()
-            .flatten()
-            .map(|name| target.service(name))
-            .collect();
-
-        target.exposure = balancers::choose(
-            &services,
-            arguments.chart.load_balancer,
-            &target.cluster.context,
-        )?;
-        Ok(target)
-    }
-
-    fn service(&self, name: &'static str) -> Service<'_> {
-        let release = if name == SERVER {
-            &self.server
-        } else {
-            &self.agent
-        };
-        Service::new(name, &self.facts, &self.platform, release, &self.given)
-    }
-
-    /// The values of a release: those that suit the cluster, those of the first cluster, its own,
-    /// and the command line.
-    fn values(&self, release: &Release) -> Value {
-        let suggested = applicable(
-            &merged([&self.facts.values(), &self.platform.values()]),
-            release,
-        );
-        let service = |name| json!({"service": self.service(name).values(self.arguments.chart.load_balancer, self.exposure)});
-        let services = json!({"server": service(SERVER), "gateway": service(GATEWAY)});
-
-        merged([
-            &suggested,
-            &services,
-            &self.saved.values,
-            &release.values,
-            &self.given,
-        ])
+            release_values,
+        })
     }
 
     /// `servers` are used if the values name none.
@@ -211,30 +188,22 @@ impl<'a> TargetCluster<'a> {
         let own = json!({"cluster": self.name, "clusterset": clusterset});
         merged([
             &json!({"servers": servers}),
-            &without(&self.values(&self.agent), &["server"]),
+            &without(&self.release_values.agent, &["server"]),
             &own,
         ])
     }
 
     pub(crate) fn server_values(&self, clusterset: &TrustDomain) -> Value {
         let own = json!({"clusterset": clusterset, "server": {"enabled": true}, "agent": {"enabled": false}, "gateway": {"enabled": false}});
-        merged([&without(&self.values(&self.server), &AGENT_VALUES), &own])
-    }
-
-    /// All values of both releases, with the defaults.
-    pub(crate) fn all_values(&self) -> Value {
-        with_defaults(&merged([
-            &self.values(&self.agent),
-            &json!({"server": self.values(&self.server).at("/server")}),
-        ]))
+        merged([&without(&self.release_values.server, &AGENT_VALUES), &own])
     }
 
     /// The Deployment of the agent. Fails if a value is invalid.
     pub(crate) async fn agent_deployment(
         &self,
         clusterset: &TrustDomain,
-    ) -> Result<Value, Failure> {
-        let server = json!({"server": self.values(&self.server).at("/server")});
+    ) -> Result<Workload, Failure> {
+        let server = only(&self.release_values.server, "server");
         let values = merged([
             &self.agent_values(clusterset, &["unknown:1".to_owned()]),
             &server,
@@ -242,10 +211,25 @@ impl<'a> TargetCluster<'a> {
         ]);
 
         let objects = self.helm.render(&values, "templates/agent.yaml").await?;
-        Ok(of_kind(&objects, "Deployment")
+        Ok(of_kind(&objects, "Deployment")?
+            .into_iter()
             .next()
-            .cloned()
             .unwrap_or_default())
+    }
+
+    /// The manifests of the server, and of an agent with these `values`.
+    pub(crate) async fn manifests(
+        &self,
+        server: Option<&Server<'_>>,
+        values: &Value,
+    ) -> Result<String, Failure> {
+        let of_agent = self.helm.manifests(&self.cluster, &self.agent, values);
+        let Some(server) = server else {
+            return of_agent.await;
+        };
+
+        let (of_server, of_agent) = tokio::try_join!(server.manifests(), of_agent)?;
+        Ok(of_server + &of_agent)
     }
 
     pub(crate) async fn create_namespace(&self) -> Result<(), Failure> {
@@ -254,13 +238,12 @@ impl<'a> TargetCluster<'a> {
 
     /// Saves the cluster, so that later commands find it, also after an interruption.
     pub(crate) async fn save(&self, clusterset: &TrustDomain) -> Result<(), Failure> {
-        let values = self.all_values();
         let save = |all: &mut Clusterset| {
             all.name = clusterset.to_string();
             let saved = all.clusters.entry(self.name.clone()).or_default();
             saved.access = self.cluster.clone();
             saved.uid.clone_from(&self.facts.uid);
-            saved.network = self.preflight(&values).network().to_owned();
+            saved.network = self.preflight().network().to_owned();
             saved.pod_ranges = ipnet::IpNet::aggregate(&self.facts.pod_ranges);
         };
 

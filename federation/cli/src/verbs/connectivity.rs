@@ -216,101 +216,107 @@ impl Results {
 pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
     let mut text = String::new();
     if !paths.is_empty() {
-        let cell = |attempt: &Attempt| match attempt.error {
-            Some(_) => "failed".to_owned(),
-            None => attempt.micros.map(format_micros).unwrap_or_default(),
+        text += &(path_table(paths).to_text() + "\n");
+    }
+    if !experiments.is_empty() {
+        text += &(check_table(experiments).to_text() + "\n");
+    }
+
+    text.extend(experiments.iter().filter_map(describe_problem));
+    text
+}
+
+fn path_table(paths: &[Path]) -> Table {
+    let cell = |attempt: &Attempt| match attempt.error {
+        Some(_) => "failed".to_owned(),
+        None => attempt.micros.map(format_micros).unwrap_or_default(),
+    };
+
+    let headings = [
+        "FROM",
+        "TO",
+        "PATH",
+        "RTT",
+        "SENT/S",
+        "RECEIVED/S",
+        "DNS",
+        "TCP",
+        "UDP",
+        "MTLS IDENTITY",
+    ];
+
+    let mut table = Table::new(&headings);
+
+    for row @ Path {
+        from, to, calls, ..
+    } in paths
+    {
+        let [dns, tcp, udp] = [&calls.dns, &calls.tcp, &calls.udp].map(cell);
+        let path = row.path.clone().unwrap_or_else(|| "none".to_owned());
+        let round_trip = row.round_trip_micros.map(format_micros).unwrap_or_default();
+        let [sent, received] = [row.sent_bytes_per_second, row.received_bytes_per_second]
+            .map(|bytes| bytes.map(format_bytes).unwrap_or_default());
+        let identity = calls.identity.clone();
+
+        table.row([
+            from.to_string(),
+            to.to_string(),
+            path,
+            round_trip,
+            sent,
+            received,
+            dns,
+            tcp,
+            udp,
+            identity,
+        ]);
+    }
+
+    table
+}
+
+fn check_table(experiments: &[Experiment]) -> Table {
+    let mut table = Table::new(&["CLUSTER", "PASSED", "FAILED", "INCONCLUSIVE", "SKIPPED"]);
+    for of_cluster in experiments.chunk_by(|a, b| a.cluster == b.cluster) {
+        let names = |outcome| {
+            let found = of_cluster.iter().filter(|it| it.verdict.outcome == outcome);
+            let mut names: Vec<String> = found.map(|it| it.check.to_string()).collect();
+            names.dedup();
+            names.join(", ")
         };
 
-        let headings = [
-            "FROM",
-            "TO",
-            "PATH",
-            "RTT",
-            "SENT/S",
-            "RECEIVED/S",
-            "DNS",
-            "TCP",
-            "UDP",
-            "MTLS IDENTITY",
-        ];
+        let cells = [
+            Outcome::Passed,
+            Outcome::Failed,
+            Outcome::Inconclusive,
+            Outcome::Skipped,
+        ]
+        .map(names);
 
-        let mut table = Table::new(&headings);
-
-        for row @ Path {
-            from, to, calls, ..
-        } in paths
-        {
-            let [dns, tcp, udp] = [&calls.dns, &calls.tcp, &calls.udp].map(cell);
-            let path = row.path.clone().unwrap_or_else(|| "none".to_owned());
-            let round_trip = row.round_trip_micros.map(format_micros).unwrap_or_default();
-            let [sent, received] = [row.sent_bytes_per_second, row.received_bytes_per_second]
-                .map(|bytes| bytes.map(format_bytes).unwrap_or_default());
-            let identity = calls.identity.clone();
-
-            table.row([
-                from.to_string(),
-                to.to_string(),
-                path,
-                round_trip,
-                sent,
-                received,
-                dns,
-                tcp,
-                udp,
-                identity,
-            ]);
-        }
-
-        text += &(table.to_text() + "\n");
+        table.row(
+            of_cluster
+                .iter()
+                .take(1)
+                .map(|it| it.cluster.to_string())
+                .chain(cells),
+        );
     }
 
-    if !experiments.is_empty() {
-        let mut table = Table::new(&["CLUSTER", "PASSED", "FAILED", "INCONCLUSIVE", "SKIPPED"]);
-        for of_cluster in experiments.chunk_by(|a, b| a.cluster == b.cluster) {
-            let names = |outcome| {
-                let found = of_cluster.iter().filter(|it| it.verdict.outcome == outcome);
-                let mut names: Vec<String> = found.map(|it| it.check.to_string()).collect();
-                names.dedup();
-                names.join(", ")
-            };
+    table
+}
 
-            let cells = [
-                Outcome::Passed,
-                Outcome::Failed,
-                Outcome::Inconclusive,
-                Outcome::Skipped,
-            ]
-            .map(names);
+fn describe_problem(Experiment { check, verdict, .. }: &Experiment) -> Option<String> {
+    let problem = verdict.problem.as_ref()?;
+    let next = verdict.next.as_ref()?;
+    let start = if verdict.outcome == Outcome::Failed {
+        "  "
+    } else {
+        "Note: "
+    };
 
-            table.row(
-                of_cluster
-                    .iter()
-                    .take(1)
-                    .map(|it| it.cluster.to_string())
-                    .chain(cells),
-            );
-        }
-
-        text += &(table.to_text() + "\n");
-    }
-
-    let problems = experiments
-        .iter()
-        .filter_map(|Experiment { check, verdict, .. }| {
-            let start = if verdict.outcome == Outcome::Failed {
-                "  "
-            } else {
-                "Note: "
-            };
-
-            let problem = verdict.problem.as_ref()?;
-            let next = verdict.next.as_ref()?;
-            Some(format!(
-                "{start}{problem} (check {check})\n    next: {next}\n"
-            ))
-        });
-
-    text + &problems.collect::<String>()
+    Some(format!(
+        "{start}{problem} (check {check})\n    next: {next}\n"
+    ))
 }
 
 #[cfg(test)]

@@ -199,17 +199,13 @@ pub fn report(
     let import =
         visible_exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
 
-    let row = |export: &&Export| ExporterRow {
-        cluster: export.cluster.to_string(),
-        visible: visible_exports.is_some_and(|exports| exports.contains_key(&export.cluster)),
-        scope: scope_of(export),
-        ready: export.ready(),
-        total: export.total(),
-        capacity_per_second: export.total_capacity().map(PerSecond),
-        drained_zones: capacity::drained_zones(all.view.clusters.get(&export.cluster), export),
-        age_millis: all.now.since(export.first_seen),
-        endpoints: endpoints::rows(export),
-    };
+    let exporters: Vec<ExporterRow> = exports
+        .iter()
+        .map(|export| {
+            let is_visible = visible_exports.is_some_and(|it| it.contains_key(&export.cluster));
+            exporter_row(all, export, is_visible)
+        })
+        .collect();
 
     let headless = import
         .as_ref()
@@ -228,53 +224,74 @@ pub fn report(
         .collect();
 
     let unhealthy = visible.unhealthy_calls.get(service);
-    let calls_fail = unhealthy.is_some_and(|health| health.state == HealthState::Down);
-
-    let reason = |health: &CallHealth| {
-        let since = health
-            .since
-            .map(|since| format!(" for {}", format_age(visible.now.since(since))));
-        format!("{health}{}", since.unwrap_or_default())
+    let has_no_endpoints =
+        visible_exports.is_some_and(|exports| exports.values().all(|it| it.ready() == 0));
+    let outcome = match &import {
+        None if exports.is_empty() => Outcome::NotExported,
+        None => Outcome::OutOfScope,
+        Some(_) if has_no_endpoints => Outcome::NoReadyEndpoints,
+        Some(_) => routing_outcome(&ports, unhealthy),
     };
 
     Explanation {
         host: service.host(),
         from: from.to_string(),
         revision: visible.view.revision.0,
-        outcome: match &import {
-            None if exports.is_empty() => Outcome::NotExported,
-            None => Outcome::OutOfScope,
-            Some(_)
-                if visible_exports
-                    .is_some_and(|exports| exports.values().all(|e| e.ready() == 0)) =>
-            {
-                Outcome::NoReadyEndpoints
-            }
-            Some(_) if !ports.is_empty() && ports.iter().all(|port| port.problem.is_some()) => {
-                Outcome::NoUsableExporter
-            }
-            Some(_) if calls_fail => Outcome::CallsFail,
-            Some(_) => Outcome::Reachable,
-        },
+        outcome,
         health: import.as_ref().map(|_| {
             unhealthy
                 .map_or(HealthState::Healthy, |health| health.state)
                 .as_str()
         }),
-        health_reason: import.as_ref().and(unhealthy).map(reason),
+        health_reason: import
+            .as_ref()
+            .and(unhealthy)
+            .map(|health| health_reason(visible, health)),
         vip: if headless {
             None
         } else {
             visible.view.vips.get(service).map(|vip| vip.v4.to_string())
         },
         demand_per_second: loads.get(service).map(|load| PerSecond(load.demand)),
-        exporters: exports.iter().map(row).collect(),
+        exporters,
         conflicts: import
             .iter()
             .flat_map(|import| import.conflicts.keys())
             .map(|conflict| conflict.reason().to_owned())
             .collect(),
         ports,
+    }
+}
+
+fn exporter_row(all: &CatalogView, export: &Export, visible: bool) -> ExporterRow {
+    ExporterRow {
+        cluster: export.cluster.to_string(),
+        visible,
+        scope: scope_of(export),
+        ready: export.ready(),
+        total: export.total(),
+        capacity_per_second: export.total_capacity().map(PerSecond),
+        drained_zones: capacity::drained_zones(all.view.clusters.get(&export.cluster), export),
+        age_millis: all.now.since(export.first_seen),
+        endpoints: endpoints::rows(export),
+    }
+}
+
+/// The outcome for an import that has ready endpoints.
+fn routing_outcome(ports: &[PortRouting], unhealthy: Option<&CallHealth>) -> Outcome {
+    if !ports.is_empty() && ports.iter().all(|port| port.problem.is_some()) {
+        Outcome::NoUsableExporter
+    } else if unhealthy.is_some_and(|health| health.state == HealthState::Down) {
+        Outcome::CallsFail
+    } else {
+        Outcome::Reachable
+    }
+}
+
+fn health_reason(catalog: &CatalogView, health: &CallHealth) -> String {
+    match health.since {
+        Some(since) => format!("{health} for {}", format_age(catalog.now.since(since))),
+        None => health.to_string(),
     }
 }
 

@@ -13,8 +13,8 @@ use super::explain_request::{self, Evaluation, Rule};
 use super::proxy;
 use crate::arguments::{KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
 use crate::kubectl::{Agent, Cluster};
+use crate::kubernetes::Pod;
 use crate::output::{Report, Table};
 
 /// How a pod reaches a service.
@@ -159,11 +159,11 @@ async fn is_redirected(cluster: &KubectlArgs, pod: &str) -> bool {
     };
 
     cluster
-        .get(&["pod", name])
+        .find::<Pod>("pod", name)
         .await
         .iter()
         .flatten()
-        .any(|pod| pod.condition(CONDITION, "True").is_some())
+        .any(|pod| pod.status.conditions.is_true(CONDITION))
 }
 
 /// Parses the page of the agent.

@@ -15,15 +15,15 @@ use flate2::write::GzEncoder;
 use futures::future::{LocalBoxFuture, join_all};
 use futures::{FutureExt, StreamExt, TryFutureExt, stream};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{audit, clusters, services, status, version};
 use crate::arguments::{ConnectionArgs, GatherArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
-use crate::json::Fields;
 use crate::kubectl::{Cluster, Pages};
+use crate::kubernetes::Pod;
 use crate::output::Report;
 use crate::setup::helm::crd_names;
 use crate::setup::{Progress, facts};
@@ -193,7 +193,7 @@ async fn of_cluster(cluster: &Cluster, progress: &Progress) -> Vec<Entry> {
     let pods = match async {
         facts::uid(cluster)
             .await
-            .and(cluster.get(&["pods", OWN]).await)
+            .and(cluster.list::<Pod>(&["pods", OWN]).await)
     }
     .await
     {
@@ -228,7 +228,7 @@ async fn of_cluster(cluster: &Cluster, progress: &Progress) -> Vec<Entry> {
 
 fn of_pod<'a>(
     cluster: &'a Cluster,
-    pod: &'a Value,
+    pod: &'a Pod,
 ) -> Vec<(String, LocalBoxFuture<'a, Result<String, Failure>>)> {
     let name = pod.name();
     let log = move |previous| {
@@ -242,16 +242,17 @@ fn of_pod<'a>(
     };
 
     let mut reads = vec![(format!("{name}/log.txt"), log("--previous=false"))];
-    if pod.number("/status/containerStatuses/0/restartCount") > 0 {
+    if pod.container_status().restart_count > 0 {
         reads.push((format!("{name}/previous-log.txt"), log("--previous")));
     }
 
     let admin = pod
-        .list("/spec/containers/0/ports")
-        .iter()
-        .filter(|port| port.text("/name") == "http");
+        .container()
+        .ports
+        .into_iter()
+        .filter(|port| port.name == "http");
 
-    for port in admin.filter_map(|port| u16::try_from(port.number("/containerPort")).ok()) {
+    for port in admin.filter_map(|port| u16::try_from(port.container_port).ok()) {
         // The port closes when both pages are read.
         let pages = Pages::open(name, cluster.forward(name, port))
             .map_ok(Rc::new)

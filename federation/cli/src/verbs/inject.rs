@@ -11,7 +11,9 @@ use serde_json::Value;
 
 use crate::arguments::{Format, InjectArgs, KubectlArgs};
 use crate::failure::{Failure, Kind};
+use crate::json::decode_lossy;
 use crate::kubectl;
+use crate::kubernetes::Object;
 use crate::output::{note, write};
 
 /// Reads manifests, adds the sidecars, and prints the result.
@@ -47,13 +49,7 @@ async fn users(cluster: &KubectlArgs, documents: &[Value]) -> BTreeMap<String, P
         .filter_map(|document| document.get("items")?.as_array())
         .flatten();
 
-    let namespace = |object: &Value| {
-        object
-            .pointer("/metadata/namespace")?
-            .as_str()?
-            .parse()
-            .ok()
-    };
+    let namespace = |object: &Value| decode_lossy::<Object>(object).namespace().parse().ok();
 
     let namespaces: BTreeSet<Namespace> = documents
         .iter()

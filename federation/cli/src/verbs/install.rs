@@ -6,14 +6,14 @@ use federation_model::TrustDomain;
 use federation_trust::bundle_set::domain_in_pem;
 use federation_trust::ca::KeyKind;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::ca::{self, OutputDir};
 use super::connectivity::{self, Results};
 use crate::arguments::{ConnectionArgs, Format, InstallArgs};
 use crate::failure::{Failure, Kind};
-use crate::home::{Clusterset, Home};
-use crate::json::{Fields, merged, without_nulls};
+use crate::home::{Home, Member};
+use crate::json::{merged, only, without_nulls};
 use crate::output::{Report, print};
 use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::server::Server;
@@ -43,7 +43,8 @@ pub(super) async fn run(
     arguments: &InstallArgs,
     output: Format,
 ) -> Result<(), Failure> {
-    let target = TargetCluster::read(Home::new(connection), &arguments.target, true, &[]).await?;
+    let target =
+        TargetCluster::read(Home::new(connection), &arguments.target, true, &Value::Null).await?;
     let clusterset = &name(&target, arguments)?;
     check_home(&target, clusterset)?;
     let (problems, _) = tokio::try_join!(
@@ -51,31 +52,21 @@ pub(super) async fn run(
         target.agent_deployment(clusterset)
     )?;
     report_all(problems)?;
+
     let mut cluster_ca = ClusterCa::plan(&target, clusterset, None).await?;
     let server = Server {
         target: &target,
         clusterset,
         group: &[],
     };
-    let own = server.planned();
-    let ca = if arguments.shared_root {
+    let ca_values = if arguments.shared_root {
         ClusterCa::secret_values()
     } else {
         cluster_ca.values()
     };
-    let values = merged([
-        &target.agent_values(clusterset, std::slice::from_ref(&own.api)),
-        &ca,
-    ]);
-    let values = server.extend_agent_values(&own, &values);
-    let (of_server, of_agent) = tokio::try_join!(
-        server.manifests(),
-        target
-            .helm
-            .manifests(&target.cluster, &target.agent, &values)
-    )?;
-    let manifests = of_server + &of_agent;
+    let manifests = manifests(&server, &ca_values).await?;
     target.verify(&manifests).await?;
+
     let platform = target.platform.names();
     if arguments.target.chart.dry_run {
         return print(
@@ -88,48 +79,19 @@ pub(super) async fn run(
     }
 
     create_ca(&target, clusterset)?;
-    let root_ca = arguments
-        .target
-        .root_ca
-        .clone()
-        .or_else(|| arguments.shared_root.then(|| target.home.ca()));
-    let root_ca = root_ca
-        .map(std::path::absolute)
-        .transpose()
-        .map_err(Failure::from_io)?;
+    let root_ca = root_ca(&target, arguments)?;
     if arguments.shared_root {
         cluster_ca = ClusterCa::plan(&target, clusterset, root_ca.as_deref()).await?;
     }
     target.save(clusterset).await?;
-    let inherited = json!({"image": target.given.at("/image"), "server": {"vips": target.given.at("/server/vips")}});
-    let save = |saved: &mut Clusterset| {
-        saved.values = merged([&saved.values, &without_nulls(inherited)]);
-        saved.root_ca = root_ca.or_else(|| saved.root_ca.take());
-    };
-    target.home.update(save).await?;
+    save_inherited(&target, root_ca).await?;
+
     target.create_namespace().await?;
     let (own, ()) = tokio::try_join!(server.start(), cluster_ca.store(&target))?;
-    // ISTHMUS_SERVERS and ISTHMUS_IDENTITY can belong to another clusterset.
-    let connection = ConnectionArgs {
-        servers: Vec::new(),
-        identity: None,
-        home: Some(target.home.0.clone()),
-    };
-    let values = merged([
-        &target.agent_values(clusterset, std::slice::from_ref(&own.api)),
-        &cluster_ca.values(),
-    ]);
-    agent::install(
-        &target,
-        &connection,
-        &server.extend_agent_values(&own, &values),
-    )
-    .await?;
-    target.explain_dns().await?;
-    let clusters = std::slice::from_ref(&target.cluster);
-    let skipped = &arguments.target.chart.skipped;
-    let results = connectivity::run(&connection, clusters, skipped, &target.progress).await?;
+    let values = agent_values(&server, &own, &cluster_ca.values())?;
+    let results = install_agent(&target, &values).await?;
     report_all(results.failures())?;
+
     let installed = Installed {
         clusterset: clusterset.to_string(),
         cluster: target.name.to_string(),
@@ -141,8 +103,73 @@ pub(super) async fn run(
     print(&installed, output)
 }
 
+/// The values of an agent that joins the server `own`.
+fn agent_values(server: &Server<'_>, own: &Member, ca_values: &Value) -> Result<Value, Failure> {
+    let addresses = std::slice::from_ref(&own.api);
+    let values = server.target.agent_values(server.clusterset, addresses);
+    server.extend_agent_values(own, &merged([&values, ca_values]))
+}
+
+/// The manifests of both releases.
+async fn manifests(server: &Server<'_>, ca_values: &Value) -> Result<String, Failure> {
+    let values = agent_values(server, &server.planned(), ca_values)?;
+    server.target.manifests(Some(server), &values).await
+}
+
+/// The absolute path of the root that issues the CAs of all clusters, if there is one.
+fn root_ca(
+    target: &TargetCluster<'_>,
+    arguments: &InstallArgs,
+) -> Result<Option<PathBuf>, Failure> {
+    let path = match &arguments.target.root_ca {
+        Some(path) => path.clone(),
+        None if arguments.shared_root => target.home.ca(),
+        None => return Ok(None),
+    };
+    std::path::absolute(path)
+        .map(Some)
+        .map_err(Failure::from_io)
+}
+
+/// Saves what `join` gives to each further cluster.
+async fn save_inherited(
+    target: &TargetCluster<'_>,
+    root_ca: Option<PathBuf>,
+) -> Result<(), Failure> {
+    let vips = target.given.server.vips.as_ref();
+    let vips = vips.map(|vips| json!({"v4": vips.v4, "v6": vips.v6}));
+    let inherited = merged([
+        &only(&target.given_json, "image"),
+        &json!({"server": {"vips": vips}}),
+    ]);
+
+    target
+        .home
+        .update(|saved| {
+            saved.values = merged([&saved.values, &without_nulls(inherited)]);
+            saved.root_ca = root_ca.or_else(|| saved.root_ca.take());
+        })
+        .await
+}
+
+/// Installs the agent, and sends requests through it.
+async fn install_agent(target: &TargetCluster<'_>, values: &Value) -> Result<Results, Failure> {
+    // ISTHMUS_SERVERS and ISTHMUS_IDENTITY can belong to another clusterset.
+    let connection = ConnectionArgs {
+        servers: Vec::new(),
+        identity: None,
+        home: Some(target.home.0.clone()),
+    };
+    agent::install(target, &connection, values).await?;
+    target.explain_dns().await?;
+
+    let clusters = std::slice::from_ref(&target.cluster);
+    let skipped = &target.arguments.chart.skipped;
+    connectivity::run(&connection, clusters, skipped, &target.progress).await
+}
+
 fn name(target: &TargetCluster<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Failure> {
-    let others = [target.given.text("/clusterset"), &target.saved.name];
+    let others = [target.given.clusterset.as_str(), &target.saved.name];
     let name = others
         .into_iter()
         .find(|name| !name.is_empty())

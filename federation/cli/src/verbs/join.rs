@@ -12,7 +12,8 @@ use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::home::{Home, Member};
-use crate::json::{Fields, merged};
+use crate::json::merged;
+use crate::kubernetes::Workload;
 use crate::output::{Report, note, print};
 use crate::setup::checks::Check;
 use crate::setup::cluster_ca::ClusterCa;
@@ -20,6 +21,7 @@ use crate::setup::probes::{self, Probe};
 use crate::setup::server::{self, Server};
 use crate::setup::target::TargetCluster;
 use crate::setup::{Manifests, agent, facts, inbound, problem, report_all};
+use crate::values::Values;
 
 /// A cluster that has joined.
 #[derive(Debug, Serialize)]
@@ -63,20 +65,25 @@ impl Federation {
     }
 }
 
+/// The changes for a cluster that has passed the preflight checks.
+struct Join<'a> {
+    connection: &'a ConnectionArgs,
+    target: &'a TargetCluster<'a>,
+    federation: &'a Federation,
+    server: Option<Server<'a>>,
+    cluster_ca: ClusterCa,
+    /// The values of the agent's release.
+    values: Value,
+    /// The Deployment of the agent, as the chart renders it.
+    deployment: Workload,
+}
+
 pub(super) async fn run(
     connection: &ConnectionArgs,
     arguments: &JoinArgs,
     output: Format,
 ) -> Result<(), Failure> {
-    let flags = [
-        arguments
-            .no_inbound
-            .then(|| json!({"connectivity": {"inbound": false}})),
-        arguments
-            .http_proxy
-            .as_ref()
-            .map(|url| json!({"httpProxy": {"url": url}})),
-    ];
+    let flags = flag_values(arguments);
     let (target, federation) = tokio::try_join!(
         TargetCluster::read(
             Home::new(connection),
@@ -86,52 +93,11 @@ pub(super) async fn run(
         ),
         Federation::read(connection)
     )?;
-    let clusterset = &federation.name;
-    let (mut problems, deployment) = tokio::try_join!(
-        target.problems(clusterset),
-        target.agent_deployment(clusterset)
-    )?;
-    problems.extend(conflict(&target, &federation).await?);
-    problems.extend(inbound::needs_inbound(
-        &target.name,
-        &target.given,
-        &federation.catalog.view,
-    ));
-    report_all(problems)?;
-    let cluster_ca = ClusterCa::plan(&target, clusterset, target.saved.root_ca.as_deref()).await?;
-    let addresses: Vec<String> = federation
-        .group
-        .iter()
-        .map(|member| member.api.clone())
-        .collect();
-    let values = merged([
-        &target.agent_values(clusterset, &addresses),
-        &cluster_ca.values(),
-    ]);
-    let server = if target.with_server {
-        Some(Server {
-            target: &target,
-            clusterset,
-            group: &federation.group,
-        })
-    } else {
-        None
-    };
-    let of_server = async {
-        if let Some(server) = server {
-            server.manifests().await
-        } else {
-            Ok(String::new())
-        }
-    };
-    let (of_server, of_agent) = tokio::try_join!(
-        of_server,
-        target
-            .helm
-            .manifests(&target.cluster, &target.agent, &values)
-    )?;
-    let manifests = of_server + &of_agent;
+
+    let join = Join::plan(connection, &target, &federation).await?;
+    let manifests = target.manifests(join.server.as_ref(), &join.values).await?;
     target.verify(&manifests).await?;
+
     let platform = target.platform.names();
     if arguments.target.chart.dry_run {
         return print(
@@ -143,66 +109,137 @@ pub(super) async fn run(
         );
     }
 
-    let own = Probe::new(&target.cluster);
-    let peer = peer(&target, &federation.catalog.view).await;
-    let probes: Vec<(ClusterId, Probe)> = [(target.name.clone(), own.clone())]
-        .into_iter()
-        .chain(peer.clone())
-        .collect();
-    let join = async {
-        target.create_namespace().await?;
-        check_servers(&target, &own, &deployment, &values).await?;
-        target.save(clusterset).await?;
-        cluster_ca.store(&target).await?;
+    let results = join.run().await?;
+    report_all(results.failures())?;
 
-        let start_peer = async {
-            let Some((_, peer)) = &peer else {
-                return Ok(());
-            };
-            connectivity::start(peer, &target.progress).await.map(drop)
+    let Federation { group, catalog, .. } = Federation::read(connection).await?;
+    let registered = catalog.view.clusters.get(&target.name);
+    let joined = Joined {
+        clusterset: federation.name.to_string(),
+        cluster: target.name.to_string(),
+        servers: group.len(),
+        platform,
+        inbound: !registered.is_some_and(Cluster::has_no_inbound),
+        results,
+    };
+    print(&joined, output)
+}
+
+/// The chart values of `--no-inbound` and `--http-proxy`.
+fn flag_values(arguments: &JoinArgs) -> Value {
+    let mut layers = Vec::new();
+    if arguments.no_inbound {
+        layers.push(json!({"connectivity": {"inbound": false}}));
+    }
+    if let Some(url) = &arguments.http_proxy {
+        layers.push(json!({"httpProxy": {"url": url}}));
+    }
+    merged(&layers)
+}
+
+impl<'a> Join<'a> {
+    /// Runs the preflight checks, and changes nothing.
+    async fn plan(
+        connection: &'a ConnectionArgs,
+        target: &'a TargetCluster<'a>,
+        federation: &'a Federation,
+    ) -> Result<Self, Failure> {
+        let clusterset = &federation.name;
+        let (mut problems, deployment) = tokio::try_join!(
+            target.problems(clusterset),
+            target.agent_deployment(clusterset)
+        )?;
+        problems.extend(conflict(target, federation).await?);
+        problems.extend(inbound::needs_inbound(
+            &target.name,
+            &target.given,
+            &federation.catalog.view,
+        ));
+        report_all(problems)?;
+
+        let cluster_ca =
+            ClusterCa::plan(target, clusterset, target.saved.root_ca.as_deref()).await?;
+        let addresses: Vec<String> = federation
+            .group
+            .iter()
+            .map(|member| member.api.clone())
+            .collect();
+        let values = merged([
+            &target.agent_values(clusterset, &addresses),
+            &cluster_ca.values(),
+        ]);
+        let server = if target.with_server {
+            Some(Server {
+                target,
+                clusterset,
+                group: &federation.group,
+            })
+        } else {
+            None
         };
 
-        let (started, ()) =
-            tokio::try_join!(install(&target, server, connection, &values), start_peer)?;
+        Ok(Self {
+            connection,
+            target,
+            federation,
+            server,
+            cluster_ca,
+            values,
+            deployment,
+        })
+    }
+
+    /// Applies the changes, sends requests between probes, and removes the probes.
+    async fn run(&self) -> Result<Results, Failure> {
+        let target = self.target;
+        let own = Probe::new(&target.cluster);
+        let peer = peer(target, &self.federation.catalog.view).await;
+        let mut probes = vec![(target.name.clone(), own.clone())];
+        probes.extend(peer.clone());
+
+        let to_remove: Vec<&Probe> = probes.iter().map(|(_, probe)| probe).collect();
+        probes::removing(&to_remove, async {
+            self.apply(&own, peer.as_ref().map(|(_, probe)| probe))
+                .await?;
+            let skipped = &target.arguments.chart.skipped;
+            connectivity::test(self.connection, &probes, skipped, &target.progress).await
+        })
+        .await
+    }
+
+    async fn apply(&self, own: &Probe, peer: Option<&Probe>) -> Result<(), Failure> {
+        let target = self.target;
+        target.create_namespace().await?;
+        check_servers(
+            target,
+            own,
+            &self.deployment,
+            &Values::decode(&self.values)?,
+        )
+        .await?;
+        target.save(&self.federation.name).await?;
+        self.cluster_ca.store(target).await?;
+
+        let (started, ()) = tokio::try_join!(
+            install(target, self.server, self.connection, &self.values),
+            self.start_peer(peer)
+        )?;
 
         // A quorum of two needs the new server, so it becomes a voter only in a cluster that works.
-        if let Some((server, member)) = server.zip(started) {
-            server.add(&member, connection).await?;
+        if let Some((server, member)) = self.server.zip(started) {
+            server.add(&member, self.connection).await?;
         }
 
         own.export().await?;
-        target.explain_dns().await?;
+        target.explain_dns().await
+    }
 
-        connectivity::test(
-            connection,
-            &probes,
-            &arguments.target.chart.skipped,
-            &target.progress,
-        )
-        .await
-    };
-    let results = probes::removing(
-        &probes.iter().map(|(_, probe)| probe).collect::<Vec<_>>(),
-        join,
-    )
-    .await?;
-    report_all(results.failures())?;
-    let Federation { group, catalog, .. } = Federation::read(connection).await?;
-    print(
-        &Joined {
-            clusterset: clusterset.to_string(),
-            cluster: target.name.to_string(),
-            servers: group.len(),
-            platform,
-            inbound: !catalog
-                .view
-                .clusters
-                .get(&target.name)
-                .is_some_and(Cluster::has_no_inbound),
-            results,
-        },
-        output,
-    )
+    async fn start_peer(&self, peer: Option<&Probe>) -> Result<(), Failure> {
+        match peer {
+            Some(peer) => connectivity::start(peer, &self.target.progress).await,
+            None => Ok(()),
+        }
+    }
 }
 
 /// Installs the agent, and starts the server if the cluster gets one.
@@ -224,7 +261,7 @@ async fn install(
         agent::install(
             target,
             connection,
-            &server.extend_agent_values(&own, values),
+            &server.extend_agent_values(&own, values)?,
         )
         .await?;
         return Ok(Some(own));
@@ -304,8 +341,8 @@ async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(Clus
 async fn check_servers(
     target: &TargetCluster<'_>,
     probe: &Probe,
-    deployment: &Value,
-    values: &Value,
+    deployment: &Workload,
+    values: &Values,
 ) -> Result<(), Failure> {
     target.progress.step(format_args!(
         "checking that pods in {} reach the federation servers",
@@ -317,23 +354,15 @@ async fn check_servers(
         return Ok(());
     }
 
-    if ["/httpProxy/url", "/httpProxy/existingSecret"]
-        .iter()
-        .any(|key| !values.text(key).is_empty())
-    {
+    if !values.http_proxy.url.is_empty() || !values.http_proxy.existing_secret.is_empty() {
         note(
             "the check servers is skipped, because only the agents and gateways use the HTTP proxy",
         );
         return Ok(());
     }
 
-    let servers: Vec<String> = values
-        .list("/servers")
-        .iter()
-        .map(|server| server.text("").to_owned())
-        .collect();
-
-    let attempts: Vec<Attempt> = probe.run(&["connect"], &servers).await?;
+    let servers = &values.servers;
+    let attempts: Vec<Attempt> = probe.run(&["connect"], servers).await?;
     let errors = servers
         .iter()
         .zip(attempts)

@@ -7,16 +7,37 @@ use agent_data_plane::machine::{
 };
 use federation_trust::bundle_set::domain_in_pem;
 use rand::distr::{Alphanumeric, SampleString};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::arguments::{ConnectionArgs, MachineTokenArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::json::{Fields, merged};
+use crate::json::merged;
 use crate::kubectl::Cluster;
+use crate::kubernetes::{ConfigMap, Object, Service, decode_object};
 use crate::output::{format_age, note, write};
 
 const API_VERSION: &str = "networking.istio.io/v1beta1";
+
+type WorkloadGroup = Object<GroupSpec>;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct GroupSpec {
+    metadata: crate::kubernetes::Metadata,
+    probe: Value,
+    /// An [`EntrySpec`] with all its fields.
+    template: Value,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct EntrySpec {
+    address: String,
+    service_account: String,
+}
 
 pub(super) async fn token(
     connection: &ConnectionArgs,
@@ -29,12 +50,9 @@ pub(super) async fn token(
     )
     .await?;
     let cluster = Cluster::open(Some(&system.context), namespace).await?;
-    if !get(&system, "service", "isthmus-agent")
-        .await?
-        .list("/spec/ports")
-        .iter()
-        .any(|port| port.text("/name") == "machines")
-    {
+
+    let agent: Service = get(&system, "service", "isthmus-agent").await?;
+    if !agent.spec.ports.iter().any(|port| port.name == "machines") {
         let next = "isthmus upgrade --set ambient.machines=true";
         return Err(Failure::new(
             Kind::Refused,
@@ -42,15 +60,17 @@ pub(super) async fn token(
         )
         .hint(next));
     }
-    let group = get(&cluster, "workloadgroup", group).await?;
-    let probe = serde_json::from_value(group.at("/spec/probe").clone()).map_err(|error| {
+
+    let group: WorkloadGroup = get(&cluster, "workloadgroup", group).await?;
+    let probe = serde_json::from_value(group.spec.probe.clone()).map_err(|error| {
         Failure::new(
             Kind::Usage,
             format!("WorkloadGroup {}: spec.probe: {error}", group.key()),
         )
     })?;
-    let machines = cluster
-        .get(&[
+
+    let machines: Vec<Object<EntrySpec>> = cluster
+        .list(&[
             "workloadentries",
             "--all-namespaces",
             "--selector",
@@ -59,11 +79,11 @@ pub(super) async fn token(
         .await?;
     if let Some(other) = machines
         .iter()
-        .find(|other| other.text("/spec/address").parse() == Ok(arguments.address))
+        .find(|other| other.spec.address.parse() == Ok(arguments.address))
     {
         let next = format!(
             "kubectl -n {} delete workloadentry {}",
-            other.text("/metadata/namespace"),
+            other.namespace(),
             other.name()
         );
 
@@ -73,9 +93,10 @@ pub(super) async fn token(
         )
         .hint(next));
     }
-    let ca = get(&system, "configmap", "isthmus-ca")
+
+    let ca = get::<ConfigMap>(&system, "configmap", "isthmus-ca")
         .await?
-        .text("/data/ca.pem")
+        .file("ca.pem")
         .to_owned();
     let gateways = if arguments.gateways.is_empty() {
         gateways(connection, &ca).await?
@@ -102,17 +123,21 @@ pub(super) async fn token(
 /// Creates the WorkloadEntry, and the Secret that belongs to it.
 async fn register(
     cluster: &Cluster,
-    group: &Value,
+    group: &WorkloadGroup,
     MachineTokenArgs {
         name, address, ttl, ..
     }: &MachineTokenArgs,
     token_hash: String,
 ) -> Result<(), Failure> {
-    let account = Some(group.text("/spec/template/serviceAccount"))
+    let template: EntrySpec = crate::json::decode(&group.spec.template).map_err(|error| {
+        let cause = format!("WorkloadGroup {}: spec.template: {error}", group.key());
+        Failure::new(Kind::Usage, cause)
+    })?;
+    let account = Some(template.service_account.as_str())
         .filter(|name| !name.is_empty())
         .unwrap_or("default");
     let labels = merged([
-        group.at("/spec/metadata/labels"),
+        &json!(group.spec.metadata.labels),
         &json!({GROUP_LABEL: group.name()}),
     ]);
 
@@ -120,10 +145,11 @@ async fn register(
         "apiVersion": API_VERSION,
         "kind": "WorkloadEntry",
         "metadata": {"name": name, "labels": labels, "annotations": {TOKEN_HASH: token_hash}},
-        "spec": merged([group.at("/spec/template"), &json!({"address": address, "serviceAccount": account})]),
+        "spec": merged([&group.spec.template, &json!({"address": address, "serviceAccount": account})]),
     });
 
     let entry = cluster.create(&[entry]).await?.pop().unwrap_or_default();
+    let entry: Object = decode_object(&entry)?;
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
@@ -135,12 +161,12 @@ async fn register(
         expires: now.saturating_add(*ttl),
     };
 
-    let owner = json!({"apiVersion": API_VERSION, "kind": "WorkloadEntry", "name": name, "uid": entry.at("/metadata/uid")});
+    let owner = json!({"apiVersion": API_VERSION, "kind": "WorkloadEntry", "name": name, "uid": entry.metadata.uid});
     let metadata = json!({"name": secret_name(name.as_str()), "ownerReferences": [owner]});
     cluster.apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {GRANT_KEY: json!(grant).to_string()}})]).await
 }
 
-async fn get(cluster: &Cluster, kind: &str, name: &str) -> Result<Value, Failure> {
+async fn get<T: DeserializeOwned>(cluster: &Cluster, kind: &str, name: &str) -> Result<T, Failure> {
     let missing = || {
         Failure::new(
             Kind::NotFound,
@@ -148,7 +174,7 @@ async fn get(cluster: &Cluster, kind: &str, name: &str) -> Result<Value, Failure
         )
         .hint(format!("{} get {kind}", cluster.kubectl_text()))
     };
-    cluster.get(&[kind, name]).await?.pop().ok_or_else(missing)
+    cluster.find(kind, name).await?.ok_or_else(missing)
 }
 
 /// The east-west gateways of the cluster with this CA, as `host:port`.

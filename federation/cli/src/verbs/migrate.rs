@@ -9,8 +9,9 @@ use serde_json::Value;
 use super::analyze;
 use crate::arguments::{Format, MigrateArgs};
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
+use crate::json::decode_lossy;
 use crate::kubectl;
+use crate::kubernetes::{List, Object, Workload, decode_object, kind_of};
 use crate::migration::{Input, Migration, Resource, Source};
 use crate::output::{Report, Table, note, print, write};
 
@@ -81,8 +82,13 @@ async fn read_cluster(context: Option<&str>) -> Result<Input, Failure> {
     let mut objects = list(context, &kinds, "--selector=").await?;
 
     // The template of a pod is in its controller.
-    objects
-        .retain(|it| it.text("/kind") != "Pod" || it.list("/metadata/ownerReferences").is_empty());
+    objects.retain(|it| {
+        kind_of(it) != "Pod"
+            || decode_lossy::<Object>(it)
+                .metadata
+                .owner_references
+                .is_empty()
+    });
 
     // The ConfigMap of istiod takes precedence, so it comes last.
     for key in shared_mesh_configs(&objects) {
@@ -112,25 +118,26 @@ async fn list(context: Option<&str>, kinds: &str, selector: &str) -> Result<Vec<
             format!("kubectl printed invalid JSON: {error}"),
         )
     })?;
-    Ok(list.list("/items").to_vec())
+    Ok(decode_object::<List>(&list)?.items)
 }
 
 /// Field selectors for the second ConfigMap that istiod can read, as in managed installations.
 fn shared_mesh_configs(objects: &[Value]) -> Vec<String> {
     let istiods = objects
         .iter()
-        .filter(|it| it.text("/spec/template/metadata/labels/app") == "istiod");
+        .map(decode_lossy::<Workload>)
+        .filter(|it| it.spec.template.label("app") == "istiod");
 
     let selectors = istiods.filter_map(|istiod| {
-        let variables = istiod.list("/spec/template/spec/containers/0/env");
+        let variables = istiod.spec.template.container().env;
         let name = variables
-            .iter()
-            .find(|it| it.text("/name") == "SHARED_MESH_CONFIG")?
-            .text("/value");
+            .into_iter()
+            .find(|it| it.name == "SHARED_MESH_CONFIG")?
+            .value;
 
         Some(format!(
             "metadata.namespace={},metadata.name={name}",
-            istiod.text("/metadata/namespace")
+            istiod.namespace()
         ))
     });
 

@@ -10,8 +10,10 @@ use self::rules::{Needs, has_proxies};
 use crate::arguments::{ConnectionArgs, Format, NetworkPoliciesArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::json::{Fields, of_kind};
 use crate::kubectl::Cluster;
+use crate::kubernetes::{
+    ConfigMap, EndpointSlice, NetworkPolicy, Object, Workload, decode_object, of_kind,
+};
 use crate::output::write;
 use crate::setup::AGENT;
 use crate::setup::agent::setting;
@@ -30,14 +32,15 @@ pub(super) async fn run(
     let of_namespace = ["namespace", name];
 
     let objects = [KINDS, "--namespace", name];
-    let (namespace, objects) = tokio::try_join!(cluster.get(&of_namespace), cluster.get(&objects))?;
+    let (namespace, objects) =
+        tokio::try_join!(cluster.list::<Object>(&of_namespace), cluster.get(&objects))?;
     let Some(namespace) = namespace.first() else {
         let cause = format!("{} has no namespace {name}", cluster.context);
         return Err(Failure::new(Kind::NotFound, cause)
             .hint("create it, or select another cluster with --context"));
     };
 
-    let remote_gateways = if has_proxies(namespace, &objects) {
+    let remote_gateways = if has_proxies(namespace, &of_kind(&objects, "Pod")?) {
         let view = Client::connect(connection).await?.catalog(None).await?.view;
         Some(view.clusters.values().cloned().collect())
     } else {
@@ -45,10 +48,14 @@ pub(super) async fn run(
     };
 
     let agent = cluster.get(&["configmap,deployment", AGENT]).await?;
-    let import_ports = import_ports(&cluster, &agent, &arguments.imports).await?;
-    let has_host_agents =
-        of_kind(&agent, "Deployment").any(|agent| agent.is_true("/spec/template/spec/hostNetwork"));
-    let network = of_kind(&agent, "ConfigMap")
+    let config_maps: Vec<ConfigMap> = of_kind(&agent, "ConfigMap")?;
+    let deployments: Vec<Workload> = of_kind(&agent, "Deployment")?;
+    let import_ports = import_ports(&cluster, &config_maps, &arguments.imports).await?;
+    let has_host_agents = deployments
+        .iter()
+        .any(|agent| agent.spec.template.spec.host_network);
+    let network = config_maps
+        .iter()
         .find_map(|it| setting(it, "network").or_else(|| setting(it, "cluster")));
     let network = network.unwrap_or_default();
 
@@ -62,16 +69,20 @@ pub(super) async fn run(
         has_host_agents,
     };
 
-    let mut policies = needs.policies();
-
-    // A policy of a direction that is open would close it.
-    policies
-        .retain(|policy| arguments.all || is_denied(&objects, policy.text("/spec/policyTypes/0")));
+    let existing: Vec<NetworkPolicy> = of_kind(&objects, "NetworkPolicy")?;
+    let mut policies = Vec::new();
+    for policy in needs.policies()? {
+        // A policy of a direction that is open would close it.
+        let directions = decode_object::<NetworkPolicy>(&policy)?.spec.policy_types;
+        if arguments.all || directions.iter().all(|it| is_denied(&existing, it)) {
+            policies.push(policy);
+        }
+    }
 
     if !arguments.all
         && !["Ingress", "Egress"]
             .iter()
-            .any(|direction| is_denied(&objects, direction))
+            .any(|direction| is_denied(&existing, direction))
     {
         let cause = format!(
             "{name} has no default deny, so these policies would deny all other connections of its pods"
@@ -97,12 +108,12 @@ pub(super) async fn run(
 }
 
 /// Whether another policy isolates all pods in this direction.
-fn is_denied(objects: &[Value], direction: &str) -> bool {
-    of_kind(objects, "NetworkPolicy")
+fn is_denied(policies: &[NetworkPolicy], direction: &str) -> bool {
+    policies
+        .iter()
         .filter(|policy| !policy.name().starts_with(rules::PREFIX))
         .any(|policy| {
-            policy.at("/spec/podSelector") == &json!({})
-                && policy.list("/spec/policyTypes").contains(&direction.into())
+            policy.selects_all_pods() && policy.spec.policy_types.iter().any(|it| it == direction)
         })
 }
 
@@ -110,7 +121,7 @@ fn is_denied(objects: &[Value], direction: &str) -> bool {
 /// there are none.
 async fn import_ports(
     cluster: &Cluster,
-    agent: &[Value],
+    agent: &[ConfigMap],
     imports: &[ServiceId],
 ) -> Result<Vec<Value>, Failure> {
     let Some((first, last)) = port_range(agent) else {
@@ -131,8 +142,8 @@ async fn import_ports(
     let mut ports = Vec::new();
     for import in imports {
         let selector = format!("multicluster.kubernetes.io/service-name={}", import.name);
-        let slices = cluster
-            .get(&[
+        let slices: Vec<EndpointSlice> = cluster
+            .list(&[
                 "endpointslices",
                 "--namespace",
                 import.namespace.as_str(),
@@ -141,11 +152,8 @@ async fn import_ports(
             ])
             .await?;
 
-        let mut found: Vec<&Value> = slices
-            .iter()
-            .flat_map(|slice| slice.list("/ports"))
-            .collect();
-        found.retain(|port| (first..=last).contains(&port.number("/port")));
+        let mut found: Vec<_> = slices.iter().flat_map(|slice| &slice.ports).collect();
+        found.retain(|port| (first..=last).contains(&port.port));
 
         // A rule without ports would allow all imports.
         if found.is_empty() {
@@ -158,7 +166,7 @@ async fn import_ports(
         }
 
         for port in found {
-            let port = json!({"protocol": port.at("/protocol"), "port": port.at("/port")});
+            let port = json!({"protocol": port.protocol, "port": port.port});
             if !ports.contains(&port) {
                 ports.push(port);
             }
@@ -168,8 +176,9 @@ async fn import_ports(
     Ok(ports)
 }
 
-fn port_range(agent: &[Value]) -> Option<(u64, u64)> {
-    let (first, last) = of_kind(agent, "ConfigMap")
+fn port_range(agent: &[ConfigMap]) -> Option<(u64, u64)> {
+    let (first, last) = agent
+        .iter()
         .find_map(|it| setting(it, "egress_ports"))?
         .split_once('-')?;
     first.parse().ok().zip(last.parse().ok())

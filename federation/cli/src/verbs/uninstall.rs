@@ -6,7 +6,6 @@ use agent_inject::SIDECAR_LABEL;
 use agent_inject::ambient::CONDITION;
 use federation_model::ClusterId;
 use serde::Serialize;
-use serde_json::Value;
 
 use self::quorum::check_quorum;
 use super::{clusters, members, status};
@@ -14,13 +13,14 @@ use crate::arguments::{ConnectionArgs, MembersCommand, UninstallArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::home::{Clusterset, Home};
-use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::kubernetes::{Object, Pod};
 use crate::output::{Report, note};
-use crate::setup::helm::{Helm, with_defaults};
+use crate::setup::helm::{Helm, Release, with_defaults};
 use crate::setup::server::{self, MEMBERS_LOCK};
 use crate::setup::target::releases;
 use crate::setup::{AGENT, Progress, abbreviate, crds, facts, leftovers, problem, report_all};
+use crate::values::Values;
 
 const TIMEOUT_SECONDS: u64 = 60;
 
@@ -38,6 +38,17 @@ pub(super) struct Uninstalled {
 struct Roles {
     name: Option<ClusterId>,
     server: Option<u64>,
+}
+
+impl Roles {
+    fn new(agent: &Release, server: &Release) -> Result<Self, Failure> {
+        let name = Values::decode(&agent.values)?.cluster.parse().ok();
+        let server = match server.version {
+            Some(_) => Some(with_defaults(&server.values)?.server.id),
+            None => None,
+        };
+        Ok(Self { name, server })
+    }
 }
 
 pub(super) async fn run(
@@ -70,25 +81,12 @@ pub(super) async fn run(
     }
 
     if let Some(release) = installed.first() {
-        let server = server
-            .version
-            .as_ref()
-            .map(|_| with_defaults(&server.values).number("/server/id"));
-        let roles = Roles {
-            name: agent.values.text("/cluster").parse().ok(),
-            server,
-        };
+        let roles = Roles::new(&agent, &server)?;
+        let clusterset = Values::decode(&release.values)?.clusterset;
         let is_saved = saved.clusters.values().any(|saved| saved.uid == uid);
 
         let left = if is_saved || !connection.servers.is_empty() {
-            leave(
-                connection,
-                &helm,
-                release.values.text("/clusterset"),
-                &roles,
-                &progress,
-            )
-            .await
+            leave(connection, &helm, &clusterset, &roles, &progress).await
         } else {
             Err(Failure::new(
                 Kind::Usage,
@@ -100,17 +98,7 @@ pub(super) async fn run(
             ))
         };
 
-        match left {
-            Err(failure) if failure.kind() != Kind::Refused && arguments.force => {
-                note(format_args!("warning: {}", failure.cause()))
-            }
-            Err(failure) if failure.kind() != Kind::Refused => {
-                return Err(failure.hint(
-                    "name the servers with --servers and --identity; to continue without them, use --force",
-                ));
-            }
-            left => left?,
-        }
+        left.or_else(|failure| continue_without_servers(failure, arguments.force))?;
     }
 
     for release in installed {
@@ -123,32 +111,8 @@ pub(super) async fn run(
 
     progress.step("removing the objects of the agents, the Secrets and the volume");
 
-    // An agent that still runs could write them again.
-    cluster
-        .delete(&[
-            "pods",
-            &format!("--selector=app.kubernetes.io/name={AGENT}"),
-        ])
-        .await?;
-
-    leftovers::remove(cluster).await?;
-    let mut kept_crds: Vec<String> = crds::own(cluster)
-        .await?
-        .iter()
-        .map(|crd| crd.name().to_owned())
-        .collect();
-
-    if arguments.delete_crds && !kept_crds.is_empty() {
-        cluster
-            .delete(
-                &["crd"]
-                    .into_iter()
-                    .chain(kept_crds.iter().map(String::as_str))
-                    .collect::<Vec<_>>(),
-            )
-            .await?;
-        kept_crds.clear();
-    }
+    remove_objects(cluster).await?;
+    let kept_crds = remaining_crds(cluster, arguments.delete_crds).await?;
 
     if !saved.clusters.is_empty() {
         home.update(|saved| forget(saved, &uid)).await?;
@@ -162,10 +126,45 @@ pub(super) async fn run(
     })
 }
 
+/// `--force` overrides servers that are unknown or unreachable, but no rejection.
+fn continue_without_servers(failure: Failure, force: bool) -> Result<(), Failure> {
+    if failure.kind() == Kind::Refused {
+        return Err(failure);
+    }
+    if !force {
+        return Err(failure.hint(
+            "name the servers with --servers and --identity; to continue without them, use --force",
+        ));
+    }
+
+    note(format_args!("warning: {}", failure.cause()));
+    Ok(())
+}
+
+async fn remove_objects(cluster: &Cluster) -> Result<(), Failure> {
+    // An agent that still runs could write them again.
+    let agents = format!("--selector=app.kubernetes.io/name={AGENT}");
+    cluster.delete(&["pods", &agents]).await?;
+    leftovers::remove(cluster).await
+}
+
+/// Deletes the CRDs of the chart if `delete` is set. Otherwise, returns their names.
+async fn remaining_crds(cluster: &Cluster, delete: bool) -> Result<Vec<String>, Failure> {
+    let own = crds::own(cluster).await?;
+    if !delete || own.is_empty() {
+        return Ok(own.into_iter().map(|crd| crd.metadata.name).collect());
+    }
+
+    let mut arguments = vec!["crd"];
+    arguments.extend(own.iter().map(Object::name));
+    cluster.delete(&arguments).await?;
+    Ok(Vec::new())
+}
+
 /// The objects of an agent are in all namespaces, and must stay while it runs.
 async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
-    let agents = cluster
-        .get(&[
+    let agents: Vec<Object> = cluster
+        .list(&[
             "deployments",
             "--all-namespaces",
             &format!("--selector=app.kubernetes.io/name={AGENT}"),
@@ -174,7 +173,7 @@ async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
 
     match agents
         .iter()
-        .map(|agent| agent.text("/metadata/namespace"))
+        .map(Object::namespace)
         .find(|other| *other != cluster.namespace)
     {
         Some(other) => Err(problem(
@@ -201,9 +200,9 @@ fn forget(saved: &mut Clusterset, uid: &str) {
 /// Sidecars and ingress gateways stop working when their certificates expire, and ambient pods at
 /// once.
 async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
-    let running = async |selector, needs_agent: fn(&Value) -> bool| {
-        let pods = cluster
-            .get(&[
+    let running = async |selector, needs_agent: fn(&Pod) -> bool| {
+        let pods: Vec<Pod> = cluster
+            .list(&[
                 "pods",
                 "--all-namespaces",
                 selector,
@@ -213,8 +212,8 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
 
         let pods = pods
             .iter()
-            .filter(|pod| pod.at("/metadata/deletionTimestamp").is_null() && needs_agent(pod));
-        Ok::<Vec<String>, Failure>(pods.map(Fields::key).collect())
+            .filter(|pod| !pod.is_terminating() && needs_agent(pod));
+        Ok::<Vec<String>, Failure>(pods.map(Pod::key).collect())
     };
 
     let with_sidecar = format!("--selector={SIDECAR_LABEL}");
@@ -223,8 +222,9 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
     let (sidecars, ambient, gateways) = tokio::try_join!(
         running(&with_sidecar, |_| true),
         running(&without_sidecar, |pod| pod
-            .condition(CONDITION, "True")
-            .is_some()),
+            .status
+            .conditions
+            .is_true(CONDITION)),
         running(leftovers::OF_INGRESS, |_| true)
     )?;
 

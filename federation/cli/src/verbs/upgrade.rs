@@ -3,6 +3,7 @@
 
 mod affected;
 mod paths;
+mod plan;
 mod sidecars;
 mod versions;
 
@@ -14,6 +15,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::affected::AffectedResource;
+use self::plan::Plan;
 use super::snapshot;
 use super::status::{self, ServerState};
 use super::version::VERSION;
@@ -21,18 +23,15 @@ use crate::arguments::{ConnectionArgs, Format, UpgradeArgs};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::home::Home;
-use crate::json::{Fields, merged, without};
+use crate::json::{merged, only};
 use crate::kubectl::Cluster;
 use crate::output::{Report, note, print};
 use crate::setup::admission::DryRun;
-use crate::setup::balancers::{self, Exposure};
-use crate::setup::checks::{Check, triage};
-use crate::setup::facts::{Facts, check_access};
+use crate::setup::balancers::Exposure;
+use crate::setup::checks::Check;
+use crate::setup::facts::Facts;
 use crate::setup::helm::{Helm, Release, with_defaults};
-use crate::setup::platforms::{Platform, applicable};
 use crate::setup::rollout::{self, Until};
-use crate::setup::server::local_server_values;
-use crate::setup::target::{AGENT_VALUES, releases};
 use crate::setup::{AGENT, GATEWAY, Progress, SERVER, agent, crds, problem, report_all};
 
 /// The result of an upgrade.
@@ -80,180 +79,76 @@ pub(super) async fn run(
         )
         .await?;
 
-    // The agent's account lacks the permissions of the new release, and `isthmus check` reports its
-    // rejected writes.
-    let skipped = [arguments.chart.skipped.as_slice(), &[Check::AgentWrites]].concat();
-
-    let upgrade = Upgrade {
-        connection,
-        helm: Helm::new().await?,
-        progress: Progress::new(arguments.chart.timeout),
-        skipped,
-        exposure: arguments.chart.load_balancer,
-    };
-
+    let upgrade = Upgrade::new(connection, arguments).await?;
     let given = upgrade.helm.given_values(&arguments.chart).await?;
-    let (servers, agents) = upgrade.plan(&clusters, &given).await?;
+    let Plan { servers, agents } = upgrade.plan(&clusters, &given).await?;
     paths::check(connection, &given, &agents).await?;
 
-    let contexts = clusters
-        .iter()
-        .map(|cluster| cluster.context.clone())
-        .collect();
-
+    // This also validates all values before the first change.
+    let changes = servers.iter().chain(&agents);
+    let manifests = try_join_all(changes.map(|change| upgrade.verify(change))).await?;
     let mut upgraded = Upgraded {
         version: VERSION,
-        contexts,
+        contexts: clusters.iter().map(|it| it.context.clone()).collect(),
+        affected_resources: upgrade.affected_resources(&agents).await?,
         ..Upgraded::default()
     };
 
-    // This also validates all values before the first change.
-    let manifests = servers
-        .iter()
-        .chain(&agents)
-        .map(|change| upgrade.verify(change));
-    let manifests = try_join_all(manifests).await?.concat();
-    upgraded.affected_resources = upgrade.affected_resources(&agents).await?;
-
     if arguments.chart.dry_run {
-        return print(
-            &Upgraded {
-                manifests: Some(manifests),
-                ..upgraded
-            },
-            output,
-        );
+        upgraded.manifests = Some(manifests.concat());
+        return print(&upgraded, output);
     }
-
-    if !arguments.force
-        && upgraded
-            .affected_resources
-            .iter()
-            .any(|resource| resource.new)
-    {
-        if output == Format::Json {
-            print(
-                &Upgraded {
-                    contexts: Vec::new(),
-                    ..upgraded
-                },
-                output,
-            )?;
-        }
-
-        return Err(problem(
-            "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
-            "correct them and run this command again, or add --force to upgrade anyway",
-        ));
+    if !arguments.force && upgraded.affected_resources.iter().any(|it| it.new) {
+        return stop_for_resources(upgraded, output);
     }
 
     upgraded.backup = upgrade.servers(&servers, &home).await?;
     for change in &agents {
         upgrade.agents_and_gateways(change).await?;
-        upgraded
-            .old_sidecars
-            .extend(sidecars::outdated(change.cluster).await?);
+        let outdated = sidecars::outdated(change.cluster).await?;
+        upgraded.old_sidecars.extend(outdated);
     }
 
-    if !given.at("/image").is_null() && !home.load()?.clusters.is_empty() {
-        home.update(|saved| {
-            saved.values = merged([&saved.values, &json!({"image": given.at("/image")})])
-        })
-        .await?;
-    }
-
+    save_image(&home, &given).await?;
     print(&upgraded, output)
 }
 
-impl Upgrade<'_> {
-    /// The releases with only a server, and those with an agent.
-    async fn plan<'a>(
-        &self,
-        clusters: &'a [Cluster],
-        given: &Value,
-    ) -> Result<(Vec<Change<'a>>, Vec<Change<'a>>), Failure> {
-        let mut servers = Vec::new();
-        let mut agents = Vec::new();
-        let mut problems = Vec::new();
+/// Fails the command. The JSON report lists the affected resources, and no upgraded context.
+fn stop_for_resources(mut upgraded: Upgraded, output: Format) -> Result<(), Failure> {
+    if output == Format::Json {
+        upgraded.contexts.clear();
+        print(&upgraded, output)?;
+    }
 
-        for cluster in clusters {
-            self.progress
-                .step(format_args!("checking {}", cluster.context));
+    Err(problem(
+        "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
+        "correct them and run this command again, or add --force to upgrade anyway",
+    ))
+}
 
-            let version = check_access(cluster, &self.skipped).await?;
-            let (facts, (agent, server)) = tokio::try_join!(
-                Facts::read(cluster, &version),
-                releases(&self.helm, cluster)
-            )?;
-            let platform = Platform::detect(&facts.objects, &[]);
+/// Saves the `given` image for the clusters that join later.
+async fn save_image(home: &Home, given: &Value) -> Result<(), Failure> {
+    let image = only(given, "image");
+    if image == json!({}) || home.load()?.clusters.is_empty() {
+        return Ok(());
+    }
+    home.update(|saved| saved.values = merged([&saved.values, &image]))
+        .await
+}
 
-            self.progress.step(format_args!(
-                "platform of {}: {}",
-                cluster.context,
-                platform.names().join(", ")
-            ));
+impl<'a> Upgrade<'a> {
+    async fn new(connection: &'a ConnectionArgs, arguments: &UpgradeArgs) -> Result<Self, Failure> {
+        // The agent's account lacks the permissions of the new release, and `isthmus check` reports
+        // its rejected writes.
+        let skipped = [arguments.chart.skipped.as_slice(), &[Check::AgentWrites]].concat();
 
-            if agent.version.is_none() && server.version.is_none() {
-                let cause = format!(
-                    "Isthmus is not installed in the namespace {} of {}",
-                    cluster.namespace, cluster.context
-                );
-                problems.push(problem(
-                    cause,
-                    "select other clusters with --context and --system-namespace",
-                ));
-            }
-
-            problems.extend(
-                [&agent, &server]
-                    .into_iter()
-                    .find_map(|release| versions::obstacle(&cluster.context, release, given)),
-            );
-
-            let change = |release: Release, given: &Value| {
-                let services = balancers::of_upgrade(
-                    &facts,
-                    &platform,
-                    &release,
-                    given,
-                    self.exposure,
-                    &cluster.context,
-                )?;
-
-                Ok::<_, Failure>(Change {
-                    cluster,
-                    values: merged([&services, &release.values, given]),
-                    release,
-                })
-            };
-
-            let local_server = local_server_values(&server.values);
-            let is_combined = agent.name == server.name;
-            if server.version.is_some() && !is_combined {
-                servers.push(change(server, &without(given, &AGENT_VALUES))?);
-            }
-
-            if agent.version.is_some() {
-                let change = change(
-                    agent,
-                    &without(given, if is_combined { &[] } else { &["server"] }),
-                )?;
-                let suggested = applicable(
-                    &merged([&facts.values(), &platform.values()]),
-                    &change.release,
-                );
-                let values = merged([&suggested, &local_server, &change.values]);
-
-                problems.extend(triage(
-                    platform.notes(&facts.objects, &with_defaults(&values)),
-                    &self.skipped,
-                    true,
-                ));
-                agents.push(Change { values, ..change });
-            }
-        }
-
-        report_all(problems).map(|()| (servers, agents))
+        Ok(Self {
+            connection,
+            helm: Helm::new().await?,
+            progress: Progress::new(arguments.chart.timeout),
+            skipped,
+            exposure: arguments.chart.load_balancer,
+        })
     }
 
     /// Lists them on standard error at once: the command can still stop, or print manifests.
@@ -270,7 +165,7 @@ impl Upgrade<'_> {
                 "checking the mesh resources of {}",
                 cluster.context
             ));
-            all.extend(affected::find(self.connection, cluster, &with_defaults(values)).await?);
+            all.extend(affected::find(self.connection, &self.helm, cluster, values).await?);
         }
 
         if !all.is_empty() {
@@ -288,8 +183,8 @@ impl Upgrade<'_> {
             values,
         } = change;
 
-        let all = with_defaults(values);
-        let template = if all.is_true("/agent/enabled") {
+        let all = with_defaults(values)?;
+        let template = if all.agent.enabled {
             "templates/agent.yaml"
         } else {
             "templates/server.yaml"
@@ -409,8 +304,8 @@ impl Upgrade<'_> {
             values,
         } = change;
 
-        let all = with_defaults(values);
-        let has_server = all.is_true("/server/enabled");
+        let all = with_defaults(values)?;
+        let has_server = all.server.enabled;
         let has_gateways = !cluster.get(&["deployment", GATEWAY]).await?.is_empty();
 
         let pause = async |is_paused: bool| {
@@ -443,7 +338,7 @@ impl Upgrade<'_> {
         }
 
         rollout::wait(cluster, AGENT, Until::Replaced, &self.progress).await?;
-        if all.is_true("/gateway/enabled") {
+        if all.gateway.enabled {
             self.progress.step(format_args!(
                 "upgrading the east-west gateways in {}",
                 cluster.context

@@ -8,7 +8,7 @@ use crate::fake_cluster::{FakeCluster, forward_to_agent};
 
 const HELM: &str = r#"
 version*) echo v3.19.0;;
-*--show-only*) ;;
+*--show-only*) echo '{"kind": "ConfigMap", "data": {"agent.toml": "[sidecars]"}}';;
 template*) echo 'values: {}';;
 *'get metadata isthmus-server'*) echo 'release: not found' >&2; exit 1;;
 *'get metadata'*) echo '{"version": "0.1.0"}';;

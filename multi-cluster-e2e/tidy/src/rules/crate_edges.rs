@@ -226,7 +226,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-exports",
             "agent-imports",
             "agent-inject",
-            "agent-ir",
             "agent-mcs",
             "agent-objects",
             "agent-translate",

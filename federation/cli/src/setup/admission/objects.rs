@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::failure::{Failure, Kind};
-use crate::json::{Fields, merged};
+use crate::json::merged;
+use crate::kubernetes::{Object, Workload, decode_all, decode_object};
 use crate::setup::facts::Facts;
+use crate::values::Values;
 
 /// The API server rejects a dry run in a namespace that does not exist. This one has the cluster's
 /// defaults, as a new one would.
@@ -32,44 +35,44 @@ pub(super) struct Plan {
 
 /// The objects without the CRDs, whose validation is slow and the same in each cluster.
 pub(super) fn parse(manifests: &str) -> Result<Vec<Value>, Failure> {
-    let mut objects: Vec<Value> = serde_saphyr::from_multiple(manifests).map_err(|error| {
+    let documents: Vec<Value> = serde_saphyr::from_multiple(manifests).map_err(|error| {
         Failure::new(
             Kind::Refused,
             format!("helm printed invalid manifests: {error}"),
         )
     })?;
 
-    objects.retain(|object| {
-        !object.name().is_empty() && object.text("/kind") != "CustomResourceDefinition"
-    });
+    let mut objects = Vec::new();
+    for document in documents {
+        let object: Object = decode_object(&document)?;
+        if !object.name().is_empty() && object.kind != "CustomResourceDefinition" {
+            objects.push(document);
+        }
+    }
     Ok(objects)
 }
 
-fn namespace_of(object: &Value) -> &str {
-    object.text("/metadata/namespace")
-}
-
-pub(super) fn with_namespaces(objects: &[Value]) -> Vec<Value> {
-    let names: BTreeSet<&str> = objects
+pub(super) fn with_namespaces(objects: &[Value]) -> Result<Vec<Value>, Failure> {
+    let decoded: Vec<Object> = decode_all(objects)?;
+    let names: BTreeSet<&str> = decoded
         .iter()
-        .map(namespace_of)
+        .map(Object::namespace)
         .filter(|name| !name.is_empty())
         .collect();
 
     let namespaces = names
         .into_iter()
         .map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}));
-    namespaces.chain(objects.iter().cloned()).collect()
+    Ok(namespaces.chain(objects.iter().cloned()).collect())
 }
 
 impl Plan {
-    pub(super) fn new(objects: &[Value], existing: &[Value], system_namespace: &str) -> Self {
-        let contains = |list: &[Value], kind: &str, namespace: &str, name: &str| {
-            list.iter().any(|it| {
-                (it.text("/kind"), namespace_of(it), it.name()) == (kind, namespace, name)
-            })
-        };
-
+    pub(super) fn new(
+        manifests: &[Value],
+        existing: &[Object],
+        system_namespace: &str,
+    ) -> Result<Self, Failure> {
+        let objects: Vec<Object> = decode_all(manifests)?;
         let is_missing =
             |kind: &str, namespace: &str, name: &str| !contains(existing, kind, namespace, name);
         let namespace = if is_missing("Namespace", "", system_namespace) {
@@ -83,9 +86,9 @@ impl Plan {
             ..Self::default()
         };
 
-        for object in objects {
-            let kind = object.text("/kind");
-            let own = namespace_of(object);
+        for (manifest, object) in manifests.iter().zip(&objects) {
+            let kind = object.kind.as_str();
+            let own = object.namespace();
             let place = if own == system_namespace {
                 json!({"metadata": {"namespace": namespace}})
             } else if !own.is_empty() && is_missing("Namespace", "", own) {
@@ -97,20 +100,31 @@ impl Plan {
 
             let is_new = is_missing(kind, own, object.name());
             if is_new {
-                plan.new_objects.push(merged([object, &place]));
+                plan.new_objects.push(merged([manifest, &place]));
             }
 
             if WORKLOADS.contains(&kind) {
                 plan.is_installed |= !is_new;
 
+                let workload: Workload = decode_object(manifest)?;
+                let spec = &workload.spec.template.spec;
+                let mut pod = merged([&pod(&workload, manifest)?, &place]);
+
                 // Admission rejects a pod that names an object which the chart has yet to create.
-                let mut pod = merged([&pod(object), &place]);
-                for (field, kind, namespace, substitute) in [
-                    ("serviceAccountName", "ServiceAccount", own, "default"),
-                    ("priorityClassName", "PriorityClass", "", ""),
+                let account = &spec.service_account_name;
+                let class = &spec.priority_class_name;
+                for (field, kind, namespace, name, substitute) in [
+                    (
+                        "serviceAccountName",
+                        "ServiceAccount",
+                        own,
+                        account,
+                        "default",
+                    ),
+                    ("priorityClassName", "PriorityClass", "", class, ""),
                 ] {
-                    let name = pod.text(&format!("/spec/{field}"));
-                    if contains(objects, kind, namespace, name) && is_missing(kind, namespace, name)
+                    if contains(&objects, kind, namespace, name)
+                        && is_missing(kind, namespace, name)
                     {
                         pod = merged([&pod, &json!({"spec": {field: substitute}})]);
                     }
@@ -120,40 +134,64 @@ impl Plan {
             }
         }
 
-        plan
+        Ok(plan)
     }
 }
 
+fn contains(objects: &[Object], kind: &str, namespace: &str, name: &str) -> bool {
+    objects
+        .iter()
+        .any(|it| it.kind == kind && it.namespace() == namespace && it.name() == name)
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct WholeSpec {
+    template: WholeTemplate,
+}
+
+/// A pod template with all its fields, because admission can depend on each of them.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct WholeTemplate {
+    metadata: Value,
+    spec: Value,
+}
+
 /// The pod that the controller of a workload would create.
-fn pod(workload: &Value) -> Value {
-    let template = workload.at("/spec/template");
-    let claims = workload.list("/spec/volumeClaimTemplates").iter();
+fn pod(workload: &Workload, manifest: &Value) -> Result<Value, Failure> {
+    let template = decode_object::<Object<WholeSpec>>(manifest)?.spec.template;
+    let claims = workload.spec.volume_claim_templates.iter();
     let claims = claims.map(
         |claim| json!({"name": claim.name(), "persistentVolumeClaim": {"claimName": claim.name()}}),
     );
 
-    let volumes: Vec<Value> = template
-        .list("/spec/volumes")
+    let volumes: Vec<Value> = workload
+        .spec
+        .template
+        .spec
+        .volumes
         .iter()
         .cloned()
         .chain(claims)
         .collect();
 
-    let identity = json!({"name": format!("{}-dry-run", workload.name()), "namespace": namespace_of(workload)});
-    json!({
+    let identity =
+        json!({"name": format!("{}-dry-run", workload.name()), "namespace": workload.namespace()});
+    Ok(json!({
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": merged([template.at("/metadata"), &identity]),
-        "spec": merged([template.at("/spec"), &json!({"volumes": volumes})]),
-    })
+        "metadata": merged([&template.metadata, &identity]),
+        "spec": merged([&template.spec, &json!({"volumes": volumes})]),
+    }))
 }
 
 /// A derived Service and its EndpointSlice, with the fields that policies look at.
-pub(super) fn import(namespace: &str, values: &Value, facts: &Facts) -> [Value; 2] {
+pub(super) fn import(namespace: &str, values: &Values, facts: &Facts) -> [Value; 2] {
     const NAME: &str = "isthmus-dry-run-clusterset";
 
     let mut spec = json!({"type": "ClusterIP", "ipFamilyPolicy": "PreferDualStack", "ports": [{"name": "http", "port": 80}]});
-    if values.text("/imports/addresses") == "vip" {
+    if values.imports.addresses == "vip" {
         let balancer = json!({"type": "LoadBalancer", "loadBalancerClass": "isthmus.dev/vip", "allocateLoadBalancerNodePorts": false});
         spec = merged([&spec, &balancer]);
     }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::json::typed;
 
 fn node(provider: &str) -> Value {
     let addresses = json!([{"type": "ExternalIP", "address": "192.0.2.9"}]);
@@ -21,13 +22,13 @@ fn decide(
     is_installed: bool,
     chosen: Option<Exposure>,
 ) -> (bool, Value) {
-    let facts = &Facts::new(objects.to_vec());
+    let facts = &Facts::new(objects.to_vec()).unwrap();
     let platform = &Platform::detect(objects, &[]);
     let service = Service {
         name: "isthmus-server",
         facts,
         platform,
-        own: own.clone(),
+        own: typed(own),
         is_installed,
     };
 
@@ -83,7 +84,11 @@ fn unknown_platform_gets_a_load_balancer_only_if_it_is_private_or_chosen() {
         ),
     ] {
         let (asks, values) = decide(&objects, &Value::Null, false, chosen);
-        assert_eq!((asks, values.text("/type")), expected, "{objects:?}");
+        assert_eq!(
+            (asks, values["type"].as_str().unwrap()),
+            expected,
+            "{objects:?}"
+        );
     }
 }
 
@@ -144,13 +149,13 @@ fn existing_service_keeps_its_load_balancer_or_node_port() {
 #[test]
 fn internal_is_refused_for_a_load_balancer_of_an_unknown_cloud() {
     let choose_with = |objects: &[Value], own: Value, chosen| {
-        let facts = &Facts::new(objects.to_vec());
+        let facts = &Facts::new(objects.to_vec()).unwrap();
         let platform = &Platform::detect(objects, &[]);
         let service = Service {
             name: "isthmus-gateway",
             facts,
             platform,
-            own,
+            own: typed(&own),
             is_installed: false,
         };
 
@@ -188,7 +193,7 @@ fn internal_is_refused_for_a_load_balancer_of_an_unknown_cloud() {
 #[test]
 fn upgrade_makes_only_a_new_load_balancer_internal() {
     let upgrade = |objects: &[Value], values: Value, given: Value| {
-        let facts = &Facts::new(objects.to_vec());
+        let facts = &Facts::new(objects.to_vec()).unwrap();
         let platform = &Platform::detect(objects, &[]);
         let mut release = Release::default();
         release.version = Some("0.2.0".into());
@@ -216,8 +221,7 @@ fn upgrade_makes_only_a_new_load_balancer_internal() {
 
     let values = upgrade(&[azure], gateway(false), gateway(true));
     assert!(
-        values
-            .at("/gateway/service")
+        values["gateway"]["service"]
             .to_string()
             .contains("azure-load-balancer-internal"),
         "{values}"
@@ -229,11 +233,11 @@ fn cluster_without_inbound_address_gets_a_load_balancer_only_later_and_an_intern
     let service =
         json!({"kind": "Service", "metadata": {"name": GATEWAY}, "spec": {"type": "ClusterIP"}});
     let objects = [node("azure:///a"), service];
-    let facts = &Facts::new(objects.to_vec());
+    let facts = &Facts::new(objects.to_vec()).unwrap();
     let platform = &Platform::detect(&objects, &[]);
     let mut release = Release::default();
     let no_inbound = json!({"connectivity": {"inbound": false}});
-    let new = Service::new(GATEWAY, facts, platform, &release, &no_inbound);
+    let new = Service::new(GATEWAY, facts, platform, &release, &no_inbound).unwrap();
     assert_eq!(
         (new.needs_choice(), new.values(None, Exposure::Internal)),
         (false, json!({}))
@@ -248,7 +252,8 @@ fn cluster_without_inbound_address_gets_a_load_balancer_only_later_and_an_intern
             platform,
             &release,
             &json!({"connectivity": given}),
-        );
+        )
+        .unwrap();
 
         let values = later.values(None, Exposure::Internal).to_string();
         assert!(
@@ -285,6 +290,6 @@ fn annotation_makes_no_load_balancer_public_by_accident() {
         (annotated("network", "INTERNAL"), (false, "LoadBalancer")),
     ] {
         let (asks, values) = decide(&cloud, &own, false, None);
-        assert_eq!((asks, values.text("/type")), expected);
+        assert_eq!((asks, values["type"].as_str().unwrap()), expected);
     }
 }

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use crate::catalog::CatalogView;
 use crate::failure::Failure;
-use crate::json::Fields;
+use crate::kubernetes::{LoadBalancerIngress, Service};
 use crate::setup::facts::Facts;
-use crate::setup::helm::has_inbound;
 use crate::setup::{GATEWAY, abbreviate, problem};
+use crate::values::Values;
 
 /// What the probes of all east-west gateways show about one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,21 +85,20 @@ impl Observation {
 
 /// False if the values, without the defaults, say whether or where other clusters reach the
 /// gateways.
-pub(super) fn may_detect(values: &Value) -> bool {
-    values.at("/connectivity/inbound").is_null()
-        && !values.is_true("/connectivity/relay")
-        && ["/agent/gateways", "/connectivity/privateGateways"]
-            .iter()
-            .all(|list| values.list(list).is_empty())
+pub(super) fn may_detect(values: &Values) -> bool {
+    values.connectivity.inbound.is_none()
+        && !values.connectivity.relay
+        && values.agent.gateways.is_empty()
+        && values.connectivity.private_gateways.is_empty()
 }
 
 /// The values after a detection. For a member, the cause can be an outage, and a deleted load
 /// balancer would not get its address back.
-pub(super) fn without_inbound(is_member: bool, services: &[Value]) -> Value {
+pub(super) fn without_inbound(is_member: bool, services: &[Service]) -> Value {
     if is_member
         && services
             .iter()
-            .any(|service| !service.list("/status/loadBalancer/ingress").is_empty())
+            .any(|service| !service.balancer_addresses().is_empty())
     {
         return json!({"connectivity": {"inbound": false, "keepServiceType": true}});
     }
@@ -108,23 +107,20 @@ pub(super) fn without_inbound(is_member: bool, services: &[Value]) -> Value {
 
 /// Whether a controller may still be creating a load balancer. Those of the clouds add a finalizer
 /// first. So does ServiceLB of k3s, which works as soon as it lists the nodes.
-pub(super) fn may_be_starting(service: &Value, facts: &Facts) -> bool {
-    let is_node = |entry: &Value| facts.node_rank(entry.text("/ip")).is_some();
-    service.text("/spec/type") == "LoadBalancer"
-        && !service.list("/metadata/finalizers").is_empty()
-        && !service
-            .list("/status/loadBalancer/ingress")
-            .iter()
-            .any(is_node)
+pub(super) fn may_be_starting(service: &Service, facts: &Facts) -> bool {
+    let is_node = |entry: &LoadBalancerIngress| facts.node_rank(&entry.ip).is_some();
+    service.spec.r#type == "LoadBalancer"
+        && !service.metadata.finalizers.is_empty()
+        && !service.balancer_addresses().iter().any(is_node)
 }
 
 /// Why the cluster `name` must keep its inbound address, if these `given` values remove it.
 pub(crate) fn needs_inbound(
     name: &ClusterId,
-    given: &Value,
+    given: &Values,
     view: &FederationView,
 ) -> Option<Failure> {
-    if has_inbound(given) {
+    if given.has_inbound() {
         return None;
     }
     let cause = outdated(name, view)?;
@@ -154,7 +150,7 @@ pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'stat
 /// later.
 pub(crate) fn unusable_relays(
     name: &ClusterId,
-    values: &Value,
+    values: &Values,
     view: &FederationView,
 ) -> Vec<Failure> {
     let warning = |relay: ClusterId| {
@@ -186,9 +182,10 @@ pub(crate) fn unusable_relays(
     };
 
     let relays = values
-        .list("/connectivity/relays")
+        .connectivity
+        .relays
         .iter()
-        .filter_map(|relay| relay.as_str()?.parse().ok());
+        .filter_map(|relay| relay.parse().ok());
 
     relays
         .filter(|relay| relay != name)

@@ -9,7 +9,7 @@ fn config(kind: &str, name: &str, field: &str, content: Value) -> [Value; 1] {
 }
 
 fn failed_checks(objects: &[Value], values: &Value) -> Vec<Check> {
-    let notes = Platform::detect(objects, &[]).notes(objects, &with_defaults(values));
+    let notes = Platform::detect(objects, &[]).notes(objects, &with_defaults(values).unwrap());
     notes.into_iter().filter_map(|(check, _)| check).collect()
 }
 
@@ -45,7 +45,7 @@ fn chosen_platform_replaces_the_detected_one_but_not_the_cni() {
     let chosen = Platform::detect(&objects, &["gke-cloud-dns".to_owned()]);
     assert_eq!(chosen.names(), ["gke-cloud-dns", "cilium"]);
     assert_eq!(
-        chosen.values().text("/ambient/cni/binDir"),
+        chosen.values()["ambient"]["cni"]["binDir"],
         "/home/kubernetes/bin"
     );
     assert!(chosen.load_balancer().is_some());
@@ -127,15 +127,15 @@ fn exclusive_cilium_fails_only_with_the_cni_plugin() {
 fn installed_release_gets_only_the_values_of_unused_features() {
     let suggested = json!({"clusterDomain": "corp.internal", "sidecars": {"capture": "node"}, "ambient": {"cni": {"binDir": "/bin"}}});
     let mut release = Release::default();
-    assert_eq!(applicable(&suggested, &release), suggested);
+    assert_eq!(applicable(&suggested, &release).unwrap(), suggested);
 
     release.version = Some("0.1.0".to_owned());
     release.values = json!({"sidecars": {"enabled": true}});
     assert_eq!(
-        applicable(&suggested, &release),
+        applicable(&suggested, &release).unwrap(),
         json!({"ambient": {"cni": {"binDir": "/bin"}}})
     );
 
     release.values = json!({"ambient": {"enabled": true}});
-    assert_eq!(applicable(&suggested, &release), json!({}));
+    assert_eq!(applicable(&suggested, &release).unwrap(), json!({}));
 }

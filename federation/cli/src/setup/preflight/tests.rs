@@ -1,4 +1,4 @@
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::home::SavedCluster;
@@ -26,7 +26,7 @@ fn kind_cluster() -> Vec<Value> {
 }
 
 fn causes(objects: &[Value], given: &Value) -> Vec<String> {
-    let facts = Facts::new(objects.to_vec());
+    let facts = Facts::new(objects.to_vec()).unwrap();
     let node_ports = json!({"gateway": {"service": {"type": "NodePort"}}});
 
     let mut east = SavedCluster {
@@ -41,7 +41,7 @@ fn causes(objects: &[Value], given: &Value) -> Vec<String> {
         name: &"west".parse().unwrap(),
         namespace: "isthmus-system",
         facts: &facts,
-        values: &with_defaults(&merged([&facts.values(), &node_ports, given])),
+        values: &with_defaults(&merged([&facts.values(), &node_ports, given])).unwrap(),
         with_server: true,
         has_server_address: false,
         skipped: &[],
@@ -136,7 +136,10 @@ fn addresses_of_pods_decide_without_pod_ranges() {
     let slice = |address| json!({"kind": "EndpointSlice", "endpoints": [{"addresses": [address], "targetRef": {"kind": "Pod"}}]});
     let dual_stack = json!({"kind": "Node", "status": {"addresses": [{"type": "InternalIP", "address": "2001:db8::1"}]}});
     let listen = |address| {
-        Facts::new(vec![dual_stack.clone(), slice(address)]).values()["listenAddress"].clone()
+        Facts::new(vec![dual_stack.clone(), slice(address)])
+            .unwrap()
+            .values()["listenAddress"]
+            .clone()
     };
     assert_eq!(
         ["2001:db8::7", "2001:db8::1", "10.0.0.7"].map(listen),
@@ -166,7 +169,9 @@ fn cluster_domain_comes_from_the_corefile() {
         let config =
             json!({"kind": "ConfigMap", "data": {"Corefile": format!(".:53 {{\n    {line}\n}}")}});
         assert_eq!(
-            Facts::new(vec![config]).values().text("/clusterDomain"),
+            Facts::new(vec![config]).unwrap().values()["clusterDomain"]
+                .as_str()
+                .unwrap_or_default(),
             expected,
             "{line}"
         );
@@ -198,7 +203,7 @@ fn address_of_the_control_plane_ranks_before_other_nodes() {
         json!({"labels": {"node-role.kubernetes.io/control-plane": "true"}});
     control_plane["status"]["addresses"] = json!([{"type": "ExternalIP", "address": "192.0.2.9"}]);
 
-    let facts = Facts::new(vec![node("k3s://a"), control_plane]);
+    let facts = Facts::new(vec![node("k3s://a"), control_plane]).unwrap();
     assert_eq!(
         ["lb.example", "192.0.2.9", "172.18.0.2"].map(|it| facts.node_rank(it)),
         [None, Some(0), Some(1)]

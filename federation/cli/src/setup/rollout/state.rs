@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::json::{Fields, of_kind};
+use crate::failure::Failure;
+use crate::kubernetes::{Pod, Workload, decode_object, kind_of, of_kind};
 
 /// Registries and dependencies can fail for a moment, and a pod of an earlier attempt needs time to
 /// recover.
@@ -41,33 +42,36 @@ pub(super) struct Obstacle {
     pub(super) patience: Option<Duration>,
 }
 
-pub(super) fn state(objects: &[Value], until: Until) -> State {
-    let waiting = |cause: &str| {
-        State::Waiting(Obstacle {
-            cause: cause.to_owned(),
-            ..Obstacle::default()
-        })
-    };
-    let Some(workload) = objects.iter().find(|object| object.text("/kind") != "Pod") else {
-        return waiting("it does not exist");
+pub(super) fn state(objects: &[Value], until: Until) -> Result<State, Failure> {
+    let Some(workload) = objects.iter().find(|object| kind_of(object) != "Pod") else {
+        return Ok(waiting("it does not exist"));
     };
 
-    let kind = workload.text("/kind");
-    if kind != "Job"
-        && workload.number("/status/observedGeneration") < workload.number("/metadata/generation")
-    {
+    let pods: Vec<Pod> = of_kind(objects, "Pod")?;
+    Ok(of_workload(&decode_object(workload)?, &pods, until))
+}
+
+fn waiting(cause: &str) -> State {
+    State::Waiting(Obstacle {
+        cause: cause.to_owned(),
+        ..Obstacle::default()
+    })
+}
+
+fn of_workload(workload: &Workload, pods: &[Pod], until: Until) -> State {
+    let kind = workload.kind.as_str();
+    let status = &workload.status;
+    if kind != "Job" && status.observed_generation < workload.metadata.generation {
         return waiting("its controller has not seen the change");
     }
 
-    let (ending, pods): (Vec<&Value>, Vec<&Value>) =
-        of_kind(objects, "Pod").partition(|pod| !pod.at("/metadata/deletionTimestamp").is_null());
-    let (new, old): (Vec<&Value>, Vec<&Value>) =
+    let (ending, pods): (Vec<&Pod>, Vec<&Pod>) = pods.iter().partition(|pod| pod.is_terminating());
+    let (new, old): (Vec<&Pod>, Vec<&Pod>) =
         pods.into_iter().partition(|pod| is_new(pod, workload));
 
-    let is_ready = |pod: &&&Value| pod.condition("Ready", "True").is_some();
     if let Some(pod) = old
         .iter()
-        .find(|pod| kind == "StatefulSet" && !is_ready(pod))
+        .find(|pod| kind == "StatefulSet" && !pod.is_ready())
     {
         return State::Outdated(pod.name().to_owned());
     }
@@ -75,34 +79,27 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
     let (wanted, updated) = match kind {
         // Its status counts a node as updated only after the old pod has drained.
         "DaemonSet" => (
-            "/status/desiredNumberScheduled",
-            "/status/currentNumberScheduled",
+            status.desired_number_scheduled,
+            status.current_number_scheduled,
         ),
-        _ => ("/spec/replicas", "/status/updatedReplicas"),
+        _ => (workload.spec.replicas, status.updated_replicas),
     };
 
-    let wanted = workload.at(wanted).as_u64().unwrap_or(1);
-    let is_updated = kind == "Job"
-        || workload.number(updated) >= wanted.max(workload.number("/status/replicas"));
-    let is_done = is_updated && new.iter().filter(is_ready).count() as u64 >= wanted;
+    let wanted = wanted.unwrap_or(1);
+    let is_updated = kind == "Job" || updated >= wanted.max(status.replicas);
+    let is_done = is_updated && new.iter().filter(|pod| pod.is_ready()).count() as u64 >= wanted;
 
     match until {
-        Until::Started
-            if new
-                .iter()
-                .any(|pod| pod.is_true("/status/containerStatuses/0/started")) =>
-        {
-            State::Done
-        }
+        Until::Started if new.iter().any(|pod| pod.container_status().started) => State::Done,
         Until::Replaced if is_done && !ending.is_empty() => waiting("its old pods are ending"),
         _ if is_done => State::Done,
         _ => match (
-            new.iter().find(|pod| !is_ready(pod)),
-            workload.condition("ReplicaFailure", "True"),
+            new.iter().find(|pod| !pod.is_ready()),
+            status.conditions.find("ReplicaFailure", "True"),
         ) {
             (Some(pod), _) => State::Waiting(obstacle(pod)),
             (None, Some(failure)) => State::Waiting(Obstacle {
-                cause: failure.text("/message").to_owned(),
+                cause: failure.message.clone(),
                 patience: Some(PATIENCE),
                 ..Obstacle::default()
             }),
@@ -113,41 +110,33 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
 
 /// The hash of a Deployment's template is only in its ReplicaSet. The image and the configuration
 /// decide whether a pod can start.
-fn is_new(pod: &Value, workload: &Value) -> bool {
-    let template = workload.at("/spec/template");
+fn is_new(pod: &Pod, workload: &Workload) -> bool {
+    let template = &workload.spec.template;
 
-    match workload.text("/kind") {
-        "StatefulSet" => {
-            pod.text("/metadata/labels/controller-revision-hash")
-                == workload.text("/status/updateRevision")
-        }
+    match workload.kind.as_str() {
+        "StatefulSet" => pod.label("controller-revision-hash") == workload.status.update_revision,
         "DaemonSet" => {
-            pod.text("/metadata/labels/pod-template-generation")
+            pod.label("pod-template-generation")
                 == workload.annotation("deprecated.daemonset.template.generation")
         }
         // Admission webhooks can replace the registry.
         _ => {
-            let image = |of: &Value| {
-                of.text("/spec/containers/0/image")
-                    .rsplit('/')
-                    .next()
-                    .map(str::to_owned)
-            };
+            let image = |of: &Pod| of.container().image.rsplit('/').next().map(str::to_owned);
             image(pod) == image(template)
                 && pod.annotation("isthmus.dev/config") == template.annotation("isthmus.dev/config")
         }
     }
 }
 
-fn obstacle(pod: &Value) -> Obstacle {
-    let container = pod.at("/status/containerStatuses/0");
-    let reason = container.text("/state/waiting/reason");
-    let message = container.text("/state/waiting/message");
+fn obstacle(pod: &Pod) -> Obstacle {
+    let container = pod.container_status();
+    let reason = container.state.waiting.reason.as_str();
+    let message = container.state.waiting.message.as_str();
 
     let missing_image = |patience| Obstacle {
         cause: format!(
             "its node cannot get the image {} ({reason})",
-            pod.text("/spec/containers/0/image")
+            pod.container().image
         ),
         next: Some(IMAGE_HINT),
         pod_with_log: None,
@@ -161,9 +150,9 @@ fn obstacle(pod: &Value) -> Obstacle {
         patience,
     };
 
-    match (pod.condition("PodScheduled", "False"), reason) {
+    match (pod.status.conditions.find("PodScheduled", "False"), reason) {
         (Some(condition), _) => Obstacle {
-            cause: condition.text("/message").to_owned(),
+            cause: condition.message.clone(),
             next: Some(
                 "add a node or a volume, or change the values resources, nodeSelector, tolerations or server.storage",
             ),
@@ -176,10 +165,10 @@ fn obstacle(pod: &Value) -> Obstacle {
             patience: Some(PATIENCE),
             ..Obstacle::default()
         },
-        _ if container.number("/restartCount") > 1 && !container.is_true("/started") => {
+        _ if container.restart_count > 1 && !container.started => {
             in_log("its container exits", Some(PATIENCE))
         }
-        _ if !container.at("/state/running").is_null() => in_log("its readiness probe fails", None),
+        _ if container.state.running.is_some() => in_log("its readiness probe fails", None),
         _ => Obstacle {
             cause: "its container has not started".to_owned(),
             ..Obstacle::default()
@@ -204,7 +193,7 @@ mod tests {
     }
 
     fn cause(objects: &[Value], until: Until) -> String {
-        match state(objects, until) {
+        match state(objects, until).unwrap() {
             State::Waiting(obstacle) => format!("{} {:?}", obstacle.cause, obstacle.patience),
             other => format!("{other:?}"),
         }
@@ -254,7 +243,7 @@ mod tests {
 
         let set = json!({"kind": "StatefulSet", "status": {"updateRevision": "2"}});
         assert_eq!(
-            state(&[set, pod("isthmus:1", &failing)], Until::Ready),
+            state(&[set, pod("isthmus:1", &failing)], Until::Ready).unwrap(),
             State::Outdated("a".to_owned())
         );
     }

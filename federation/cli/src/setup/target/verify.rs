@@ -1,27 +1,25 @@
 //! The checks of a cluster before its first change, and the steps that remain for the operator.
 
 use federation_model::TrustDomain;
-use serde_json::Value;
 
 use super::TargetCluster;
 use crate::failure::Failure;
-use crate::json::Fields;
+use crate::kubernetes::Service;
 use crate::setup::admission::DryRun;
 use crate::setup::checks::{triage, warn};
 use crate::setup::preflight::Preflight;
-use crate::setup::server::own_member;
 use crate::setup::{problem, report_all};
+use crate::values::Values;
 use crate::verbs::version::VERSION;
 
 impl TargetCluster<'_> {
     /// The problems that the facts and the existing releases show. Prints the warnings.
     pub(crate) async fn problems(&self, clusterset: &TrustDomain) -> Result<Vec<Failure>, Failure> {
-        let values = self.all_values();
-        let preflight = self.preflight(&values);
+        let preflight = self.preflight();
         preflight.warnings().iter().for_each(warn);
 
         let mut problems = preflight.problems();
-        let notes = self.platform.notes(&self.facts.objects, &values);
+        let notes = self.platform.notes(&self.facts.objects, &self.values);
         problems.extend(triage(
             notes,
             preflight.skipped,
@@ -35,7 +33,7 @@ impl TargetCluster<'_> {
                 continue;
             };
 
-            let other = release.values.text("/clusterset");
+            let other = Values::decode(&release.values)?.clusterset;
             if other != clusterset.as_str() {
                 let next =
                     format!("remove it from there first: isthmus uninstall --context {context}");
@@ -60,11 +58,7 @@ impl TargetCluster<'_> {
             }
         }
 
-        for secret in values
-            .list("/image/pullSecrets")
-            .iter()
-            .filter_map(Value::as_str)
-        {
+        for secret in &self.values.image.pull_secrets {
             if self.cluster.get(&["secret", secret]).await?.is_empty() {
                 let next = format!(
                     "create the namespace, then: {} create secret docker-registry {secret} ...",
@@ -85,7 +79,7 @@ impl TargetCluster<'_> {
         Ok(problems)
     }
 
-    pub(super) fn preflight<'b>(&'b self, values: &'b Value) -> Preflight<'b> {
+    pub(super) fn preflight(&self) -> Preflight<'_> {
         let Self {
             name,
             facts,
@@ -98,10 +92,10 @@ impl TargetCluster<'_> {
             name,
             namespace: &self.cluster.namespace,
             facts,
-            values,
+            values: &self.values,
             with_server: self.with_server,
             has_server_address: arguments.server_address.is_some()
-                || own_member(&self.server.values).is_some(),
+                || self.installed_server.is_some(),
             clusterset: saved,
             skipped: &arguments.chart.skipped,
         }
@@ -121,7 +115,7 @@ impl TargetCluster<'_> {
         let dry_run = DryRun {
             cluster,
             facts,
-            values: &self.all_values(),
+            values: &self.values,
             skipped: &arguments.chart.skipped,
             progress,
         };
@@ -154,16 +148,14 @@ impl TargetCluster<'_> {
     pub(crate) async fn explain_dns(&self) -> Result<(), Failure> {
         let Self { cluster, name, .. } = self;
 
-        let values = self.all_values();
-        match values.text("/dns/coredns") {
+        match self.values.dns.coredns.as_str() {
             "print" => {
                 let service = cluster
-                    .get(&["service", "isthmus-dns"])
+                    .find::<Service>("service", "isthmus-dns")
                     .await?
-                    .pop()
                     .unwrap_or_default();
 
-                let address = service.text("/spec/clusterIP");
+                let address = service.spec.cluster_ip;
                 let backend = self.platform.dns_backend().unwrap_or("corefile");
 
                 warn(&problem(
@@ -181,7 +173,7 @@ impl TargetCluster<'_> {
                 format!("the DNS of {name} does not forward clusterset.local"),
                 format!(
                     "call imports at NAME-clusterset.NAMESPACE.svc.{}; see docs/tasks/dns.md",
-                    values.text("/clusterDomain")
+                    self.values.cluster_domain
                 ),
             )),
             _ => {}

@@ -8,14 +8,17 @@ use std::time::Duration;
 
 use agent_inject::ambient::MODE_LABEL;
 use agent_inject::options::EXCLUDE_INBOUND_PORTS;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::Experiment;
 use super::site::Site;
 use super::verdicts::{self, Outcome, Start, Verdict};
 use crate::failure::Failure;
-use crate::json::{Fields, merged, of_kind};
+use crate::json::merged;
+use crate::kubernetes::{Event, Object, Pod, Service, of_kind};
 use crate::setup::Progress;
 use crate::setup::checks::Check;
 use crate::setup::probes::Probe;
@@ -144,21 +147,21 @@ async fn through_proxy(
     let started = Instant::now();
     let verdict = settle(progress, async || {
         let objects = probe.cluster.get(&["pods,events"]).await?;
-        let pod = of_kind(&objects, "Pod").find(|pod| pod.name().starts_with(probe.name()));
-        let subject = pod.map_or_else(|| probe.name(), Fields::name);
+        let pods: Vec<Pod> = of_kind(&objects, "Pod")?;
+        let events: Vec<Event> = of_kind(&objects, "Event")?;
+        let pod = pods.iter().find(|pod| pod.name().starts_with(probe.name()));
+        let subject = pod.map_or_else(|| probe.name(), Pod::name);
 
         // The names of Events end with their time.
-        let warning = of_kind(&objects, "Event")
-            .filter(|event| {
-                event.text("/type") == "Warning" && event.text("/involvedObject/name") == subject
-            })
-            .last();
+        let warning = events
+            .iter()
+            .rfind(|event| event.r#type == "Warning" && event.involved_object.name == subject);
 
         let log = match pod {
             Some(pod) if started.elapsed() >= USUAL_START => logs(probe, check, pod).await,
             _ => String::new(),
         };
-        let warning = warning.map_or("", |event| event.text("/message"));
+        let warning = warning.map_or("", |event| &event.message);
 
         Ok(verdicts::start(&Start {
             cluster,
@@ -178,12 +181,11 @@ async fn through_proxy(
     let service = site
         .probe
         .cluster
-        .get(&["service", site.probe.name()])
+        .find::<Service>("service", site.probe.name())
         .await?
-        .pop()
         .unwrap_or_default();
 
-    let target = [service.text("/spec/clusterIP").to_owned()];
+    let target = [service.spec.cluster_ip];
     settle(progress, async || {
         let calls: Vec<Calls> = probe.run(&["call", "--wait", "3"], &target).await?;
         let Some(error) = calls
@@ -205,7 +207,7 @@ async fn through_proxy(
 
 /// The logs of the container that holds up the pod, and of the component that redirects connections
 /// on its node.
-async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
+async fn logs(probe: &Probe, check: Check, pod: &Pod) -> String {
     let Some(container) = verdicts::blocking_container(pod) else {
         return String::new();
     };
@@ -214,7 +216,7 @@ async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
         "logs",
         pod.name(),
         "--container",
-        container.text("/name"),
+        &container.name,
         "--tail=20",
     ];
 
@@ -226,18 +228,15 @@ async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
     };
 
     let selector = format!("--selector=app.kubernetes.io/name={component}");
-    let node = format!(
-        "--field-selector=spec.nodeName={}",
-        pod.text("/spec/nodeName")
-    );
+    let node = format!("--field-selector=spec.nodeName={}", pod.spec.node_name);
 
     for daemon in probe
         .cluster
-        .get(&["pods", "--all-namespaces", &selector, &node])
+        .list::<Object>(&["pods", "--all-namespaces", &selector, &node])
         .await
         .unwrap_or_default()
     {
-        let namespace = format!("--namespace={}", daemon.text("/metadata/namespace"));
+        let namespace = format!("--namespace={}", daemon.namespace());
         log += &probe
             .cluster
             .run(&["logs", &namespace, daemon.name(), "--since=1m", "--tail=20"])
@@ -246,6 +245,13 @@ async fn logs(probe: &Probe, check: Check, pod: &Value) -> String {
     }
 
     log
+}
+
+/// The `spec` of a Sidecar, a DestinationRule or an EnvoyFilter.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct RuleSpec {
+    workload_selector: Option<IgnoredAny>,
 }
 
 /// The resources in root namespaces that can change the outbound connections of each sidecar.
@@ -260,12 +266,11 @@ async fn mesh_wide_rules(site: &Site<'_>) -> Vec<String> {
     // One missing CRD would hide the other kinds in a common request.
     for kind in ["sidecars", "destinationrules", "envoyfilters"] {
         let all = [&format!("{kind}.networking.istio.io"), "--all-namespaces"];
-        for rule in site.probe.cluster.get(&all).await.unwrap_or_default() {
-            let is_in_root = roots
-                .iter()
-                .any(|root| root == rule.text("/metadata/namespace"));
-            if is_in_root && rule.at("/spec/workloadSelector").is_null() {
-                rules.push(format!("{} {}", rule.text("/kind"), rule.key()));
+        let found = site.probe.cluster.list::<Object<RuleSpec>>(&all).await;
+        for rule in found.unwrap_or_default() {
+            let is_in_root = roots.iter().any(|root| root == rule.namespace());
+            if is_in_root && rule.spec.workload_selector.is_none() {
+                rules.push(format!("{} {}", rule.kind, rule.key()));
             }
         }
     }

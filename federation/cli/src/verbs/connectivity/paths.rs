@@ -13,7 +13,8 @@ use super::verdicts::{self, ForwardedZone, Outcome, Request, Route, Verdict};
 use super::{Results, mesh};
 use crate::catalog::CatalogView;
 use crate::failure::Failure;
-use crate::json::Fields;
+use crate::kubectl::AgentStatus;
+use crate::kubernetes::ServiceImport;
 use crate::setup::Progress;
 use crate::setup::checks::Check;
 use crate::verbs::probe::{Attempt, Calls};
@@ -219,7 +220,7 @@ async fn find_imports(
         let imports = from
             .probe
             .cluster
-            .get(&["serviceimports.multicluster.x-k8s.io"])
+            .list::<ServiceImport>(&["serviceimports.multicluster.x-k8s.io"])
             .await?;
 
         for (to, request) in &mut *requests {
@@ -299,7 +300,7 @@ async fn call(
             let pages = from.agent_pages("status").await;
             zone.reported = pages
                 .iter()
-                .find_map(|it| Some(it.at("/kubernetes/dns/problem").as_str()?.to_owned()));
+                .find_map(|it| AgentStatus::decode(it).kubernetes.dns.problem);
         }
 
         open.retain(|(_, request)| {

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::{Experiment, Verdict};
 use crate::failure::Failure;
-use crate::json::{Fields, of_kind};
 use crate::kubectl::{AGENT_PORT, Pages};
+use crate::kubernetes::{ConfigMap, Object, Service, Workload, of_kind};
 use crate::setup::agent::setting;
 use crate::setup::checks::Check;
 use crate::setup::probes::Probe;
@@ -21,10 +21,10 @@ pub(super) struct Site<'a> {
     pub(super) name: ClusterId,
     pub(super) probe: &'a Probe,
     /// The Deployment of the agent.
-    pub(super) agent: Value,
+    pub(super) agent: Workload,
     /// The ClusterIP of the agent's Service.
     pub(super) agent_address: String,
-    config_map: Value,
+    config_map: ConfigMap,
     has_gateways: bool,
     skipped: &'a [Check],
 }
@@ -36,10 +36,16 @@ impl<'a> Site<'a> {
             .get(&["deployment,configmap,service", AGENT, GATEWAY])
             .await?;
 
-        let find = |kind, name| of_kind(&found, kind).find(|object| object.name() == name);
-        let config_map = find("ConfigMap", AGENT).cloned().unwrap_or_default();
+        let deployments: Vec<Workload> = of_kind(&found, "Deployment")?;
+        let services: Vec<Service> = of_kind(&found, "Service")?;
+        let config_map = of_kind::<ConfigMap>(&found, "ConfigMap")?
+            .into_iter()
+            .find(|it| it.metadata.name == AGENT)
+            .unwrap_or_default();
+
+        let agent = deployments.iter().find(|it| it.name() == AGENT);
         let name = setting(&config_map, "cluster").and_then(|name| name.parse().ok());
-        let (Some(agent), Some(name)) = (find("Deployment", AGENT).cloned(), name) else {
+        let (Some(agent), Some(name)) = (agent.cloned(), name) else {
             let cause = format!(
                 "no agent runs in the namespace {} of {}",
                 cluster.namespace, cluster.context
@@ -50,11 +56,13 @@ impl<'a> Site<'a> {
             ));
         };
 
-        let agent_address = find("Service", AGENT)
-            .map_or("", |it| it.text("/spec/clusterIP"))
-            .to_owned();
+        let agent_address = services
+            .into_iter()
+            .find(|it| it.name() == AGENT)
+            .map(|it| it.spec.cluster_ip)
+            .unwrap_or_default();
 
-        let has_gateways = find("Deployment", GATEWAY).is_some();
+        let has_gateways = deployments.iter().any(|it| it.name() == GATEWAY);
         Ok(Self {
             name,
             probe,
@@ -78,7 +86,12 @@ impl<'a> Site<'a> {
             Check::Dns => self.has(Check::Import) && self.setting("check_dns") != Some("false"),
             Check::Webhook => self.setting("webhook").is_some(),
             Check::Sidecar => {
-                self.has(Check::Webhook) && self.config_map.annotation(SIDECARS_IMPLIED).is_empty()
+                self.has(Check::Webhook)
+                    && self
+                        .config_map
+                        .metadata
+                        .annotation(SIDECARS_IMPLIED)
+                        .is_empty()
             }
             Check::Ambient => self.setting("ambient").is_some(),
             Check::SocketLb => self.has(Check::Sidecar) || self.has(Check::Ambient),
@@ -123,7 +136,7 @@ impl<'a> Site<'a> {
     pub(super) async fn agent_pages(&self, path: &str) -> Vec<Value> {
         let cluster = &self.probe.cluster;
         let selector = format!("--selector=app.kubernetes.io/name={AGENT}");
-        let pods = cluster.get(&["pods", &selector]).await.unwrap_or_default();
+        let pods: Vec<Object> = cluster.list(&["pods", &selector]).await.unwrap_or_default();
 
         let pages = pods.iter().map(async |pod| {
             let pages = Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT))

@@ -6,12 +6,11 @@ use std::net::IpAddr;
 use agent_dns::authoritative::is_in_zone;
 use federation_model::GlobalHost;
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::arguments::NameServerArg;
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::kubernetes::Service;
 use crate::output::{Report, note};
 
 const SERVICE: &str = "isthmus-global-dns";
@@ -65,7 +64,7 @@ pub(super) async fn fetch(
     for context in contexts {
         let services = Cluster::open(Some(context), namespace)
             .await?
-            .get(&["service", SERVICE])
+            .list::<Service>(&["service", SERVICE])
             .await?;
 
         let service = services.first().ok_or_else(|| {
@@ -101,7 +100,7 @@ pub(super) async fn fetch(
     Ok(Delegation { zone, name_servers })
 }
 
-fn read_service(service: &Value, zone: &GlobalHost, context: &str) -> Result<Published, Failure> {
+fn read_service(service: &Service, zone: &GlobalHost, context: &str) -> Result<Published, Failure> {
     let fail = |cause: String, hint: &str| Failure::new(Kind::Refused, cause).hint(hint);
     let served = service.annotation("isthmus.dev/zone");
     if served.parse().ok().as_ref() != Some(zone) {
@@ -128,18 +127,19 @@ fn read_service(service: &Value, zone: &GlobalHost, context: &str) -> Result<Pub
         )
     })?;
 
-    let balancers = service.list("/status/loadBalancer/ingress");
+    let balancers = service.balancer_addresses();
     let mut addresses: Vec<IpAddr> = balancers
         .iter()
-        .filter_map(|it| it.text("/ip").parse().ok())
+        .filter_map(|it| it.ip.parse().ok())
         .collect();
 
     if addresses.is_empty() {
         addresses.extend(
             service
-                .list("/spec/externalIPs")
+                .spec
+                .external_ips
                 .iter()
-                .filter_map(|it| it.text("").parse::<IpAddr>().ok()),
+                .filter_map(|it| it.parse::<IpAddr>().ok()),
         );
     }
 

@@ -2,26 +2,13 @@
 
 use federation_model::RoundTrip;
 
-use super::{Explanation, Outcome, capacity, endpoints, paths};
+use super::{Explanation, Outcome, PortRouting, capacity, endpoints, paths};
 use crate::output::{Report, Table, format_age, format_share};
 
 impl Report for Explanation {
     fn to_text(&self) -> String {
-        let Self { host, from, .. } = self;
-        let summary = match self.outcome {
-            Outcome::Reachable => format!("{host} is reachable from cluster {from}"),
-            Outcome::NotExported => format!("{host} is not exported by any cluster"),
-            Outcome::OutOfScope => format!("{host} is not exported to cluster {from}"),
-            Outcome::NoReadyEndpoints => {
-                format!("{host} is exported to cluster {from} but has no healthy endpoints")
-            }
-            Outcome::NoUsableExporter => {
-                format!("{host} is exported to cluster {from} but not reachable from there")
-            }
-            Outcome::CallsFail => format!("traffic from cluster {from} to {host} fails"),
-        };
-
-        let mut text = format!("{summary} (revision {})\n", self.revision);
+        let from = &self.from;
+        let mut text = format!("{} (revision {})\n", self.summary(), self.revision);
         if let (Some(health), Some(reason)) = (self.health, &self.health_reason) {
             text.push_str(&format!("Health: {health}, because {reason}\n"));
         }
@@ -40,93 +27,109 @@ impl Report for Explanation {
         }
 
         if !self.exporters.is_empty() {
-            let has_capacity = self
-                .exporters
-                .iter()
-                .any(|exporter| exporter.capacity_per_second.is_some());
-
-            let mut headings = vec!["EXPORTER", "SCOPE", "READY", "AGE", "VISIBLE"];
-            if has_capacity {
-                headings.push("CAPACITY");
-            }
-
-            let mut table = Table::new(&headings);
-            for exporter in &self.exporters {
-                let capacity = exporter
-                    .capacity_per_second
-                    .map(|it| it.0.to_string())
-                    .unwrap_or_default();
-
-                let cells = [
-                    exporter.cluster.clone(),
-                    exporter
-                        .scope
-                        .as_ref()
-                        .map_or_else(|| "all".to_owned(), |scope| scope.join(",")),
-                    format!("{}/{}", exporter.ready, exporter.total),
-                    format_age(exporter.age_millis),
-                    if exporter.visible { "yes" } else { "no" }.to_owned(),
-                ];
-
-                table.row(cells.into_iter().chain(has_capacity.then_some(capacity)));
-            }
-
-            text.push_str(&format!("\n{}", table.to_text()));
+            text.push_str(&format!("\n{}", self.exporter_table().to_text()));
         }
 
         text.push_str(&capacity::to_text(self));
         text.push_str(&endpoints::to_text(&self.exporters));
 
-        for port in &self.ports {
-            if let Some(problem) = port.problem
-                && port.order.is_empty()
-            {
-                text.push_str(&format!(
-                    "\nPort {} is not reachable: {problem}\n",
-                    port.port
-                ));
-                continue;
-            }
-
-            let mut table =
-                Table::new(&["TRAFFIC", "TIER", "CLUSTER", "RTT", "REASON", "GATEWAYS"]);
-
-            for route in &port.order {
-                let gateways = if route.cluster == *from {
-                    "direct".to_owned()
-                } else {
-                    route.gateways.join(",")
-                };
-
-                let round_trip = route
-                    .round_trip_micros
-                    .map(|micros| RoundTrip::from(micros).to_string());
-
-                table.row([
-                    format_share(route.share),
-                    route.tier.to_string(),
-                    route.cluster.clone(),
-                    round_trip.unwrap_or_default(),
-                    route.reason.clone(),
-                    gateways,
-                ]);
-            }
-
-            let policy = port.policy.as_ref();
-            let policy = policy.map_or_else(
-                || "default policy".to_owned(),
-                |scope| format!("policy {scope}"),
-            );
-
-            let protocol = &port.application_protocol;
-            let port = &port.port;
-            text.push_str(&format!(
-                "\nRouting of port {port}, {protocol} ({policy}):\n{}",
-                table.to_text()
-            ));
-        }
-
+        text.extend(self.ports.iter().map(|port| describe_port(port, from)));
         text.push_str(&paths::to_text(from, &self.ports));
         text
     }
+}
+
+impl Explanation {
+    fn summary(&self) -> String {
+        let Self { host, from, .. } = self;
+        match self.outcome {
+            Outcome::Reachable => format!("{host} is reachable from cluster {from}"),
+            Outcome::NotExported => format!("{host} is not exported by any cluster"),
+            Outcome::OutOfScope => format!("{host} is not exported to cluster {from}"),
+            Outcome::NoReadyEndpoints => {
+                format!("{host} is exported to cluster {from} but has no healthy endpoints")
+            }
+            Outcome::NoUsableExporter => {
+                format!("{host} is exported to cluster {from} but not reachable from there")
+            }
+            Outcome::CallsFail => format!("traffic from cluster {from} to {host} fails"),
+        }
+    }
+
+    fn exporter_table(&self) -> Table {
+        let has_capacity = self
+            .exporters
+            .iter()
+            .any(|exporter| exporter.capacity_per_second.is_some());
+
+        let mut headings = vec!["EXPORTER", "SCOPE", "READY", "AGE", "VISIBLE"];
+        if has_capacity {
+            headings.push("CAPACITY");
+        }
+
+        let mut table = Table::new(&headings);
+        for exporter in &self.exporters {
+            let capacity = exporter
+                .capacity_per_second
+                .map(|it| it.0.to_string())
+                .unwrap_or_default();
+
+            let cells = [
+                exporter.cluster.clone(),
+                exporter
+                    .scope
+                    .as_ref()
+                    .map_or_else(|| "all".to_owned(), |scope| scope.join(",")),
+                format!("{}/{}", exporter.ready, exporter.total),
+                format_age(exporter.age_millis),
+                if exporter.visible { "yes" } else { "no" }.to_owned(),
+            ];
+
+            table.row(cells.into_iter().chain(has_capacity.then_some(capacity)));
+        }
+
+        table
+    }
+}
+
+fn describe_port(port: &PortRouting, from: &str) -> String {
+    if let Some(problem) = port.problem
+        && port.order.is_empty()
+    {
+        return format!("\nPort {} is not reachable: {problem}\n", port.port);
+    }
+
+    let mut table = Table::new(&["TRAFFIC", "TIER", "CLUSTER", "RTT", "REASON", "GATEWAYS"]);
+
+    for route in &port.order {
+        let gateways = if route.cluster == *from {
+            "direct".to_owned()
+        } else {
+            route.gateways.join(",")
+        };
+
+        let round_trip = route
+            .round_trip_micros
+            .map(|micros| RoundTrip::from(micros).to_string());
+
+        table.row([
+            format_share(route.share),
+            route.tier.to_string(),
+            route.cluster.clone(),
+            round_trip.unwrap_or_default(),
+            route.reason.clone(),
+            gateways,
+        ]);
+    }
+
+    let policy = match &port.policy {
+        Some(scope) => format!("policy {scope}"),
+        None => "default policy".to_owned(),
+    };
+    format!(
+        "\nRouting of port {}, {} ({policy}):\n{}",
+        port.port,
+        port.application_protocol,
+        table.to_text()
+    )
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::kept::{self, has};
 use super::text::{self, REDACTED};
-use crate::json::Fields;
+use crate::kubernetes::api_version_of;
 
 /// Which texts stay in a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(super) fn objects(mut objects: Vec<Value>) -> String {
             metadata.remove("managedFields");
         }
         // The API groups of Kubernetes itself have no dot, except for some that end in `.k8s.io`.
-        let group = object.text("/apiVersion");
+        let group = api_version_of(object);
         let is_custom =
             group.contains('.') && (!group.contains(".k8s.io") || group.starts_with("gateway."));
         redact(object, Keep::Resource { is_custom });

@@ -8,7 +8,8 @@ use federation_model::Cluster;
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use crate::json::{Fields, of_kind};
+use crate::failure::Failure;
+use crate::kubernetes::{Object, Pod, Service, of_kind};
 
 /// The beginning of the name of each policy.
 pub(super) const PREFIX: &str = "isthmus-";
@@ -44,21 +45,18 @@ pub(super) struct Needs<'a> {
 }
 
 /// Whether the namespace has, or will have, sidecars, ambient pods, waypoints or ingress gateways.
-pub(super) fn has_proxies(namespace: &Value, objects: &[Value]) -> bool {
-    let has_label =
-        |object: &Value, label: &str| object.at("/metadata/labels").get(label).is_some();
-    let is_proxied = |pod: &Value| {
-        has_label(pod, SIDECAR_LABEL)
-            || has_label(pod, GATEWAY_LABEL)
-            || pod.condition(CONDITION, "True").is_some()
-    };
+pub(super) fn has_proxies(namespace: &Object, pods: &[Pod]) -> bool {
+    MESH_LABELS.iter().any(|label| namespace.has_label(label)) || pods.iter().any(is_proxied)
+}
 
-    MESH_LABELS.iter().any(|label| has_label(namespace, label))
-        || of_kind(objects, "Pod").any(is_proxied)
+fn is_proxied(pod: &Pod) -> bool {
+    pod.has_label(SIDECAR_LABEL)
+        || pod.has_label(GATEWAY_LABEL)
+        || pod.status.conditions.is_true(CONDITION)
 }
 
 impl Needs<'_> {
-    pub(super) fn policies(&self) -> Vec<Value> {
+    pub(super) fn policies(&self) -> Result<Vec<Value>, Failure> {
         // The DNS pods of OpenShift listen on 5353.
         let namespaces = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["kube-system", "openshift-dns"]});
         let ports = [53, 5353].into_iter().flat_map(|port| {
@@ -91,28 +89,27 @@ impl Needs<'_> {
             ));
         }
 
-        let is_exported = |service: &&Value| {
-            of_kind(self.objects, "ServiceExport").any(|export| export.name() == service.name())
-        };
+        let exports: Vec<Object> = of_kind(self.objects, "ServiceExport")?;
+        for service in of_kind::<Service>(self.objects, "Service")? {
+            if exports.iter().any(|export| export.name() == service.name()) {
+                policies.extend(self.export(&service));
+            }
+        }
 
-        policies.extend(
-            of_kind(self.objects, "Service")
-                .filter(is_exported)
-                .filter_map(|service| self.export(service)),
-        );
-        policies
+        Ok(policies)
     }
 
     /// `None` for a Service without a selector or ports. A rule without them would apply to all
     /// pods or ports.
-    fn export(&self, service: &Value) -> Option<Value> {
-        let selector = service
-            .at("/spec/selector")
-            .as_object()
-            .filter(|labels| !labels.is_empty())?;
-        let target = |port: &Value| json!({"protocol": port.at("/protocol"), "port": port.at("/targetPort")});
-        let ports: Vec<Value> = service.list("/spec/ports").iter().map(target).collect();
-        if ports.is_empty() {
+    fn export(&self, service: &Service) -> Option<Value> {
+        let selector = &service.spec.selector;
+        let ports: Vec<Value> = service
+            .spec
+            .ports
+            .iter()
+            .map(|port| json!({"protocol": port.protocol, "port": port.target_port}))
+            .collect();
+        if selector.is_empty() || ports.is_empty() {
             return None;
         }
 
@@ -209,13 +206,13 @@ mod tests {
             has_host_agents: false,
         };
 
-        let policies = needs.policies();
+        let policies = needs.policies().unwrap();
         assert_eq!(
-            Vec::from_iter(policies.iter().map(Fields::name)),
+            Vec::from_iter(policies.iter().map(|it| &it["metadata"]["name"])),
             ["isthmus-dns", "isthmus-imports", "isthmus-export-web"]
         );
         assert_eq!(
-            policies[2].at("/spec/ingress/0/ports"),
+            &policies[2]["spec"]["ingress"][0]["ports"],
             &json!([{"protocol": "TCP", "port": "http"}])
         );
     }
@@ -256,18 +253,17 @@ mod tests {
         };
 
         let describe = |rule: &Value| {
-            let pods = rule.text("/to/0/podSelector/matchLabels/app.kubernetes.io~1name");
-            format!(
-                "{pods}{} {}",
-                rule.text("/to/0/ipBlock/cidr"),
-                rule.number("/ports/0/port")
-            )
+            let to = &rule["to"][0];
+            let pods = to["podSelector"]["matchLabels"]["app.kubernetes.io/name"].as_str();
+            let peer = pods.xor(to["ipBlock"]["cidr"].as_str()).unwrap();
+            format!("{peer} {}", rule["ports"][0]["port"])
         };
 
         assert_eq!(
             Vec::from_iter(
-                needs.policies()[2]
-                    .list("/spec/egress")
+                needs.policies().unwrap()[2]["spec"]["egress"]
+                    .as_array()
+                    .unwrap()
                     .iter()
                     .map(describe)
             ),
@@ -293,10 +289,10 @@ mod tests {
                 has_host_agents,
             };
 
-            let policies = needs.policies();
-            let rule = policies[2].at("/spec/egress/0");
+            let policies = needs.policies().unwrap();
+            let rule = &policies[2]["spec"]["egress"][0];
             assert_eq!(
-                (rule.at("/to").is_null(), rule.at("/ports/0")),
+                (rule["to"].is_null(), &rule["ports"][0]),
                 (has_host_agents, &tcp(CONTROL_PORT))
             );
         }

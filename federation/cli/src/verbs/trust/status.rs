@@ -197,43 +197,9 @@ impl Report for TrustStatus {
                 .to_owned();
         }
 
-        let mut table = Table::new(&[
-            "TRUST DOMAIN",
-            "CLUSTERS",
-            "SEQUENCE",
-            "CA",
-            "KEY",
-            "EXPIRES",
-            "DAYS LEFT",
-        ]);
-
+        let table = ca_table(&self.domains);
         let mut warnings = String::new();
         for domain in &self.domains {
-            let first_cells = || {
-                [
-                    domain.trust_domain.clone(),
-                    domain.clusters.join(","),
-                    domain.sequence.to_string(),
-                ]
-            };
-
-            if domain.authorities.is_empty() {
-                table.row(
-                    first_cells()
-                        .into_iter()
-                        .chain([const { String::new() }; 4]),
-                );
-            }
-
-            for ca in &domain.authorities {
-                table.row(first_cells().into_iter().chain([
-                    ca.id.clone(),
-                    ca.key.clone(),
-                    ca.not_after.clone(),
-                    ca.days_left.to_string(),
-                ]));
-            }
-
             for warning in &domain.warnings {
                 warnings.push_str(&format!("  {}: {warning}\n", domain.trust_domain));
             }
@@ -275,6 +241,48 @@ impl Report for TrustStatus {
 
         text
     }
+}
+
+/// One row for each CA, and for each trust domain without a CA.
+fn ca_table(domains: &[Domain]) -> Table {
+    let mut table = Table::new(&[
+        "TRUST DOMAIN",
+        "CLUSTERS",
+        "SEQUENCE",
+        "CA",
+        "KEY",
+        "EXPIRES",
+        "DAYS LEFT",
+    ]);
+
+    for domain in domains {
+        let first_cells = || {
+            [
+                domain.trust_domain.clone(),
+                domain.clusters.join(","),
+                domain.sequence.to_string(),
+            ]
+        };
+
+        if domain.authorities.is_empty() {
+            table.row(
+                first_cells()
+                    .into_iter()
+                    .chain([const { String::new() }; 4]),
+            );
+        }
+
+        for ca in &domain.authorities {
+            table.row(first_cells().into_iter().chain([
+                ca.id.clone(),
+                ca.key.clone(),
+                ca.not_after.clone(),
+                ca.days_left.to_string(),
+            ]));
+        }
+    }
+
+    table
 }
 
 #[cfg(test)]

@@ -20,10 +20,11 @@ use self::cluster_state::ClusterState;
 use crate::arguments::ConnectionArgs;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::json::Fields;
-use crate::kubectl::{AGENT_PORT, Cluster, Pages};
+use crate::kubectl::{AGENT_PORT, AgentStatus, Cluster, Pages};
+use crate::kubernetes::{ConfigMap, Pod, of_kind};
 use crate::output::{Table, note};
 use crate::setup::AGENT;
+use crate::setup::helm::{Helm, with_defaults};
 
 /// A resource with one of its problems.
 #[derive(Debug, Serialize)]
@@ -35,24 +36,32 @@ pub(super) struct AffectedResource {
     pub(super) new: bool,
 }
 
-/// `values` are the next values of the chart, with its defaults.
+/// `next_values` are the next values of the chart.
 pub(super) async fn find(
     connection: &ConnectionArgs,
+    helm: &Helm,
     cluster: &Cluster,
-    values: &Value,
+    next_values: &Value,
 ) -> Result<Vec<AffectedResource>, Failure> {
+    let values = with_defaults(next_values)?;
+    if !values.agent.enabled {
+        return Ok(Vec::new());
+    }
+
+    let config = render_config(helm, next_values).await?;
     let invalid = |error: String| {
         Failure::new(
             Kind::Usage,
             format!("invalid values for {}: {error}", cluster.context),
         )
     };
-    let Some(settings) = settings::from_values(values, &cluster.namespace).map_err(invalid)? else {
+    let Some(settings) = settings::from_config(&config, &cluster.namespace).map_err(invalid)?
+    else {
         return Ok(Vec::new());
     };
 
     let id = values
-        .text("/cluster")
+        .cluster
         .parse::<ClusterId>()
         .map_err(|error| invalid(error.to_string()))?;
 
@@ -71,7 +80,7 @@ pub(super) async fn find(
         FederationView::default()
     });
 
-    let state = ClusterState::new(id, settings, &objects?, secrets?, view);
+    let state = ClusterState::new(id, settings, &objects?, secrets?, view)?;
     let status = status.unwrap_or_default();
 
     let affected = rules::problems(&state, &status)
@@ -82,6 +91,15 @@ pub(super) async fn find(
             problem,
         });
     Ok(affected.collect())
+}
+
+/// The `agent.toml` that the chart writes for these values.
+async fn render_config(helm: &Helm, values: &Value) -> Result<String, Failure> {
+    let objects = helm.render(values, "templates/agent.yaml").await?;
+    of_kind::<ConfigMap>(&objects, "ConfigMap")?
+        .into_iter()
+        .find_map(|mut config_map| config_map.data.remove("agent.toml"))
+        .ok_or_else(|| Failure::new(Kind::Refused, "helm printed no ConfigMap with agent.toml"))
 }
 
 /// The pods, and the objects of all kinds that an agent reads. `kubectl get` fails if the CRD of
@@ -128,19 +146,16 @@ async fn view(connection: &ConnectionArgs, cluster: &ClusterId) -> Result<Federa
 }
 
 /// The status page of a ready replica. After a failed upgrade, there may be none.
-async fn agent_status(cluster: &Cluster) -> Option<Value> {
-    let pods = cluster
-        .get(&[
+async fn agent_status(cluster: &Cluster) -> Option<AgentStatus> {
+    let pods: Vec<Pod> = cluster
+        .list(&[
             "pods",
             &format!("--selector=app.kubernetes.io/name={AGENT}"),
         ])
         .await
         .ok()?;
 
-    for pod in pods
-        .iter()
-        .filter(|pod| pod.condition("Ready", "True").is_some())
-    {
+    for pod in pods.iter().filter(|pod| pod.is_ready()) {
         let page = async {
             Pages::open(pod.name(), cluster.forward(pod.name(), AGENT_PORT))
                 .await?
@@ -148,7 +163,7 @@ async fn agent_status(cluster: &Cluster) -> Option<Value> {
                 .await
         };
         if let Ok(page) = page.await {
-            return serde_json::from_str(&page).ok();
+            return Some(AgentStatus::decode(&serde_json::from_str(&page).ok()?));
         }
     }
 

@@ -6,10 +6,10 @@ use super::Change;
 use crate::arguments::ConnectionArgs;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::json::Fields;
 use crate::setup::checks::warn;
 use crate::setup::inbound::{needs_inbound, unusable_relays};
 use crate::setup::report_all;
+use crate::values::Values;
 
 /// Other upgrades do not read the catalog, because they can be the repair of servers that are down.
 pub(super) async fn check(
@@ -17,16 +17,17 @@ pub(super) async fn check(
     given: &Value,
     agents: &[Change<'_>],
 ) -> Result<(), Failure> {
-    if given.at("/connectivity").is_null() {
+    if given.get("connectivity").is_none_or(Value::is_null) {
         return Ok(());
     }
 
+    let given = &Values::decode(given)?;
     let view = Client::connect(connection).await?.catalog(None).await?.view;
     let mut problems = Vec::new();
-    for name in agents
-        .iter()
-        .filter_map(|change| change.values.text("/cluster").parse().ok())
-    {
+    for change in agents {
+        let Ok(name) = Values::decode(&change.values)?.cluster.parse() else {
+            continue;
+        };
         unusable_relays(&name, given, &view).iter().for_each(warn);
         problems.extend(needs_inbound(&name, given, &view));
     }

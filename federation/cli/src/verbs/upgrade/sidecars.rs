@@ -1,11 +1,10 @@
 //! Finds the pods whose sidecar differs from the one that a new pod would get.
 
 use agent_inject::{SIDECAR_LABEL, VERSION_ANNOTATION};
-use serde_json::Value;
 
 use crate::failure::Failure;
-use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::kubernetes::{ConfigMap, Pod};
 use crate::setup::AGENT;
 use crate::verbs::version::VERSION;
 
@@ -21,9 +20,11 @@ pub(super) async fn outdated(cluster: &Cluster) -> Result<Vec<String>, Failure> 
 
     // Helm has written this ConfigMap. The settings that the agent publishes change only when a new
     // replica leads.
-    let (pods, mut config) =
-        tokio::try_join!(cluster.get(&selection), cluster.get(&["configmap", AGENT]))?;
-    let images = images(config.pop().unwrap_or_default().text("/data/agent.toml"));
+    let (pods, config) = tokio::try_join!(
+        cluster.list::<Pod>(&selection),
+        cluster.find::<ConfigMap>("configmap", AGENT)
+    )?;
+    let images = images(config.unwrap_or_default().file("agent.toml"));
 
     Ok(pods
         .iter()
@@ -41,12 +42,8 @@ fn images(agent_toml: &str) -> Vec<String> {
         .collect()
 }
 
-fn is_outdated(pod: &Value, images: &[String]) -> bool {
-    let has_image = |image: &String| {
-        pod.list("/spec/initContainers")
-            .iter()
-            .any(|it| it.text("/image") == image)
-    };
+fn is_outdated(pod: &Pod, images: &[String]) -> bool {
+    let has_image = |image: &String| pod.spec.init_containers.iter().any(|it| it.image == *image);
     pod.annotation(VERSION_ANNOTATION) != VERSION || !images.iter().all(has_image)
 }
 
@@ -55,13 +52,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::json::typed;
 
     #[test]
     fn sidecar_of_another_release_or_image_is_outdated() {
         let is_old = |version: Option<&str>, image: &str| {
             let pod = json!({"metadata": {"annotations": {VERSION_ANNOTATION: version}}, "spec": {"initContainers": [{"image": image}]}});
             is_outdated(
-                &pod,
+                &typed(&pod),
                 &images("[sidecars]\nproxy_image = \"envoy:2\"\nipv6 = false\n"),
             )
         };

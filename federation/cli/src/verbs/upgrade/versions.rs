@@ -1,19 +1,21 @@
 //! Which releases this binary can upgrade. Pure.
 
-use serde_json::Value;
-
 use crate::failure::Failure;
-use crate::json::Fields;
-use crate::setup::helm::{Release, parse_version};
+use crate::setup::helm::parse_version;
 use crate::setup::problem;
+use crate::values::Values;
 use crate::verbs::version::VERSION;
 
-/// Why a release cannot be upgraded with these values.
-pub(super) fn obstacle(context: &str, release: &Release, given: &Value) -> Option<Failure> {
-    let version = release
-        .version
-        .as_deref()
-        .filter(|version| *version != VERSION)?;
+/// Why a release with the `stored` values cannot be upgraded with the `given` ones.
+pub(super) fn obstacle(
+    context: &str,
+    version: &str,
+    stored: &Values,
+    given: &Values,
+) -> Option<Failure> {
+    if version == VERSION {
+        return None;
+    }
     if parse_version(version) > parse_version(VERSION) {
         return Some(problem(
             format!("{context} runs release {version}, and this CLI is {VERSION}"),
@@ -21,11 +23,13 @@ pub(super) fn obstacle(context: &str, release: &Release, given: &Value) -> Optio
         ));
     }
 
-    let is_pinned = |key: &&str| {
-        !release.values.text(&format!("/image/{key}")).is_empty()
-            && given.at(&format!("/image/{key}")).is_null()
-    };
-    let key = ["tag", "digest"].into_iter().find(is_pinned)?;
+    let selectors = [
+        ("tag", &stored.image.tag, &given.image.tag),
+        ("digest", &stored.image.digest, &given.image.digest),
+    ];
+    let (key, ..) = selectors.into_iter().find(|(_, stored, given)| {
+        stored.as_ref().is_some_and(|it| !it.is_empty()) && given.is_none()
+    })?;
     Some(problem(
         format!("the value image.{key} in {context} selects the image of release {version}"),
         format!("add --set image.{key}=NEW; an empty value selects the tag {VERSION}"),
@@ -34,17 +38,16 @@ pub(super) fn obstacle(context: &str, release: &Release, given: &Value) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::json::typed;
 
     #[test]
     fn upgrade_neither_downgrades_nor_keeps_an_old_image() {
         let cause = |version: &str, stored: Value, given: Value| {
-            let mut release = Release::default();
-            release.version = Some(version.to_owned());
-            release.values = json!({"image": stored});
-            obstacle("east", &release, &json!({"image": given}))
+            let stored = typed(&json!({"image": stored}));
+            obstacle("east", version, &stored, &typed(&json!({"image": given})))
                 .map(|failure| failure.cause().to_owned())
                 .unwrap_or_default()
         };

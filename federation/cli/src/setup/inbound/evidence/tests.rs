@@ -5,9 +5,9 @@ use std::time::Duration;
 use federation_model::link::{LinkMeasurement, Percentiles};
 use federation_model::testing::{self, parse};
 use federation_model::{Item, UnixMillis};
-use serde_json::json;
 
 use super::*;
+use crate::json::typed;
 
 fn view(clusters: impl IntoIterator<Item = Cluster>) -> FederationView {
     let mut view = FederationView::default();
@@ -120,9 +120,9 @@ fn cluster_needs_no_inbound_only_if_it_reaches_others_and_was_never_reached() {
 
 #[test]
 fn values_about_the_inbound_address_prevent_the_detection() {
-    assert!(may_detect(
+    assert!(may_detect(&typed(
         &json!({"connectivity": {"relays": ["east"]}, "gateway": {"service": {"type": "NodePort"}}})
-    ));
+    )));
 
     for values in [
         json!({"connectivity": {"inbound": true}}),
@@ -130,14 +130,14 @@ fn values_about_the_inbound_address_prevent_the_detection() {
         json!({"connectivity": {"privateGateways": ["10.0.0.5:15443"]}}),
         json!({"agent": {"gateways": [{"address": "198.51.100.7:443"}]}}),
     ] {
-        assert!(!may_detect(&values), "{values}");
+        assert!(!may_detect(&typed(&values)), "{values}");
     }
 }
 
 #[test]
 fn only_the_load_balancer_of_a_controller_gets_more_time() {
     let status = json!({"conditions": [{"type": "Ready", "status": "True"}], "addresses": [{"address": "10.0.0.5"}]});
-    let facts = Facts::new(vec![json!({"kind": "Node", "status": status})]);
+    let facts = Facts::new(vec![json!({"kind": "Node", "status": status})]).unwrap();
     let cleanup = json!(["service.kubernetes.io/load-balancer-cleanup"]);
 
     for (kind, finalizers, ingress, expected) in [
@@ -154,7 +154,11 @@ fn only_the_load_balancer_of_a_controller_gets_more_time() {
     ] {
         let status = json!({"loadBalancer": {"ingress": ingress}});
         let service = json!({"metadata": {"finalizers": finalizers}, "spec": {"type": kind}, "status": status});
-        assert_eq!(may_be_starting(&service, &facts), expected, "{service}");
+        assert_eq!(
+            may_be_starting(&typed(&service), &facts),
+            expected,
+            "{service}"
+        );
     }
 }
 
@@ -188,7 +192,7 @@ fn relay_that_does_not_relay_gives_a_warning() {
 
     let values =
         json!({"connectivity": {"relays": ["east", "shop", "west", "old", "plant", "typo"]}});
-    let warnings = unusable_relays(&parse("shop"), &values, &view);
+    let warnings = unusable_relays(&parse("shop"), &typed(&values), &view);
 
     let expected = [
         "west has not opted in",
@@ -209,9 +213,11 @@ fn relay_that_does_not_relay_gives_a_warning() {
 
 #[test]
 fn member_keeps_the_address_of_its_load_balancer() {
-    let balancer = [json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}})];
+    let balancer: [Service; 1] = [typed(
+        &json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}),
+    )];
     let keeps = |is_member, services| {
-        without_inbound(is_member, services).is_true("/connectivity/keepServiceType")
+        without_inbound(is_member, services)["connectivity"]["keepServiceType"] == true
     };
 
     assert_eq!(

@@ -1,9 +1,11 @@
 //! The verdicts of the checks `dns` and `import`.
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Route, UNTIL_TIMEOUT, Verdict, detail};
-use crate::json::Fields;
+use crate::json::decode_lossy;
+use crate::kubernetes::ServiceImport;
 use crate::verbs::probe::Calls;
 
 /// The time in which an export reaches the agents, kube-proxy and the gateways of a busy cluster.
@@ -21,8 +23,8 @@ pub(crate) struct Request {
     pub(crate) route: Route,
     /// The SPIFFE ID of the east-west gateways of `from`.
     pub(crate) identity: Option<String>,
-    /// The ServiceImport in `from`; null if it does not exist.
-    pub(crate) import: Value,
+    /// The ServiceImport in `from`; empty if it does not exist.
+    pub(crate) import: ServiceImport,
     pub(crate) calls: Calls,
     /// Why the mesh policies of `to` deny the client.
     pub(crate) denial: Option<String>,
@@ -30,7 +32,7 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) fn address(&self) -> Option<&str> {
-        self.import.at("/spec/ips/0").as_str()
+        self.import.spec.ips.first().map(String::as_str)
     }
 
     pub(crate) fn has_identity(&self) -> bool {
@@ -106,16 +108,16 @@ pub(crate) fn import(request: &Request) -> Verdict {
         Route::Missing(verdict) => return verdict.clone(),
     };
 
-    let conditions = request.import.list("/status/conditions");
+    let conditions = &request.import.status.conditions;
     let rejection = conditions
         .iter()
-        .find(|condition| condition.text("/reason") == "WriteRefused");
+        .find(|condition| condition.reason == "WriteRefused");
 
     if let (Some(rejection), None) = (rejection, calls.tcp.micros) {
         return Verdict::failed(
             format!(
                 "the API server of {from} rejects the objects of an import: {}",
-                detail(rejection.text("/message"))
+                detail(&rejection.message)
             ),
             "allow the Services and EndpointSlices of the agent in this quota or policy; with imports.addresses=clusterIP, they need no load balancer",
             5,
@@ -180,16 +182,33 @@ pub(crate) fn import(request: &Request) -> Verdict {
     }
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AccessPage {
+    ports: Vec<PortAccess>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PortAccess {
+    decisions: Vec<Decision>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Decision {
+    verdict: String,
+    reason: String,
+}
+
 /// The reason on an agent's page `access`, if a mesh policy denies the client. Other denials, such
 /// as a revocation, are failures.
 pub(crate) fn denial(page: &Value) -> Option<String> {
-    let decisions = page
-        .list("/ports")
-        .iter()
-        .flat_map(|port| port.list("/decisions"));
+    let page: AccessPage = decode_lossy(page);
+    let decisions = page.ports.iter().flat_map(|port| &port.decisions);
     let mut reasons = decisions
-        .filter(|it| it.text("/verdict") == "refused")
-        .map(|it| it.text("/reason"));
+        .filter(|it| it.verdict == "refused")
+        .map(|it| it.reason.as_str());
 
     reasons
         .find(|it| it.contains("AuthorizationPolic") || it.contains("PeerAuthentication"))

@@ -2,10 +2,8 @@
 
 use std::net::SocketAddr;
 
-use serde_json::Value;
-
 use super::{UNTIL_TIMEOUT, Verdict, detail};
-use crate::json::Fields;
+use crate::kubernetes::{ContainerStatus, Pod};
 use crate::setup::abbreviate;
 use crate::setup::checks::Check;
 use crate::verbs::probe::Connection;
@@ -97,11 +95,23 @@ pub(crate) struct Start<'a> {
     /// `Sidecar` or `Ambient`.
     pub(crate) check: Check,
     pub(crate) webhook_port: &'a str,
-    pub(crate) pod: Option<&'a Value>,
+    pub(crate) pod: Option<&'a Pod>,
     /// The last warning of Kubernetes about the pod, or else about its Job.
     pub(crate) warning: &'a str,
     /// The logs of the [`blocking_container`], and of the component on the node.
     pub(crate) log: &'a str,
+}
+
+impl Start<'_> {
+    fn failed(&self, cause: &str, next: &str, patience_seconds: u64) -> Verdict {
+        let problem = format!(
+            "{} does not start in {}: {}",
+            subject(self.check),
+            self.cluster,
+            detail(cause)
+        );
+        Verdict::failed(problem, next, patience_seconds)
+    }
 }
 
 fn subject(check: Check) -> &'static str {
@@ -113,96 +123,86 @@ fn subject(check: Check) -> &'static str {
 }
 
 /// The status of the first init container that has neither succeeded, nor started as a sidecar.
-pub(crate) fn blocking_container(pod: &Value) -> Option<&Value> {
-    pod.list("/status/initContainerStatuses")
+pub(crate) fn blocking_container(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status
+        .init_container_statuses
         .iter()
-        .find(|status| !status.is_true("/ready"))
+        .find(|status| !status.ready)
 }
 
 pub(crate) fn start(start: &Start<'_>) -> Verdict {
-    let Start {
-        cluster,
-        check,
-        warning,
-        log,
-        ..
-    } = *start;
-
     let Some(pod) = start.pod else {
         return rejected(start);
     };
 
     if !pod
-        .list("/spec/initContainers")
+        .spec
+        .init_containers
         .iter()
-        .any(|it| it.text("/name").starts_with("isthmus-"))
+        .any(|it| it.name.starts_with("isthmus-"))
     {
         return Verdict {
             patience_seconds: 0,
-            ..not_injected(cluster)
+            ..not_injected(start.cluster)
         };
     }
 
-    if pod.condition("Ready", "True").is_some() {
+    if pod.is_ready() {
         return Verdict::PASSED;
     }
 
-    let failed = |cause: &str, next: &str, patience| {
-        Verdict::failed(
-            format!(
-                "{} does not start in {cluster}: {}",
-                subject(check),
-                detail(cause)
-            ),
-            next,
-            patience,
-        )
-    };
-
-    if let Some(line) = log
+    if let Some(line) = start
+        .log
         .lines()
         .find(|line| NFT_ERRORS.iter().any(|error| line.contains(error)))
     {
         let cause = format!(
             "the kernel of {} rejects the nftables rules: {line}",
-            pod.text("/spec/nodeName")
+            pod.spec.node_name
         );
         let next = "use nodes whose kernel has nftables with NAT; see docs/getting-started/requirements.md. Imports work without sidecars and ambient mode";
-        return failed(&cause, next, 0);
+        return start.failed(&cause, next, 0);
     }
 
-    let container = blocking_container(pod).unwrap_or(&Value::Null);
-    let name = container.text("/name");
-
-    let reason = container.text("/state/waiting/reason");
-    if reason.contains("Image") {
-        let cause = format!(
-            "its node cannot get the image {} ({reason})",
-            container.text("/image")
-        );
-
-        let patience = if reason.contains("Never") || reason.contains("Invalid") {
-            0
-        } else {
-            START_SECONDS
-        };
-
-        return failed(
-            &cause,
-            "set sidecars.image, image.repository or image.pullSecrets",
-            patience,
-        );
+    let container = blocking_container(pod).cloned().unwrap_or_default();
+    if container.state.waiting.reason.contains("Image") {
+        return missing_image(start, &container);
     }
+    not_ready(start, &container)
+}
 
-    let has_run =
-        !container.at("/state/running").is_null() || container.number("/restartCount") > 0;
+fn missing_image(start: &Start<'_>, container: &ContainerStatus) -> Verdict {
+    let reason = &container.state.waiting.reason;
+    let cause = format!(
+        "its node cannot get the image {} ({reason})",
+        container.image
+    );
+
+    let patience = if reason.contains("Never") || reason.contains("Invalid") {
+        0
+    } else {
+        START_SECONDS
+    };
+
+    start.failed(
+        &cause,
+        "set sidecars.image, image.repository or image.pullSecrets",
+        patience,
+    )
+}
+
+fn not_ready(start: &Start<'_>, container: &ContainerStatus) -> Verdict {
+    let Start { warning, log, .. } = *start;
+    let name = &container.name;
+
+    let has_run = container.state.running.is_some() || container.restart_count > 0;
     if !has_run {
         let cause = if warning.is_empty() {
             "its containers have not started"
         } else {
             warning
         };
-        return failed(cause, "remove the cause, or allow more time", UNTIL_TIMEOUT);
+        return start.failed(cause, "remove the cause, or allow more time", UNTIL_TIMEOUT);
     }
 
     let is_problem = |line: &&str| {
@@ -211,7 +211,7 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
             .any(|it| line.to_lowercase().contains(it))
     };
 
-    let next = match check {
+    let next = match start.check {
         Check::Sidecar => {
             "let pods reach the agent at TCP port 15012; with sidecars.capture=node, read the log of isthmus-capture"
         }
@@ -222,7 +222,7 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
         "its container {name} is not ready. {}",
         log.lines().rfind(is_problem).unwrap_or(warning)
     );
-    failed(&cause, next, START_SECONDS)
+    start.failed(&cause, next, START_SECONDS)
 }
 
 fn rejected(

@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 
 use super::Outcome::{Failed, Inconclusive, Passed, Skipped};
 use super::*;
+use crate::json::typed;
 use crate::setup::checks::Check;
 use crate::verbs::probe::{Attempt, Calls, Connection};
 
@@ -53,7 +54,7 @@ fn request(change: impl FnOnce(&mut Request)) -> Request {
             next: "open 192.0.2.1:15443".to_owned(),
         },
         identity: Some(identity.to_owned()),
-        import: json!({"spec": {"ips": ["10.96.0.9"]}}),
+        import: typed(&json!({"spec": {"ips": ["10.96.0.9"]}})),
         calls: Calls {
             dns: fast.clone(),
             tcp: fast.clone(),
@@ -154,14 +155,14 @@ fn import_failure_names_the_network_or_the_policy() {
             &["datagrams", "allow UDP"],
         ),
         (
-            import(&request(|it| it.import = Value::Null)),
+            import(&request(|it| it.import = Default::default())),
             Failed,
             60,
             &["has not imported"],
         ),
         (
             import(&Request {
-                import: rejected,
+                import: typed(&rejected),
                 ..request(closed)
             }),
             Failed,
@@ -275,7 +276,7 @@ fn pod_that_does_not_start_names_the_setting() {
             cluster: "east",
             check: Check::Sidecar,
             webhook_port: "1",
-            pod: pod.as_ref(),
+            pod: pod.as_ref().map(typed).as_ref(),
             warning,
             log,
         })

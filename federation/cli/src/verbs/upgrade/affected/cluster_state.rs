@@ -3,12 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::PortSet;
-use agent_data_plane::workload_info::WorkloadInfo;
 use agent_exports::LocalView;
 use agent_imports::{FailoverContext, PlanConfig, VipView, plan};
-use agent_inject::gateway::GATEWAY_POD_LABEL;
-use agent_inject::{SIDECAR_LABEL, texts};
 use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{
     AnyKind, Document, Finding, KINDS, Kind, LocalObjects, ObjectKey, Resource, RouteObject,
@@ -19,10 +15,14 @@ use agent_translate::analysis::{self, Inventory};
 use agent_translate::cluster::{EndpointFilter, MeshObjects, MeshPod};
 use agent_translate::ingress::contents::{Contents, Reference, References};
 use agent_translate::{Input, MeshSettings, Translator};
-use federation_model::{ClusterId, FederationView, IpFamily, Namespace};
+use federation_model::{ClusterId, FederationView, IpFamily};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::json::Fields;
+use crate::failure::Failure;
+use crate::json::decode_lossy;
+use crate::kubernetes::{Conditions, Object, decode_object, undecodable};
 
 /// The input of a translation.
 #[derive(Debug)]
@@ -39,6 +39,18 @@ pub(super) struct ClusterState {
     secrets: BTreeSet<ObjectKey>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct RouteStatus {
+    parents: Vec<Value>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ParentStatus {
+    conditions: Conditions,
+}
+
 impl ClusterState {
     pub(super) fn new(
         id: ClusterId,
@@ -46,7 +58,7 @@ impl ClusterState {
         objects: &[Value],
         secrets: BTreeSet<ObjectKey>,
         view: FederationView,
-    ) -> Self {
+    ) -> Result<Self, Failure> {
         let mesh = MeshObjects::default();
         let invalid = Vec::new();
         let mut state = Self {
@@ -61,62 +73,65 @@ impl ClusterState {
         };
 
         for object in objects {
-            state.add(object);
+            state.add(object)?;
         }
 
         state.mesh.services = MeshObjects::from_files(&state.objects).services;
-        state
+        Ok(state)
     }
 
-    fn add(&mut self, object: &Value) {
-        let Ok(document) = Document::from_value(object) else {
-            return;
+    fn add(&mut self, object: &Value) -> Result<(), Failure> {
+        let failed = |finding: Finding| {
+            undecodable(object, &format!("{}: {}", finding.field, finding.message))
         };
-
+        let document = Document::from_value(object).map_err(failed)?;
         let key = document.key().clone();
-        let labels = texts(object, "labels");
-        let group = object
-            .text("/apiVersion")
+
+        let header: Object = decode_object(object)?;
+        let labels = header.metadata.labels;
+        let group = header
+            .api_version
             .rsplit_once('/')
             .map_or("", |(group, _)| group);
 
-        match (group, object.text("/kind")) {
+        match (group, header.kind.as_str()) {
             ("", "Pod") => {
-                let has_sidecar = labels.contains_key(SIDECAR_LABEL);
-                let pods = if has_sidecar {
+                let pod = MeshPod::decode(&document).map_err(failed)?;
+                let pods = if pod.has_sidecar() {
                     &mut self.mesh.pods
                 } else {
                     &mut self.mesh.pods_without_sidecar
                 };
-                pods.extend(pod(object).map(|pod| (key, pod.into())));
-                return;
+                pods.insert(key, pod.into());
+                return Ok(());
             }
             ("", "Namespace") => self
                 .mesh
                 .namespaces
-                .extend(object.name().parse().map(|name| (name, labels.into()))),
+                .extend(key.name.parse().map(|name| (name, labels.into()))),
             // The agent does not read the slices that it writes for imports.
             (_, "EndpointSlice")
                 if labels
                     .get(SLICE_MANAGED_BY)
                     .is_some_and(|by| by == "isthmus.dev") =>
             {
-                return;
+                return Ok(());
             }
             _ => {}
         }
 
         let is_kind = |kind: &&AnyKind| {
-            (kind.resource.group, kind.resource.kind) == (group, object.text("/kind"))
+            (kind.resource.group, kind.resource.kind) == (group, header.kind.as_str())
         };
         let Some(kind) = KINDS.iter().find(is_kind) else {
-            return;
+            return Ok(());
         };
 
         match (kind.decode)(&document.with_cluster_domain(&self.settings.cluster_domain)) {
             Ok(decoded) => drop(decoded.store(&key, &mut self.objects)),
             Err(finding) => self.add_invalid(&kind.resource, object, key, finding),
         }
+        Ok(())
     }
 
     /// Leaves out the objects that are for Kubernetes or for another controller.
@@ -134,7 +149,8 @@ impl ClusterState {
         } = finding;
 
         // For a route at a Gateway, only the status shows whether the agent serves it.
-        let parents = object.list("/status/parents").iter();
+        let route: Object<IgnoredAny, RouteStatus> = decode_lossy(object);
+        let parents = route.status.parents.iter();
         let own_parents: Vec<_> = parents
             .filter(|parent| RouteObject::is_own(parent))
             .collect();
@@ -149,12 +165,10 @@ impl ClusterState {
         }
 
         let subject = Subject::Object(kind, key);
-        let is_accepted =
-            |it: &Value| it.text("/type") == "Accepted" && it.text("/status") == "True";
         let is_served = own_parents
             .iter()
-            .flat_map(|parent| parent.list("/conditions"))
-            .any(is_accepted);
+            .map(|parent| decode_lossy::<ParentStatus>(parent))
+            .any(|parent| parent.conditions.is_true("Accepted"));
 
         if !own_parents.is_empty() && !is_served {
             self.rejected_routes.push(subject.clone());
@@ -276,40 +290,4 @@ impl ClusterState {
 
         contents
     }
-}
-
-fn pod(pod: &Value) -> Option<MeshPod> {
-    let namespace: Namespace = pod.text("/metadata/namespace").parse().ok()?;
-    let labels = texts(pod, "labels");
-
-    // The address of a finished pod can already belong to another one.
-    let has_own_address = !pod.is_true("/spec/hostNetwork")
-        && !matches!(pod.text("/status/phase"), "Succeeded" | "Failed");
-
-    let addresses = if has_own_address {
-        pod.list("/status/podIPs")
-    } else {
-        &[]
-    };
-
-    Some(MeshPod {
-        workload: WorkloadInfo::new(pod.name(), namespace.as_str(), &labels).into(),
-        namespace,
-        service_account: pod
-            .at("/spec/serviceAccountName")
-            .as_str()
-            .unwrap_or("default")
-            .to_owned(),
-        addresses: addresses
-            .iter()
-            .filter_map(|address| address.text("/ip").parse().ok())
-            .collect(),
-        inbound_ports: PortSet::all(),
-        node: None,
-        gateway: labels
-            .contains_key(GATEWAY_POD_LABEL)
-            .then(Default::default),
-        network: None,
-        labels: labels.into(),
-    })
 }

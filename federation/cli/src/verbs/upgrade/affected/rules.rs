@@ -2,10 +2,9 @@
 
 use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_translate::analysis::narrowed_service_entries;
-use serde_json::Value;
 
 use super::cluster_state::ClusterState;
-use crate::json::Fields;
+use crate::kubectl::AgentStatus;
 
 /// The findings which mean that a resource, or a part of it, does not apply. Other findings are
 /// advice, and stop no upgrade. Add the code of each new restriction.
@@ -18,8 +17,8 @@ const RESTRICTIONS: [Reason; 6] = [
     Reason::QuotaExceeded,
 ];
 
-/// `status` is the status page of the running agent, or null.
-pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
+/// `status` is the status page of the running agent, or empty.
+pub(super) fn problems(state: &ClusterState, status: &AgentStatus) -> Vec<Problem> {
     let findings = state
         .findings()
         .into_iter()
@@ -29,7 +28,7 @@ pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
 
     // Agents that report their version already have these limits. No agent reports them, because
     // the resources are valid.
-    if status.at("/version").is_null() {
+    if status.version.is_none() {
         let entries = narrowed_service_entries(&state.objects, &state.settings).into_iter();
         let entries: Vec<_> = entries.filter(|entry| !problems.contains(entry)).collect();
         problems.extend(entries);
@@ -41,7 +40,7 @@ pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
 
 /// Whether the running agent has the problem too. Its message can differ, and for an invalid
 /// resource it names no field.
-pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Value) -> bool {
+pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &AgentStatus) -> bool {
     if state
         .rejected_routes
         .iter()
@@ -55,16 +54,12 @@ pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Valu
         .as_ref()
         .map(ToString::to_string)
         .unwrap_or_default();
+    let field = problem.field.as_ref().map(ToString::to_string);
 
-    status.list("/source/problems").iter().any(|reported| {
-        reported.text("/object") == object
-            && reported.text("/reason") == problem.reason.as_str()
-            && reported.at("/field").as_str().is_none_or(|field| {
-                problem
-                    .field
-                    .as_ref()
-                    .is_some_and(|path| path.to_string() == field)
-            })
+    status.source.problems.iter().any(|reported| {
+        reported.object == object
+            && reported.reason == problem.reason.as_str()
+            && (reported.field.is_none() || reported.field == field)
     })
 }
 

@@ -7,7 +7,7 @@ use federation_model::testing::{self, parse};
 use serde_json::json;
 
 use super::*;
-use crate::setup::helm::with_defaults;
+use crate::json::typed;
 
 const CLUSTER: &str = "
 {apiVersion: v1, kind: Service, metadata: {name: web, namespace: shop}, spec: {clusterIP: 10.96.0.7, ports: [{name: http, port: 80}]}}
@@ -23,10 +23,18 @@ fn istio(kind: &str, name: &str, spec: &str) -> String {
 }
 
 fn state(resources: &str, secrets: &[(&str, &str)], view: FederationView) -> ClusterState {
+    state_with_config("[sidecars.ingress]", resources, secrets, view)
+}
+
+fn state_with_config(
+    config: &str,
+    resources: &str,
+    secrets: &[(&str, &str)],
+    view: FederationView,
+) -> ClusterState {
     let documents = yaml::documents(format!("{CLUSTER}{resources}").as_bytes()).unwrap();
     let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
-    let values = with_defaults(&json!({"ingress": {"enabled": true}}));
-    let settings = settings::from_values(&values, "isthmus-system")
+    let settings = settings::from_config(config, "isthmus-system")
         .unwrap()
         .unwrap();
 
@@ -34,14 +42,32 @@ fn state(resources: &str, secrets: &[(&str, &str)], view: FederationView) -> Clu
         namespace: namespace.into(),
         name: name.into(),
     });
-    ClusterState::new(parse("east"), settings, &objects, secrets.collect(), view)
+    ClusterState::new(parse("east"), settings, &objects, secrets.collect(), view).unwrap()
 }
 
 fn listed(state: &ClusterState) -> Vec<String> {
-    let problems = rules::problems(state, &Value::Null).into_iter();
+    let problems = rules::problems(state, &AgentStatus::default()).into_iter();
     problems
         .map(|problem| format!("{} {}", problem.object.unwrap(), problem.reason.as_str()))
         .collect()
+}
+
+#[test]
+fn upgrade_checks_each_cluster_with_its_domain() {
+    let entry = istio(
+        "ServiceEntry",
+        "shop/all",
+        "{hosts: ['*.svc.east.internal'], exportTo: ['.'], ports: [{name: http, number: 80, protocol: HTTP}]}",
+    );
+
+    for (domain, expected) in [
+        ("east.internal", vec!["ServiceEntry shop/all field"]),
+        ("west.internal", vec![]),
+    ] {
+        let config = format!("cluster_domain = '{domain}'\n[sidecars]");
+        let state = state_with_config(&config, &entry, &[], FederationView::default());
+        assert_eq!(listed(&state), expected, "{domain}");
+    }
 }
 
 #[test]
@@ -135,13 +161,32 @@ fn upgrade_lists_a_shared_policy_of_a_service_without_a_selector() {
         listed(&state),
         ["AuthorizationPolicy shop/deny of west other_namespace"]
     );
-    assert_eq!(rules::problems(&state, &json!({"version": "0.2.0"})), []);
+    assert_eq!(
+        rules::problems(&state, &typed(&json!({"version": "0.2.0"}))),
+        []
+    );
+}
+
+#[test]
+fn upgrade_fails_for_a_pod_that_cannot_be_decoded() {
+    let metadata = json!({"namespace": "shop", "name": "web"});
+    let pod = json!({"kind": "Pod", "metadata": metadata, "status": {"podIPs": 7}});
+    let state = ClusterState::new(
+        parse("east"),
+        Default::default(),
+        &[pod],
+        BTreeSet::new(),
+        FederationView::default(),
+    );
+
+    let failure = state.unwrap_err();
+    assert!(failure.cause().contains("Pod shop/web"), "{failure}");
 }
 
 #[test]
 fn upgrade_checks_no_resources_without_a_mesh() {
     assert!(
-        settings::from_values(&with_defaults(&Value::Null), "isthmus-system")
+        settings::from_config("cluster = 'east'", "isthmus-system")
             .unwrap()
             .is_none()
     );
@@ -161,9 +206,9 @@ fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
         });
 
         let state = state(&format!("---\n{route}"), &[], FederationView::default());
-        rules::problems(&state, &Value::Null)
+        rules::problems(&state, &AgentStatus::default())
             .first()
-            .map(|problem| !rules::is_reported(problem, &state, &Value::Null))
+            .map(|problem| !rules::is_reported(problem, &state, &AgentStatus::default()))
     };
 
     let own = agent_objects::GATEWAY_CONTROLLER;

@@ -1,0 +1,177 @@
+//! Decodes a pod, for the agent and for the checks of `isthmus upgrade`.
+
+mod network;
+
+use std::collections::BTreeMap;
+
+use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::workload_info::WorkloadInfo;
+use agent_inject::SIDECAR_LABEL;
+use agent_inject::gateway::GATEWAY_POD_LABEL;
+use agent_inject::istio::ProxyConfig;
+use agent_inject::options::inbound_ports;
+use agent_objects::{Document, Finding};
+use serde::Deserialize;
+
+use super::MeshPod;
+
+#[derive(Deserialize)]
+struct Manifest {
+    metadata: Metadata,
+    #[serde(default)]
+    spec: Spec,
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    uid: String,
+    labels: BTreeMap<String, String>,
+    annotations: BTreeMap<String, String>,
+    owner_references: Vec<Owner>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Owner {
+    kind: String,
+    name: String,
+    controller: bool,
+}
+
+impl Metadata {
+    /// The Deployment, Rollout, CronJob or other controller of the pod. Its name is part of
+    /// metrics, so it must outlast ReplicaSets and Jobs.
+    fn workload(&self) -> Option<&str> {
+        let Owner { kind, name, .. } = self
+            .owner_references
+            .iter()
+            .find(|owner| owner.controller)?;
+
+        let is_generated = |suffix: &str| match kind.as_str() {
+            "ReplicaSet" => ["pod-template-hash", "rollouts-pod-template-hash"]
+                .iter()
+                .any(|label| self.labels.get(*label).is_some_and(|hash| hash == suffix)),
+            // The scheduled time, in minutes or seconds.
+            "Job" => {
+                (8..=10).contains(&suffix.len()) && suffix.bytes().all(|byte| byte.is_ascii_digit())
+            }
+            _ => false,
+        };
+
+        Some(
+            name.rsplit_once('-')
+                .filter(|(_, suffix)| is_generated(suffix))
+                .map_or(name, |(owner, _)| owner),
+        )
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Spec {
+    service_account_name: Option<String>,
+    node_name: Option<String>,
+    host_network: bool,
+    init_containers: Vec<network::Container>,
+    containers: Vec<network::Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    phase: String,
+    conditions: Vec<network::Condition>,
+    #[serde(rename = "podIPs")]
+    pod_ips: Vec<PodIp>,
+}
+
+#[derive(Deserialize)]
+struct PodIp {
+    ip: String,
+}
+
+impl MeshPod {
+    /// Decodes a Pod of the API server.
+    ///
+    /// # Errors
+    /// When a field has another type, or the namespace is invalid.
+    pub fn decode(document: &Document<'_>) -> Result<Self, Finding> {
+        let Manifest {
+            metadata,
+            spec,
+            status,
+        } = document.parse_fast()?;
+
+        // The address of a finished pod can already belong to another one.
+        let has_own_address =
+            !spec.host_network && !matches!(status.phase.as_str(), "Succeeded" | "Failed");
+
+        let own_ips = if has_own_address {
+            status.pod_ips.as_slice()
+        } else {
+            &[]
+        };
+
+        let addresses = own_ips.iter().filter_map(|pod| pod.ip.parse().ok());
+        let key = document.key();
+        let workload = metadata.workload().unwrap_or(&key.name);
+
+        Ok(Self {
+            network: has_own_address.then(|| network::decode(&metadata, &spec, &status).into()),
+            workload: WorkloadInfo::new(workload, &key.namespace, &metadata.labels).into(),
+            namespace: document.namespace()?,
+            service_account: spec
+                .service_account_name
+                .unwrap_or_else(|| "default".to_owned()),
+            addresses: addresses.collect(),
+            node: spec.node_name,
+            gateway: metadata.labels.contains_key(GATEWAY_POD_LABEL).then(|| {
+                ProxyConfig::from_annotations(&metadata.annotations)
+                    .unwrap_or_default()
+                    .topology
+            }),
+            labels: metadata.labels.into(),
+            // A pod with an invalid annotation gets no sidecar. It was changed later, without
+            // effect.
+            inbound_ports: inbound_ports(&metadata.annotations).unwrap_or_else(|_| PortSet::all()),
+        })
+    }
+
+    /// Whether it has the label that the injection adds.
+    pub fn has_sidecar(&self) -> bool {
+        self.labels.contains_key(SIDECAR_LABEL)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workload_is_the_lasting_controller() {
+        for (kind, name, expected) in [
+            ("ReplicaSet", "web-v2-5d8f", "web-v2"),
+            ("ReplicaSet", "web-v2", "web-v2"),
+            ("Job", "backup-29481234", "backup"),
+            ("Job", "migrate-7", "migrate-7"),
+            ("StatefulSet", "db-5d8f", "db-5d8f"),
+        ] {
+            let metadata = Metadata {
+                labels: [("pod-template-hash".to_owned(), "5d8f".to_owned())].into(),
+                owner_references: vec![Owner {
+                    kind: kind.to_owned(),
+                    name: name.to_owned(),
+                    controller: true,
+                }],
+                ..Metadata::default()
+            };
+
+            assert_eq!(metadata.workload(), Some(expected));
+        }
+
+        assert_eq!(Metadata::default().workload(), None);
+    }
+}
