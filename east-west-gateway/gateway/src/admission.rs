@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use agent_data_plane::ServicePortId;
 use east_west_gateway_route::RefusalReason;
+use federation_kit::token_bucket::TokenBucket;
 use federation_model::ClusterId;
 
 use crate::config::Limits;
@@ -154,9 +155,46 @@ struct Limit<K> {
 #[derive(Debug)]
 struct Usage {
     open: usize,
-    /// How many connections may be opened now. Grows with time, up to the number for one second.
-    allowance: f64,
-    updated: Instant,
+    /// Has the new connections of one second. `None` without a rate limit.
+    bucket: Option<TokenBucket>,
+    created: Instant,
+}
+
+impl Usage {
+    fn new(per_second: Option<u32>, now: Instant) -> Self {
+        Self {
+            open: 0,
+            bucket: per_second.map(|rate| TokenBucket::new(rate, rate.into())),
+            created: now,
+        }
+    }
+
+    fn check(&self, max_open: Option<usize>, now: Instant) -> Result<(), Full> {
+        if max_open.is_some_and(|max| self.open >= max) {
+            return Err(Full);
+        }
+        match &self.bucket {
+            Some(bucket) => bucket.check(self.age(now), 1).map_err(|_wait| Full),
+            None => Ok(()),
+        }
+    }
+
+    fn add_connection(&mut self, now: Instant) {
+        self.open += 1;
+        let age = self.age(now);
+        if let Some(bucket) = &mut self.bucket {
+            bucket.charge(age, 1);
+        }
+    }
+
+    fn is_refilled(&self, now: Instant) -> bool {
+        self.bucket
+            .is_none_or(|bucket| bucket.is_full(self.age(now)))
+    }
+
+    fn age(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.created)
+    }
 }
 
 impl<K: Hash + Eq + Clone> Limit<K> {
@@ -174,34 +212,10 @@ impl<K: Hash + Eq + Clone> Limit<K> {
             return Ok(None);
         }
 
-        let full = f64::from(self.per_second.unwrap_or_default());
-        let shared = {
-            let mut used = lock(&self.used);
-            if used.len() == used.capacity() {
-                // After a second, the allowance is full again.
-                let is_recent = |usage: &Usage| {
-                    now.saturating_duration_since(usage.updated) < Duration::from_secs(1)
-                };
-                used.retain(|_, usage| Arc::strong_count(usage) > 1 || is_recent(&lock(usage)));
-                // Room for as many again, so that sweeps are rare.
-                let kept = used.len();
-                used.reserve(kept);
-            }
-
-            let unused = || {
-                Arc::new(Mutex::new(Usage {
-                    open: 0,
-                    allowance: full,
-                    updated: now,
-                }))
-            };
-            Arc::clone(used.entry(key.clone()).or_insert_with(unused))
-        };
-
+        let shared = self.usage(key, now);
         let mut usage = lock(&shared);
-        self.refill_and_check(&mut usage, now)?;
-        usage.open += 1;
-        usage.allowance -= 1.0;
+        usage.check(self.open, now)?;
+        usage.add_connection(now);
         drop(usage);
         Ok(Some(Counted(shared)))
     }
@@ -209,20 +223,23 @@ impl<K: Hash + Eq + Clone> Limit<K> {
     fn check(&self, key: &K, now: Instant) -> Result<(), Full> {
         lock(&self.used)
             .get(key)
-            .map_or(Ok(()), |usage| self.refill_and_check(&mut lock(usage), now))
+            .map_or(Ok(()), |usage| lock(usage).check(self.open, now))
     }
 
-    fn refill_and_check(&self, usage: &mut Usage, now: Instant) -> Result<(), Full> {
-        let full = f64::from(self.per_second.unwrap_or_default());
-        let passed = now.saturating_duration_since(usage.updated).as_secs_f64();
-        usage.allowance = (usage.allowance + passed * full).min(full);
-        usage.updated = now;
-
-        let is_full = self.open.is_some_and(|open| usage.open >= open);
-        if is_full || (self.per_second.is_some() && usage.allowance < 1.0) {
-            return Err(Full);
+    /// Finds or adds the usage of `key`. Forgets the unused keys before the map grows.
+    fn usage(&self, key: &K, now: Instant) -> Arc<Mutex<Usage>> {
+        let mut used = lock(&self.used);
+        if used.len() == used.capacity() {
+            used.retain(|_, usage| Arc::strong_count(usage) > 1 || !lock(usage).is_refilled(now));
+            // Capacity for as many keys again, so that sweeps are rare.
+            let kept = used.len();
+            used.reserve(kept);
         }
-        Ok(())
+
+        let usage = used
+            .entry(key.clone())
+            .or_insert_with(|| Arc::new(Mutex::new(Usage::new(self.per_second, now))));
+        Arc::clone(usage)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Process infrastructure that all daemons share: start-up and shutdown, command line,
 //! configuration file, logs, exit codes, admin endpoint, the TLS and Unix sockets under gRPC,
-//! tunnels through HTTP proxies, and UDP sockets.
+//! tunnels through HTTP proxies, UDP sockets, and limits of rates and connections.
 //!
 //! This crate knows no clusters, services or SPIFFE ids, makes no trust decisions (callers pass the
 //! TLS configurations), and depends on no other crate of the workspace.
@@ -23,6 +23,7 @@ pub mod file_limit;
 pub mod files;
 pub mod grpc;
 pub mod http_proxy;
+pub mod keyed_semaphore;
 pub mod long_link;
 pub mod metrics;
 #[cfg(target_os = "linux")]
@@ -32,4 +33,5 @@ pub mod request_headers;
 pub mod signal;
 pub mod tasks;
 pub mod telemetry;
+pub mod token_bucket;
 pub mod udp;

@@ -15,7 +15,7 @@ use std::num::NonZeroU32;
 use serde::Deserialize;
 
 pub use self::memory::MemoryLimit;
-pub use self::rate::{RateLimiter, TokenBucket};
+pub use self::rate::RateLimiter;
 pub use self::streams::{StreamKind, StreamLimiter, StreamSlot};
 pub use self::usage::{ExportSize, ExportUsage};
 

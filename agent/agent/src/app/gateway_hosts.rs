@@ -14,10 +14,11 @@ use agent_imports::FailoverContext;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
+use federation_kit::keyed_semaphore::KeyedSemaphore;
 use federation_model::ids::GatewayHost;
 use federation_model::named_gateway::{HostAddresses, MAX_NAMED_GATEWAYS};
 use federation_model::{ClusterId, FederationView, NamedGateway};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_stream::{StreamExt, StreamMap};
 
 use self::lookup::{Answers, Lookup};
@@ -42,7 +43,7 @@ pub(super) struct GatewayHosts {
 pub(super) struct HostResolver {
     wanted: watch::Receiver<BTreeMap<GatewayHost, Owner>>,
     answers: watch::Sender<Arc<HostAddresses>>,
-    permits: BTreeMap<Owner, Arc<Semaphore>>,
+    permits: KeyedSemaphore<Owner>,
     file: PathBuf,
 }
 
@@ -59,7 +60,7 @@ impl GatewayHosts {
         let resolver = HostResolver {
             wanted: wanted_seen,
             answers,
-            permits: BTreeMap::new(),
+            permits: KeyedSemaphore::new(MAX_LOOKUPS),
             file,
         };
 
@@ -174,21 +175,14 @@ impl HostResolver {
             streams.remove(withdrawn);
         }
 
-        // Streams and running lookups hold the other references.
-        self.permits
-            .retain(|_, permits| Arc::strong_count(permits) > 1);
-
         for (host, owner) in wanted
             .into_iter()
             .filter(|(host, _)| !running.contains(host))
         {
-            let permits = self
-                .permits
-                .entry(owner)
-                .or_insert_with(|| Arc::new(Semaphore::new(MAX_LOOKUPS)));
+            let permits = self.permits.get(owner);
             streams.insert(
                 host.clone(),
-                lookup::repeat(host, Arc::clone(lookup), Arc::clone(permits)),
+                lookup::repeat(host, Arc::clone(lookup), permits),
             );
         }
     }

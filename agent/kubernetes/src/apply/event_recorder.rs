@@ -8,6 +8,7 @@ use std::time::Duration;
 use agent_mcs::Object;
 use agent_mcs::events::{EventContent, EventKind};
 use agent_mcs::names::ANNOTATION_PREFIX;
+use federation_kit::token_bucket::TokenBucket;
 use http::{Method, StatusCode};
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
@@ -25,7 +26,7 @@ use super::target::Kind;
 use crate::call::{self, CallError, truncate};
 
 /// Maximum number of Events that are sent at once.
-const BURST: u32 = 50;
+const BURST: u64 = 50;
 /// Maximum number of Events per second on average.
 const PER_SECOND: u32 = 5;
 /// How long a repeated Event updates the existing one.
@@ -49,10 +50,12 @@ struct Series {
     first_sent: Instant,
 }
 
-/// A token bucket.
+/// A token bucket that is refilled in steps of whole seconds.
 #[derive(Debug)]
 struct RateLimit {
-    tokens: u32,
+    bucket: TokenBucket,
+    /// The sum of all steps.
+    clock: Duration,
     refilled: Instant,
 }
 
@@ -84,7 +87,8 @@ impl EventRecorder {
         metrics: Metrics,
     ) -> Self {
         let rate_limit = RateLimit {
-            tokens: BURST,
+            bucket: TokenBucket::new(PER_SECOND, BURST),
+            clock: Duration::ZERO,
             refilled: Instant::now(),
         };
 
@@ -229,15 +233,10 @@ impl RateLimit {
         let seconds = now.saturating_duration_since(self.refilled).as_secs();
         if seconds > 0 {
             self.refilled = now;
-            let new = u32::try_from(seconds)
-                .unwrap_or(u32::MAX)
-                .saturating_mul(PER_SECOND);
-            self.tokens = self.tokens.saturating_add(new).min(BURST);
+            self.clock += Duration::from_secs(seconds);
         }
 
-        let allowed = self.tokens > 0;
-        self.tokens = self.tokens.saturating_sub(1);
-        allowed
+        self.bucket.take(self.clock).is_ok()
     }
 }
 

@@ -4,9 +4,9 @@
 //! has no room gets its own TLS connection, whose unread data stays with the sender and in the
 //! kernel.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
 
+use federation_kit::keyed_semaphore::KeyedSemaphore;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The sum of the windows of one namespace.
@@ -18,23 +18,24 @@ const SMALL_WINDOW: u32 = 256 * 1024;
 const PERMITS: usize = (BUDGET_BYTES / SMALL_WINDOW) as usize;
 
 /// The budgets of the namespaces that have pods or connections on the node.
-#[derive(Debug, Default)]
-pub(crate) struct Budgets(Mutex<HashMap<String, Weak<Semaphore>>>);
+#[derive(Debug)]
+pub(crate) struct Budgets(KeyedSemaphore<String>);
 
 /// The budget of one namespace. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget(Arc<Semaphore>);
 
+impl Default for Budgets {
+    fn default() -> Self {
+        Self(KeyedSemaphore::new(PERMITS))
+    }
+}
+
 impl Budgets {
     /// The budget for the pod `namespace/name`.
     pub(crate) fn for_pod(&self, pod: &str) -> Budget {
         let namespace = pod.split_once('/').map_or(pod, |(namespace, _)| namespace);
-        let mut budgets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        budgets.retain(|_, budget| budget.strong_count() > 0);
-        let present = budgets.get(namespace).and_then(Weak::upgrade);
-        let permits = present.unwrap_or_else(|| Arc::new(Semaphore::new(PERMITS)));
-        budgets.insert(namespace.to_owned(), Arc::downgrade(&permits));
-        Budget(permits)
+        Budget(self.0.get(namespace.to_owned()))
     }
 }
 

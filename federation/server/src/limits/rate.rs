@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use federation_kit::token_bucket::TokenBucket;
 use federation_model::ClusterId;
 use tokio::time::Instant;
 
@@ -13,68 +14,38 @@ use super::Limits;
 /// Number of buckets above which full ones are dropped.
 const MAX_IDLE_BUCKETS: usize = 1_024;
 
-/// The token bucket of one cluster. Pure: times are durations since a fixed moment.
+/// The token buckets of one cluster.
 #[derive(Debug, Clone, Copy)]
-pub struct TokenBucket {
-    /// Time to refill one token.
-    refill: Duration,
-    /// Time to refill an empty bucket.
-    capacity: Duration,
-    /// When the bucket is full, or has been since.
-    full_at: Duration,
-    bytes_per_second: NonZeroU32,
-    /// Time that a burst of bytes takes at this rate.
-    bytes_capacity: Duration,
-    /// When the rate has caught up with all charged bytes.
-    bytes_paid_at: Duration,
+struct ClusterBuckets {
+    messages: TokenBucket,
+    bytes: TokenBucket,
 }
 
-impl TokenBucket {
-    /// A full bucket.
-    #[must_use]
-    pub fn new(limits: &Limits) -> Self {
-        let refill = Duration::from_secs(1) / limits.changes_per_second.get();
+impl ClusterBuckets {
+    fn new(limits: &Limits) -> Self {
         Self {
-            refill,
-            capacity: refill.saturating_mul(limits.changes_burst.get()),
-            full_at: Duration::ZERO,
-            bytes_per_second: limits.bytes_per_second,
-            bytes_capacity: Duration::from_secs(limits.bytes) / limits.bytes_per_second.get(),
-            bytes_paid_at: Duration::ZERO,
+            messages: TokenBucket::new(
+                limits.changes_per_second.get(),
+                limits.changes_burst.get().into(),
+            ),
+            bytes: TokenBucket::new(limits.bytes_per_second.get(), limits.bytes),
         }
     }
 
-    /// Takes one token.
-    ///
-    /// # Errors
-    /// How long to wait, if there is none.
-    pub fn take(&mut self, now: Duration) -> Result<(), Duration> {
-        let excess = self
-            .bytes_paid_at
-            .saturating_sub(now)
-            .saturating_sub(self.bytes_capacity);
-        if !excess.is_zero() {
-            return Err(excess);
-        }
-
-        let full_at = self.full_at.max(now) + self.refill;
-        let empty_at = now + self.capacity;
-        if full_at > empty_at {
-            return Err(full_at - empty_at);
-        }
-        self.full_at = full_at;
-        Ok(())
+    /// Takes the token for one message, or returns how long to wait.
+    fn take(&mut self, now: Duration) -> Result<(), Duration> {
+        self.bytes.check(now, 0)?;
+        self.messages.take(now)
     }
 
     /// Counts the bytes of accepted messages. An excess delays the next token, so a message of any
     /// size can pass.
-    pub fn charge(&mut self, now: Duration, bytes: usize) {
-        let cost = Duration::from_secs(bytes as u64) / self.bytes_per_second.get();
-        self.bytes_paid_at = self.bytes_paid_at.max(now).saturating_add(cost);
+    fn charge(&mut self, now: Duration, bytes: usize) {
+        self.bytes.charge(now, bytes as u64);
     }
 
     fn is_full(&self, now: Duration) -> bool {
-        self.full_at <= now && self.bytes_paid_at <= now
+        self.messages.is_full(now) && self.bytes.is_full(now)
     }
 }
 
@@ -83,7 +54,7 @@ impl TokenBucket {
 pub struct RateLimiter {
     limits: Limits,
     since: Instant,
-    buckets: Arc<Mutex<BTreeMap<ClusterId, TokenBucket>>>,
+    buckets: Arc<Mutex<BTreeMap<ClusterId, ClusterBuckets>>>,
 }
 
 impl RateLimiter {
@@ -127,7 +98,7 @@ impl RateLimiter {
 
         buckets
             .entry(cluster.clone())
-            .or_insert_with(|| TokenBucket::new(&self.limits))
+            .or_insert_with(|| ClusterBuckets::new(&self.limits))
             .take(now)
     }
 
@@ -165,8 +136,8 @@ mod tests {
             ..Limits::default()
         };
 
-        let mut bucket = TokenBucket::new(&limits);
-        let taken = |bucket: &mut TokenBucket, now| {
+        let mut bucket = ClusterBuckets::new(&limits);
+        let taken = |bucket: &mut ClusterBuckets, now| {
             std::iter::from_fn(|| bucket.take(now).ok())
                 .take(20)
                 .count()
@@ -189,7 +160,7 @@ mod tests {
             bytes_per_second: NonZeroU32::new(1_000).unwrap(),
             ..Limits::default()
         };
-        let mut bucket = TokenBucket::new(&limits);
+        let mut bucket = ClusterBuckets::new(&limits);
         bucket.charge(millis(0), 2_000);
         assert_eq!(bucket.take(millis(0)), Ok(()));
 

@@ -1,14 +1,15 @@
 //! Limits the open streams of each cluster.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use federation_kit::keyed_semaphore::KeyedSemaphore;
 use federation_model::ClusterId;
 use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{LimitExceeded, Quota};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum StreamKind {
     Publish,
     Watch,
@@ -21,14 +22,13 @@ pub enum StreamKind {
 pub struct StreamLimiter {
     /// Maximum per cluster and kind.
     limit: usize,
-    open: Arc<Mutex<BTreeMap<(ClusterId, StreamKind), usize>>>,
+    open: Arc<KeyedSemaphore<(ClusterId, StreamKind)>>,
 }
 
 /// One open stream, counted until it is dropped.
 #[derive(Debug)]
 pub struct StreamSlot {
-    key: (ClusterId, StreamKind),
-    streams: StreamLimiter,
+    _permit: OwnedSemaphorePermit,
     gauge: Option<Gauge>,
 }
 
@@ -38,7 +38,7 @@ impl StreamLimiter {
     pub fn new(limit: usize) -> Self {
         Self {
             limit,
-            open: Arc::default(),
+            open: Arc::new(KeyedSemaphore::new(limit)),
         }
     }
 
@@ -52,23 +52,18 @@ impl StreamLimiter {
         kind: StreamKind,
         gauge: Option<&Gauge>,
     ) -> Result<StreamSlot, LimitExceeded> {
-        let key = (cluster.clone(), kind);
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        let count = open.entry(key.clone()).or_default();
-        if *count >= self.limit {
-            return Err(LimitExceeded::of(Quota::Streams, self.limit, *count));
-        }
+        let permits = self.open.get((cluster.clone(), kind));
+        let Ok(permit) = permits.try_acquire_owned() else {
+            return Err(LimitExceeded::of(Quota::Streams, self.limit, self.limit));
+        };
 
-        *count += 1;
-        drop(open);
         let gauge = gauge.cloned();
         if let Some(gauge) = &gauge {
             gauge.inc();
         }
 
         Ok(StreamSlot {
-            key,
-            streams: self.clone(),
+            _permit: permit,
             gauge,
         })
     }
@@ -78,21 +73,6 @@ impl Drop for StreamSlot {
     fn drop(&mut self) {
         if let Some(gauge) = &self.gauge {
             gauge.dec();
-        }
-
-        let mut open = self
-            .streams
-            .open
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-
-        let left = open.get_mut(&self.key).map_or(0, |count| {
-            *count = count.saturating_sub(1);
-            *count
-        });
-
-        if left == 0 {
-            open.remove(&self.key);
         }
     }
 }
@@ -124,6 +104,7 @@ mod tests {
         assert!(streams.open(&east, StreamKind::Watch, None).is_ok());
 
         drop(held);
-        assert_eq!((streams.open.lock().unwrap().len(), gauge.get()), (0, 0));
+        assert!(streams.open.is_idle());
+        assert_eq!(gauge.get(), 0);
     }
 }
