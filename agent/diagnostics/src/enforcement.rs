@@ -58,14 +58,9 @@ pub(super) fn decide(
 
     // The Service of an ingress gateway has the name of its service account.
     if let Some(gateway) = ir.ingress(&id.service.to_string()) {
-        let call = call(
-            None,
-            !gateway.listeners.tcp.get(&port).is_some_and(serves_http),
-        );
-        return (
-            ir.policies.get(&gateway.class).decide(own, call),
-            Some("ingress"),
-        );
+        let is_http = gateway.listeners.tcp.get(&port).is_some_and(serves_http);
+        let policies = ir.policies.get(&gateway.class);
+        return (policies.decide(own, call(None, !is_http)), Some("ingress"));
     }
 
     let remote = client.filter(|client| client.trust_domain() != own);
@@ -79,7 +74,6 @@ pub(super) fn decide(
             ..Admission::default()
         }),
     };
-
     if let Err(denial) = at_gateway {
         return (
             decision(Verdict::Denied, &denial.to_string()),
@@ -88,29 +82,7 @@ pub(super) fn decide(
     }
 
     let Some(pod) = ir.workloads.peer(endpoint.ip()) else {
-        return match remote {
-            Some(_) if is_end_to_end => (
-                decision(
-                    Verdict::Depends,
-                    "the workload or its standalone Envoy terminates mTLS and decides",
-                ),
-                None,
-            ),
-            Some(_) => (
-                decision(
-                    Verdict::Allowed,
-                    "the service is exported, and no AuthorizationPolicy denies it",
-                ),
-                Some("gateway"),
-            ),
-            None => (
-                decision(
-                    Verdict::Allowed,
-                    "the pod has no sidecar, so no policy applies",
-                ),
-                None,
-            ),
-        };
+        return decide_without_proxy(remote.is_some(), is_end_to_end);
     };
 
     // A gateway that terminates mTLS sends plaintext to the pod.
@@ -120,6 +92,23 @@ pub(super) fn decide(
         client
     };
     decide_at_pod(ir, pod, id, call(client, app == AppProtocol::Tcp))
+}
+
+/// The decision for an endpoint that has neither a sidecar nor a node proxy.
+fn decide_without_proxy(
+    is_remote_client: bool,
+    is_end_to_end: bool,
+) -> (Decision, Option<&'static str>) {
+    if !is_remote_client {
+        let reason = "the pod has no sidecar, so no policy applies";
+        (decision(Verdict::Allowed, reason), None)
+    } else if is_end_to_end {
+        let reason = "the workload or its standalone Envoy terminates mTLS and decides";
+        (decision(Verdict::Depends, reason), None)
+    } else {
+        let reason = "the service is exported, and no AuthorizationPolicy denies it";
+        (decision(Verdict::Allowed, reason), Some("gateway"))
+    }
 }
 
 fn decide_at_pod(

@@ -67,15 +67,8 @@ impl Gateway {
     pub async fn bind(config: &Config, process: &Process) -> Result<Self, Failure> {
         let store = Store::open(&config.data_dir)?;
         let ingress = Listeners::bind(config.listen, InboundProtocol::Mesh)?;
-
-        let bind = |address: Option<_>, protocol| {
-            address
-                .map(|address| Listeners::bind(address, protocol))
-                .transpose()
-        };
-
-        let hbone = bind(config.hbone_listen, InboundProtocol::Hbone)?;
-        let internal = bind(config.internal_listen, InboundProtocol::Internal)?;
+        let hbone = bind_optional(config.hbone_listen, InboundProtocol::Hbone)?;
+        let internal = bind_optional(config.internal_listen, InboundProtocol::Internal)?;
         let admin = AdminServer::bind(config.http_listen, process.readiness.clone()).await?;
 
         let addresses = Addresses {
@@ -87,47 +80,14 @@ impl Gateway {
 
         let mut registry = Registry::default();
         build_info::register(&mut registry, process.name);
-
-        let mut proxy = ProxyState::new(config.limits, Metrics::new(&mut registry));
-        proxy.machines = config.machine_agent.clone().map(MachineAccess::new);
-        proxy.expects_proxy_header = config.proxy_protocol;
-        proxy
-            .proxy_header_senders
-            .clone_from(&config.proxy_protocol_from);
-
-        proxy
-            .local_clients
-            .configured
-            .clone_from(&config.egress.allow_from);
-
-        proxy.internal_port = addresses.internal.map(|address| address.port());
-        proxy.peers.http_proxy = HttpProxy::from_env().unwrap_or_else(|error| {
-            tracing::warn!(error = %chain(&error), "ignoring the HTTP proxy");
-            None
-        });
-        proxy.standard_metrics = config
-            .standard_metrics
-            .then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));
-
-        let proxy = Arc::new(proxy);
+        let proxy = Arc::new(proxy_state(config, &addresses, &mut registry));
         let identity = proxy.identity.clone();
         let expires_at = move || identity.get().map(|identity| identity.not_after());
         ExpiryMetrics::default()
             .certificate("gateway", expires_at)
             .register(&mut registry);
 
-        let listen = match config.egress.listen.as_slice() {
-            [] => socket::default_addresses(),
-            given => given.to_vec(),
-        };
-
-        let options = EgressOptions {
-            enabled: config.egress.enabled,
-            listen,
-            // The other half is for connections.
-            max_listeners: usize::try_from(raise_file_limit() / 2).unwrap_or(usize::MAX),
-        };
-
+        let options = egress_options(config);
         let listeners_bound = process.readiness.register("the egress listeners");
         let egress = Egress::new(Arc::clone(&proxy), options, Some(listeners_bound));
 
@@ -238,6 +198,53 @@ impl Gateway {
         drop(open);
         let draining = drain_connections(proxy, drain(), closed, finished.drop_guard());
         process.tasks.spawn("open connections", draining);
+    }
+}
+
+fn bind_optional(
+    address: Option<SocketAddr>,
+    protocol: InboundProtocol,
+) -> Result<Option<Listeners>, Failure> {
+    match address {
+        Some(address) => Ok(Some(Listeners::bind(address, protocol)?)),
+        None => Ok(None),
+    }
+}
+
+fn proxy_state(config: &Config, addresses: &Addresses, registry: &mut Registry) -> ProxyState {
+    let mut proxy = ProxyState::new(config.limits, Metrics::new(registry));
+    proxy.machines = config.machine_agent.clone().map(MachineAccess::new);
+    proxy.expects_proxy_header = config.proxy_protocol;
+    proxy
+        .proxy_header_senders
+        .clone_from(&config.proxy_protocol_from);
+    proxy
+        .local_clients
+        .configured
+        .clone_from(&config.egress.allow_from);
+    proxy.internal_port = addresses.internal.map(|address| address.port());
+
+    proxy.peers.http_proxy = HttpProxy::from_env().unwrap_or_else(|error| {
+        tracing::warn!(error = %chain(&error), "ignoring the HTTP proxy");
+        None
+    });
+    if config.standard_metrics {
+        proxy.standard_metrics = Some(StandardMetrics::register(registry, "isthmus_gateway"));
+    }
+    proxy
+}
+
+fn egress_options(config: &Config) -> EgressOptions {
+    let listen = match config.egress.listen.as_slice() {
+        [] => socket::default_addresses(),
+        given => given.to_vec(),
+    };
+
+    EgressOptions {
+        enabled: config.egress.enabled,
+        listen,
+        // The other half is for connections.
+        max_listeners: usize::try_from(raise_file_limit() / 2).unwrap_or(usize::MAX),
     }
 }
 

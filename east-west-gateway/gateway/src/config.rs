@@ -227,6 +227,11 @@ impl Config {
             }
         }
 
+        self.check_limits(path)?;
+        Ok(self)
+    }
+
+    fn check_limits(&self, path: &Path) -> Result<(), ConfigError> {
         let limits = &self.limits;
         let numbers = [
             ("limits.max_connections", limits.max_connections as u64),
@@ -274,7 +279,7 @@ impl Config {
                 key,
                 "must be between 1 and 315360000",
             )),
-            None => Ok(self),
+            None => Ok(()),
         }
     }
 }

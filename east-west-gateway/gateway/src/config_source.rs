@@ -198,28 +198,14 @@ impl ConfigSource {
             .proxy
             .current()
             .and_then(|applied| applied.own_bundle().cloned());
-
         let connection = self.agent.open(own).await?;
         let mut client = AgentClient::new(connection.channel.clone())
             .max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
         let ca_replaced = connection.ca_replaced();
         tokio::pin!(ca_replaced);
 
-        let gateway = self.name.clone();
-        let version = build_info::version().to_owned();
-        let keeps_connections = self.proxy.relay_limits.idle > GATEWAY_CONNECTION_DURATION;
-
-        let request = wire::WatchRequest {
-            gateway,
-            version,
-            selects_endpoints: true,
-            accepts_patches: true,
-            keeps_connections,
-            knows_paths: true,
-        };
-
         let mut stream = client
-            .watch(request)
+            .watch(self.watch_request())
             .await
             .map_err(SessionError::Watch)?
             .into_inner();
@@ -230,21 +216,19 @@ impl ConfigSource {
             connection.channel.clone(),
             self.store.clone(),
         );
-
         let _local_clients = AbortOnDropHandle::new(tokio::spawn(local_clients));
-        let mut denial = None;
         let mut machines = Box::pin(crate::machines::follow(
             Arc::clone(&self.proxy),
             connection.channel,
         ));
-        let mut reported = None;
 
+        let mut denial = None;
+        let mut reported = None;
         let mut probe_reporter = ProbeReporter::new(
             &self.name,
             &self.links,
             self.proxy.metrics.peer_traffic.clone(),
         );
-
         let mut traffic_reports = interval(REPORT_INTERVAL);
         traffic_reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -259,9 +243,7 @@ impl ConfigSource {
                 message = stream.message() => {
                     let message = message.map_err(SessionError::Watch)?.ok_or(SessionError::StreamClosed)?;
                     backoff.reset();
-                    if !self.agent_status.send_replace(AgentStatus { connected: true, problem: None }).connected {
-                        tracing::info!("connected to the agent");
-                    }
+                    self.set_connected();
                     self.handle_message(message).await?;
                 }
                 () = renewal_due => {}
@@ -280,6 +262,27 @@ impl ConfigSource {
 
             self.renew_if_due(&mut client).await;
             self.report(&mut client, &mut reported).await?;
+        }
+    }
+
+    fn watch_request(&self) -> wire::WatchRequest {
+        wire::WatchRequest {
+            gateway: self.name.clone(),
+            version: build_info::version().to_owned(),
+            selects_endpoints: true,
+            accepts_patches: true,
+            keeps_connections: self.proxy.relay_limits.idle > GATEWAY_CONNECTION_DURATION,
+            knows_paths: true,
+        }
+    }
+
+    fn set_connected(&self) {
+        let before = self.agent_status.send_replace(AgentStatus {
+            connected: true,
+            problem: None,
+        });
+        if !before.connected {
+            tracing::info!("connected to the agent");
         }
     }
 

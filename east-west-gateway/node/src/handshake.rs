@@ -67,6 +67,12 @@ impl Handshake {
                 .as_ref()
                 .is_some_and(|waypoint| waypoint.is_http(port).is_none())
     }
+
+    fn offers(&self, name: &str) -> bool {
+        self.protocols
+            .iter()
+            .any(|protocol| **protocol == *name.as_bytes())
+    }
 }
 
 /// Terminates the mTLS of a peer. It recognizes HTTP as a sidecar does.
@@ -88,63 +94,66 @@ pub(crate) async fn accept(
     } else {
         DETECTION_TIME
     };
-
     let (hello, mut bytes) = read_hello(&mut stream, pause).await?;
     let is_tls = hello.is_some();
-    let waypoint = member.waypoint.as_ref();
-
     // East-west gateways ignore the case. Each name that they forward must require a client
     // certificate.
-    let (server_name, protocols) = hello
-        .map(|hello| {
-            (
-                hello.server_name.unwrap_or_default().to_ascii_lowercase(),
-                hello.alpn,
-            )
-        })
-        .unwrap_or_default();
+    let (server_name, protocols) = match hello {
+        Some(hello) => (
+            hello.server_name.unwrap_or_default().to_ascii_lowercase(),
+            hello.alpn,
+        ),
+        None => Default::default(),
+    };
+    let mut handshake = Handshake {
+        peer: None,
+        server_name,
+        protocols,
+        content: Content::Unknown,
+    };
 
-    if !server_name.starts_with(SNI_PREFIX)
-        && waypoint.is_none_or(|waypoint| waypoint.server_name != server_name)
-    {
+    let waypoint = member.waypoint.as_ref();
+    let is_mesh_tls = handshake.server_name.starts_with(SNI_PREFIX)
+        || waypoint.is_some_and(|waypoint| waypoint.server_name == handshake.server_name);
+    if !is_mesh_tls {
         let needs_detection =
             !bytes.is_empty() && waypoint.is_some_and(|waypoint| waypoint.is_http(port).is_none());
-        let content = if is_tls {
-            Content::Tls
+        if is_tls {
+            handshake.content = Content::Tls;
         } else if needs_detection && detect_http(&mut stream, &mut bytes).await? {
-            Content::Http
-        } else {
-            Content::Unknown
-        };
+            handshake.content = Content::Http;
+        }
 
         let client = Either::Left(PrefixedIo::new(bytes, stream));
-
-        return Ok((
-            client,
-            Handshake {
-                peer: None,
-                server_name,
-                protocols,
-                content,
-            },
-            permit,
-        ));
+        return Ok((client, handshake, permit));
     }
 
-    let offers = |name: &&str| {
-        protocols
-            .iter()
-            .any(|protocol| **protocol == *name.as_bytes())
-    };
-
-    let content = if ["h2", "http/1.1", HTTP_ALPN].iter().any(offers) {
-        Content::Http
-    } else {
-        Content::Unknown
-    };
+    if ["h2", "http/1.1", HTTP_ALPN]
+        .iter()
+        .any(|name| handshake.offers(name))
+    {
+        handshake.content = Content::Http;
+    }
 
     let recorder = Arc::new(PeerRecorder::default());
+    let accepting = acceptor(proxy, &handshake, &recorder)?.accept(PrefixedIo::new(bytes, stream));
+    let (mut stream, permit) = proxy.handshakes.run(source.ip(), permit, accepting).await?;
+    if preamble::is_negotiated(stream.get_ref().1) {
+        let _client_key = preamble::read_key(&mut stream).await?;
+    }
 
+    let peer = recorder.peer().ok_or(io::ErrorKind::PermissionDenied)?;
+    handshake.peer = Some(peer.clone());
+    let client = Either::Right(Either::Left(stream.into()));
+    Ok((client, handshake, permit))
+}
+
+/// Requires a client certificate, and gives the verified client to `recorder`.
+fn acceptor(
+    proxy: &PodProxy,
+    handshake: &Handshake,
+    recorder: &Arc<PeerRecorder>,
+) -> io::Result<TlsAcceptor> {
     let config = server_config(ServerTls {
         identity: proxy.pod.identity.clone(),
         bundles: proxy.node.bundles.clone(),
@@ -153,34 +162,11 @@ pub(crate) async fn accept(
         // Envoy must not select a version of HTTP by the result.
         alpn: [SESSION_ALPN, PREAMBLE_ALPN]
             .into_iter()
-            .filter(offers)
+            .filter(|name| handshake.offers(name))
             .map(Vec::from)
             .collect(),
     });
-
-    let handshake =
-        TlsAcceptor::from(config.map_err(io::Error::other)?).accept(PrefixedIo::new(bytes, stream));
-    let (mut stream, permit) = proxy.handshakes.run(source.ip(), permit, handshake).await?;
-    if preamble::is_negotiated(stream.get_ref().1) {
-        let _client_key = preamble::read_key(&mut stream).await?;
-    }
-
-    let peer = recorder
-        .peer()
-        .cloned()
-        .ok_or(io::ErrorKind::PermissionDenied)?;
-
-    let client = Either::Right(Either::Left(stream.into()));
-    Ok((
-        client,
-        Handshake {
-            peer: Some(peer),
-            server_name,
-            protocols,
-            content,
-        },
-        permit,
-    ))
+    config.map(TlsAcceptor::from).map_err(io::Error::other)
 }
 
 /// Returns the ClientHello, if the client sends one without a longer pause, and all bytes that were

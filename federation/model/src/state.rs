@@ -13,6 +13,7 @@ pub mod invariants;
 mod leases;
 mod owners;
 mod query;
+mod registration;
 mod trust;
 mod vips;
 

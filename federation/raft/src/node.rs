@@ -17,6 +17,7 @@ pub(crate) mod membership;
 mod probes;
 pub(crate) mod propose;
 pub(crate) mod shared_data;
+mod spawner;
 mod start;
 mod status;
 pub(crate) mod time;

@@ -182,7 +182,6 @@ impl App {
 
         let raft_metrics =
             federation_raft::Metrics::register(registry.sub_registry_with_prefix("isthmus"));
-
         let node = Node::start(NodeConfig {
             id: config.id,
             clusterset: config.clusterset.clone(),
@@ -211,7 +210,6 @@ impl App {
         // This port has neither TLS nor a login, so it serves the dashboard on a loopback address
         // only.
         let loopback = Some(http.local_addr()).filter(|address| address.ip().is_loopback());
-
         let context = Arc::new(context.with_dashboard(DashboardAddresses {
             loopback,
             https: dashboard_port.as_ref().map(|port| port.local_addr().port()),
@@ -219,34 +217,16 @@ impl App {
         }));
 
         let dashboard = Dashboard::new(Arc::clone(&context));
-        registry.register_collector(Box::new(NodeCollector(context.node.clone())));
-        registry.register_collector(Box::new(ClusterCollector(context.node.clone())));
-        registry.register_collector(Box::new(CaExpiryCollector(context.node.clone())));
-        registry.register_collector(Box::new(HealthCollector(context.health.clone())));
-
-        let identity = context.trust.identity();
-        let ca_not_after = context.trust.ca_not_after();
-        ExpiryMetrics::default()
-            .certificate("server", move || {
-                identity.get().map(|identity| identity.not_after())
-            })
-            .certificate("clusterset_authority", move || Some(ca_not_after))
-            .register(&mut registry);
-
-        let lags = Arc::clone(&context.watch.lags);
-        registry.register_collector(Box::new(WatchCollector(context.node.clone(), lags)));
+        register_collectors(&context, &mut registry);
 
         let status_context = Arc::clone(&context);
-        let http = http
+        let mut http = http
             .metrics(registry)
             .config(config.to_text())
             .json("/status", move || status::status(&status_context));
-
-        let http = if loopback.is_some() {
-            http.merge(dashboard.loopback_routes())
-        } else {
-            http
-        };
+        if loopback.is_some() {
+            http = http.merge(dashboard.loopback_routes());
+        }
 
         tracing::info!(
             server = %config.id,
@@ -307,50 +287,7 @@ impl App {
             track_readiness(context.node.clone(), process.readiness.clone(), gate),
         );
         tasks.spawn("http", http.run(process.drain.clone()));
-
-        let node = context.node.clone();
-        let clusterset = context.trust.clusterset().clone();
-        let revoked = revocation::follow(node, clusterset, Arc::clone(&context.revoked));
-        tasks.spawn("revocations", until_drained(revoked, process.drain.clone()));
-
-        let memory = context.memory.clone().watch();
-        tasks.spawn("memory", until_drained(memory, process.drain.clone()));
-        tasks.spawn("VIP ranges", sync_vip_ranges(context.node.clone(), vips));
-
-        let release = unused_vips::release(context.node.clone(), vips.keep());
-        tasks.spawn("unused VIPs", until_drained(release, process.drain.clone()));
-
-        tasks.spawn(
-            "command set",
-            until_drained(
-                command_set::raise(context.node.clone()),
-                process.drain.clone(),
-            ),
-        );
-
-        let shared = Arc::clone(&context);
-        let health = async move { shared.health.clone().run(&shared, history).await };
-        tasks.spawn("health", until_drained(health, process.drain.clone()));
-
-        let shared = Arc::clone(&context);
-        let federated = async move {
-            shared
-                .federated
-                .follow(&fetcher, &shared.node, &shared.trust, &shared.metrics)
-                .await;
-        };
-
-        tasks.spawn(
-            "federated bundles",
-            until_drained(federated, process.drain.clone()),
-        );
-
-        let trust = Arc::clone(&context.trust);
-        let renewal = async move { trust.keep_renewed().await };
-        tasks.spawn(
-            "server certificate",
-            until_drained(renewal, process.drain.clone()),
-        );
+        start_maintenance(&context, vips, history, fetcher, process);
 
         if let Some(bundles) = bundles {
             let node = context.node.clone();
@@ -368,6 +305,66 @@ impl App {
 
         tasks.spawn_fallible("server", serve(context, api, process.drain.clone()));
     }
+}
+
+/// Registers the metrics that are computed for each scrape.
+fn register_collectors(context: &Context, registry: &mut Registry) {
+    registry.register_collector(Box::new(NodeCollector(context.node.clone())));
+    registry.register_collector(Box::new(ClusterCollector(context.node.clone())));
+    registry.register_collector(Box::new(CaExpiryCollector(context.node.clone())));
+    registry.register_collector(Box::new(HealthCollector(context.health.clone())));
+
+    let identity = context.trust.identity();
+    let ca_not_after = context.trust.ca_not_after();
+    ExpiryMetrics::default()
+        .certificate("server", move || {
+            identity.get().map(|identity| identity.not_after())
+        })
+        .certificate("clusterset_authority", move || Some(ca_not_after))
+        .register(registry);
+
+    let lags = Arc::clone(&context.watch.lags);
+    registry.register_collector(Box::new(WatchCollector(context.node.clone(), lags)));
+}
+
+/// Starts the tasks that serve no port.
+fn start_maintenance(
+    context: &Arc<Context>,
+    vips: VipConfig,
+    history: PathBuf,
+    fetcher: Fetcher,
+    process: &Process,
+) {
+    let node = context.node.clone();
+    let clusterset = context.trust.clusterset().clone();
+    let revoked = revocation::follow(node, clusterset, Arc::clone(&context.revoked));
+    spawn_until_drained(process, "revocations", revoked);
+    spawn_until_drained(process, "memory", context.memory.clone().watch());
+
+    process
+        .tasks
+        .spawn("VIP ranges", sync_vip_ranges(context.node.clone(), vips));
+    let release = unused_vips::release(context.node.clone(), vips.keep());
+    spawn_until_drained(process, "unused VIPs", release);
+
+    let raise = command_set::raise(context.node.clone());
+    spawn_until_drained(process, "command set", raise);
+
+    let shared = Arc::clone(context);
+    let health = async move { shared.health.clone().run(&shared, history).await };
+    spawn_until_drained(process, "health", health);
+
+    let shared = Arc::clone(context);
+    spawn_until_drained(process, "federated bundles", async move {
+        shared
+            .federated
+            .follow(&fetcher, &shared.node, &shared.trust, &shared.metrics)
+            .await;
+    });
+
+    let trust = Arc::clone(&context.trust);
+    let renewal = async move { trust.keep_renewed().await };
+    spawn_until_drained(process, "server certificate", renewal);
 }
 
 fn startup_failure(error: StartError) -> Failure {
@@ -417,11 +414,18 @@ async fn serve(
 }
 
 /// Runs an endless task until the drain begins.
-async fn until_drained(task: impl Future<Output = ()>, drain: DrainWatcher) {
-    tokio::select! {
-        () = task => {}
-        () = drain.wait() => {}
-    }
+fn spawn_until_drained(
+    process: &Process,
+    name: &'static str,
+    task: impl Future<Output = ()> + Send + 'static,
+) {
+    let drain = process.drain.clone();
+    process.tasks.spawn(name, async move {
+        tokio::select! {
+            () = task => {}
+            () = drain.wait() => {}
+        }
+    });
 }
 
 /// Keeps the server unready until it is a member and knows a leader: before that, writes would only

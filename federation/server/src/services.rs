@@ -17,6 +17,7 @@ mod relationships;
 mod renew;
 mod report;
 mod revocable;
+mod server_status;
 mod tokens;
 mod traffic;
 mod trust;

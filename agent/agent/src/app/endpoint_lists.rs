@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_model::{ClusterId, FederationView};
 use tokio::sync::watch;
@@ -66,8 +67,21 @@ impl Capability {
         }
     }
 
+    /// Starts to follow the gateways. The result tells whether the capability can be published.
+    pub(super) fn start(
+        self,
+        at_start: bool,
+        gateways: Gateways,
+        process: &Process,
+    ) -> watch::Receiver<bool> {
+        let (allowed, allowed_seen) = watch::channel(at_start);
+        let follow = self.follow_gateways(gateways, allowed, process.drain.clone());
+        process.tasks.spawn("gateway capability", follow);
+        allowed_seen
+    }
+
     /// Keeps `allowed` up to date until the drain.
-    pub(super) async fn follow_gateways(
+    async fn follow_gateways(
         self,
         gateways: Gateways,
         allowed: watch::Sender<bool>,

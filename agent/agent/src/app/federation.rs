@@ -98,33 +98,26 @@ impl FederationTask {
             AgentClient::new(config, publication, applied).or_exit(Exit::Internal)?;
         let client = client
             .with_measurements(self.measurements)
-            .with_counts(self.request_counts);
+            .with_counts(self.request_counts)
+            .with_leadership(self.leadership.publishes.subscribe());
 
-        let client = client.with_leadership(self.leadership.publishes.subscribe());
-        let tasks = &process.tasks;
-        let drain = &process.drain;
+        let Process { tasks, drain, .. } = process;
         let (states, confirmed) = self
             .updates
             .map(|updates| (updates.publish_states, updates.view_confirmed))
             .unzip();
-
         tasks.spawn(
             "views",
             forward_views(handle.clone(), self.view, confirmed, drain.clone()),
         );
 
-        let data = Arc::clone(&self.data);
-        let config = Arc::clone(&self.config);
-        let identity = self.identity;
-
         let restored = follow_restores(
-            Arc::clone(&data),
-            Arc::clone(&config),
-            identity.clone(),
+            Arc::clone(&self.data),
+            Arc::clone(&self.config),
+            self.identity.clone(),
             bundles,
             drain.clone(),
         );
-
         tasks.spawn("membership of the leader", restored);
         tasks.spawn(
             "displaced leader",
@@ -132,16 +125,13 @@ impl FederationTask {
                 .clone()
                 .resign_when_displaced(handle.publish.clone(), drain.clone()),
         );
-
-        self.leadership
-            .spawn_writer(process, "join tokens", move |drain| {
-                joining::follow_new_tokens(
-                    Arc::clone(&data),
-                    Arc::clone(&config),
-                    identity.clone(),
-                    drain,
-                )
-            });
+        follow_join_tokens(
+            Arc::clone(&self.data),
+            Arc::clone(&self.config),
+            self.identity,
+            &self.leadership,
+            process,
+        );
 
         let save = save_renewals(handle.renewed.clone(), self.data, drain.clone());
         tasks.spawn("renewed certificates", save);
@@ -217,6 +207,24 @@ impl FederationTask {
             backoff.wait().await;
         }
     }
+}
+
+/// Lets the leader watch for new join tokens.
+fn follow_join_tokens(
+    data: Arc<DataDir>,
+    config: Arc<Config>,
+    identity: SharedIdentity,
+    leadership: &Leadership,
+    process: &Process,
+) {
+    leadership.spawn_writer(process, "join tokens", move |drain| {
+        joining::follow_new_tokens(
+            Arc::clone(&data),
+            Arc::clone(&config),
+            identity.clone(),
+            drain,
+        )
+    });
 }
 
 /// Forwards every view. Sets `confirmed` after the first view that a server confirmed was

@@ -110,32 +110,18 @@ impl KubernetesTasks {
 
         mirror.register(registry);
 
-        let loaded = egress_ports::load(data, kubernetes.egress_ports);
-        let ports_known = loaded.is_some();
-        let ports = loaded.unwrap_or_else(|| EgressPorts::new(kubernetes.egress_ports));
         let (controller_input, controller_input_seen) =
             watch::channel(Arc::new(empty_input(config, plan)));
-        let (save_ports, saved_ports) = watch::channel(None);
-        let (ports_problem, ports_problem_seen) = watch::channel(None);
-        let (view_confirmed, view_confirmed_seen) = watch::channel(false);
-        let (publish_states, publish_states_seen) =
-            watch::channel(last_published(view, &config.cluster));
-
         let controller = if kubernetes.write {
-            Some(Controller::new(
-                api.client(),
-                feeds.observed.clone(),
-                controller_input_seen,
-                registry,
-            ))
+            let observed = feeds.observed.clone();
+            let controller =
+                Controller::new(api.client(), observed, controller_input_seen, registry);
+            Some(controller.with_leadership(leadership.writes.subscribe()))
         } else {
             None
         };
 
-        let controller =
-            controller.map(|controller| controller.with_leadership(leadership.writes.subscribe()));
         let (dns_problem, dns_problem_seen) = watch::channel(None);
-
         let cluster_dns = ClusterDns {
             client: ApiClient(api.client()),
             service: kubernetes.dns_service.clone(),
@@ -147,7 +133,7 @@ impl KubernetesTasks {
 
         let (pods_without_sidecar, pods_without_sidecar_seen) = watch::channel(BTreeSet::new());
         let capture_failures = watch::Sender::default();
-
+        let (ports_problem, ports_problem_seen) = watch::channel(None);
         let status = KubernetesStatus {
             capture_failures: capture_failures.subscribe(),
             pods_without_sidecar: pods_without_sidecar_seen,
@@ -160,6 +146,13 @@ impl KubernetesTasks {
             identity_problem: mirror.problem(),
         };
 
+        let loaded = egress_ports::load(data, kubernetes.egress_ports);
+        let ports_known = loaded.is_some();
+        let ports = loaded.unwrap_or_else(|| EgressPorts::new(kubernetes.egress_ports));
+        let (save_ports, saved_ports) = watch::channel(None);
+        let (view_confirmed, view_confirmed_seen) = watch::channel(false);
+        let (publish_states, publish_states_seen) =
+            watch::channel(last_published(view, &config.cluster));
         let planner = KubernetesPlanner {
             clusterset: config.clusterset.clone(),
             writes_imports: kubernetes.write,
@@ -293,37 +286,13 @@ impl KubernetesTasks {
             sidecars,
             ..
         } = self;
+        let Process { tasks, drain, .. } = process;
 
-        let tasks = &process.tasks;
-        let drain = &process.drain;
-
-        if let Some((feeds, ProblemFeeds { routes, .. })) =
-            self.gateway_api_status.zip(self.problems.clone())
-        {
-            let client = api.client();
-            let errors = api.write_errors.clone();
-            let task = move |drain| {
-                let errors = errors.reporter("status of Gateways and routes");
-                gateway_api_status::run(
-                    client.clone(),
-                    feeds.clone(),
-                    routes.clone(),
-                    errors,
-                    drain,
-                )
-            };
-
-            leadership.spawn_writer(process, "status of Gateways", task);
-        }
-
-        if let Some(feeds) = self.problems {
-            let client = api.client();
-            let errors = api.write_errors.clone();
-            let task = move |drain| {
-                let errors = errors.reporter("status of invalid resources");
-                validation_errors::run(client.clone(), feeds.clone(), errors, drain)
-            };
-            leadership.spawn_writer(process, "validation errors", task);
+        if let Some(problems) = self.problems {
+            if let Some(translations) = self.gateway_api_status {
+                start_gateway_status(&api, translations, &problems, leadership, process);
+            }
+            start_validation_errors(&api, problems, leadership, process);
         }
 
         if let Some(TlsTasks {
@@ -360,15 +329,12 @@ impl KubernetesTasks {
                 .run(process.readiness.clone(), drain.clone()),
         );
 
-        tasks.spawn_fallible(
-            "identity mirror",
-            mirror.run(
-                config
-                    .replica()
-                    .map(|_| api.secret(IDENTITY_SECRET).changes()),
-                drain.clone(),
-            ),
-        );
+        let secret_changes = if config.replica().is_some() {
+            Some(api.secret(IDENTITY_SECRET).changes())
+        } else {
+            None
+        };
+        tasks.spawn_fallible("identity mirror", mirror.run(secret_changes, drain.clone()));
 
         if let Some(controller) = self.controller {
             tasks.spawn("MCS controller", controller.run(drain.clone()));
@@ -380,6 +346,46 @@ impl KubernetesTasks {
         );
         Ok((self.planner, self.updates))
     }
+}
+
+/// Lets the leader write the status of Gateways and routes.
+fn start_gateway_status(
+    api: &ApiServer,
+    translations: Translations,
+    problems: &ProblemFeeds,
+    leadership: &Leadership,
+    process: &Process,
+) {
+    let client = api.client();
+    let errors = api.write_errors.clone();
+    let routes = problems.routes.clone();
+
+    leadership.spawn_writer(process, "status of Gateways", move |drain| {
+        let errors = errors.reporter("status of Gateways and routes");
+        gateway_api_status::run(
+            client.clone(),
+            translations.clone(),
+            routes.clone(),
+            errors,
+            drain,
+        )
+    });
+}
+
+/// Lets the leader write the status of invalid resources.
+fn start_validation_errors(
+    api: &ApiServer,
+    feeds: ProblemFeeds,
+    leadership: &Leadership,
+    process: &Process,
+) {
+    let client = api.client();
+    let errors = api.write_errors.clone();
+
+    leadership.spawn_writer(process, "validation errors", move |drain| {
+        let errors = errors.reporter("status of invalid resources");
+        validation_errors::run(client.clone(), feeds.clone(), errors, drain)
+    });
 }
 
 /// The input of the controller before the first plan. With it, the controller neither writes nor

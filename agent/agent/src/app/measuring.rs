@@ -13,7 +13,7 @@ use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
 use federation_model::traffic::TrafficReport;
-use federation_model::{DrainScope, Link};
+use federation_model::{DrainScope, FailoverInputs, Link};
 use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -89,63 +89,13 @@ impl Measuring {
                 &mut inputs,
                 Arc::clone(&self.status.failover_inputs.borrow_and_update()),
             );
-            inputs
-                .recovered(&earlier)
-                .for_each(|cluster| self.traffic.recovered(cluster));
-
-            let nodes = self.status.xds.nodes();
-            let missing = self
-                .status
-                .kubernetes
-                .as_ref()
-                .map(|status| report_limits::pods(&status.pods_without_sidecar.borrow()));
-
-            let ir = self
-                .status
-                .ir
-                .as_ref()
-                .and_then(|mesh| Some(mesh.borrow().clone()?.ir));
-
-            let mut links = link_samples(&self.probes, Instant::now());
-            for (cluster, sample) in &mut links {
-                // The dashboard shows an outage only when failover has confirmed it.
-                sample.reachable |= inputs.links.get(cluster).is_some_and(Link::is_reachable);
-            }
-
-            let mut present = self.status.failures();
-            if let Some(replicas) = &self.replicas {
-                present
-                    .entry(FailureKind::WatchesFailing)
-                    .or_default()
-                    .extend(replicas.missing_followers());
+            for cluster in inputs.recovered(&earlier) {
+                self.traffic.recovered(cluster);
             }
 
             let measurements = Measurements {
-                version: build_info::version().to_owned(),
-                agents: BTreeMap::new(),
-                inputs: Arc::clone(&inputs),
-                links,
-                gateways: gateway_states(&statuses),
-                envoys: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
-                failing_targets: self.traffic.failing_targets(),
-                traffic: TrafficReport {
-                    interval_ms,
-                    ..self.traffic.take()
-                },
-                proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
-                policy_problems: policy_problems(&self.status),
-                failures: failures.update(present, last),
-                pods_without_sidecar: missing.unwrap_or_default(),
-                rules: ir
-                    .as_deref()
-                    .map(agent_diagnostics::reported)
-                    .unwrap_or_default(),
-                access: ir
-                    .as_deref()
-                    .map(agent_diagnostics::reported_access)
-                    .unwrap_or_default(),
                 demand: BTreeMap::clone(&demand),
-                drained_connections: drained_connections(&statuses),
+                ..self.measure(&inputs, &statuses, &mut failures, interval_ms, last)
             };
 
             let of_cluster = match &self.replicas {
@@ -160,6 +110,71 @@ impl Measuring {
             {
                 return;
             }
+        }
+    }
+
+    /// The measurements of this replica, without the demand. Resets the counts of the traffic.
+    fn measure(
+        &self,
+        inputs: &Arc<FailoverInputs>,
+        statuses: &BTreeMap<String, GatewayStatus>,
+        failures: &mut LastingFailures,
+        interval_ms: u32,
+        now: Instant,
+    ) -> Measurements {
+        let nodes = self.status.xds.nodes();
+        let missing = self
+            .status
+            .kubernetes
+            .as_ref()
+            .map(|status| report_limits::pods(&status.pods_without_sidecar.borrow()));
+
+        let ir = self
+            .status
+            .ir
+            .as_ref()
+            .and_then(|mesh| Some(mesh.borrow().clone()?.ir));
+
+        let mut links = link_samples(&self.probes, Instant::now());
+        for (cluster, sample) in &mut links {
+            // The dashboard shows an outage only when failover has confirmed it.
+            sample.reachable |= inputs.links.get(cluster).is_some_and(Link::is_reachable);
+        }
+
+        let mut present = self.status.failures();
+        if let Some(replicas) = &self.replicas {
+            present
+                .entry(FailureKind::WatchesFailing)
+                .or_default()
+                .extend(replicas.missing_followers());
+        }
+
+        Measurements {
+            version: build_info::version().to_owned(),
+            agents: BTreeMap::new(),
+            inputs: Arc::clone(inputs),
+            links,
+            gateways: gateway_states(statuses),
+            envoys: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
+            failing_targets: self.traffic.failing_targets(),
+            traffic: TrafficReport {
+                interval_ms,
+                ..self.traffic.take()
+            },
+            proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
+            policy_problems: policy_problems(&self.status),
+            failures: failures.update(present, now),
+            pods_without_sidecar: missing.unwrap_or_default(),
+            rules: ir
+                .as_deref()
+                .map(agent_diagnostics::reported)
+                .unwrap_or_default(),
+            access: ir
+                .as_deref()
+                .map(agent_diagnostics::reported_access)
+                .unwrap_or_default(),
+            demand: BTreeMap::new(),
+            drained_connections: drained_connections(statuses),
         }
     }
 }

@@ -32,6 +32,7 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 
 use super::gateway_hosts::{GatewayHosts, resolve_view};
+use super::import_budget::ImportBudget;
 use super::leadership::Leadership;
 use super::peer_health::PeerHealthTracker;
 use super::trust_rollout::{TrustRolloutTracker, is_rotation_in_progress};
@@ -121,6 +122,26 @@ impl PlanInputs {
     }
 }
 
+/// What decides whether a new plan is needed.
+#[derive(Default)]
+struct LastPlan {
+    /// `None` before the first plan, and after a change of the settings.
+    inputs: Option<PlanInputs>,
+    /// When to re-plan without new input.
+    replan_at: Option<UnixMillis>,
+}
+
+impl LastPlan {
+    fn is_current(&self, inputs: &PlanInputs, now: UnixMillis) -> bool {
+        let is_due = self.replan_at.is_some_and(|at| at <= now);
+        !is_due
+            && self
+                .inputs
+                .as_ref()
+                .is_some_and(|last| last.is_same(inputs))
+    }
+}
+
 impl Planner {
     /// Runs until the drain. Releases `ready` after the first plan.
     ///
@@ -128,11 +149,8 @@ impl Planner {
     /// names, and proxies would remove their configuration.
     pub(super) async fn run(mut self, ready: ReadinessGate, drain: DrainWatcher) {
         let mut ready = Some(ready);
-        let mut planned: Option<PlanInputs> = None;
-        let mut budget = super::import_budget::ImportBudget::default();
-
-        // When to re-plan without new input.
-        let mut replan_at: Option<UnixMillis> = None;
+        let mut last = LastPlan::default();
+        let mut budget = ImportBudget::default();
         let mut role = self.leadership.role.subscribe();
         let mut may_publish = self.leadership.may_publish.subscribe();
 
@@ -149,12 +167,7 @@ impl Planner {
                 .as_mut()
                 .is_some_and(KubernetesPlanner::is_view_confirmed);
             let view = Arc::clone(&self.view.borrow_and_update());
-
-            self.local_views
-                .set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
-            let local =
-                self.local_views
-                    .get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
+            let local = self.local_view(&source, &view);
 
             // After the shared policies are read: they also apply if their export is left out.
             let view = budget.admit(&view, &self.plan_config.cluster);
@@ -170,19 +183,13 @@ impl Planner {
 
             self.metrics.source_changed(&source);
 
-            let has_new_ports = self
-                .kubernetes
-                .as_mut()
-                .is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
-            let has_new_config = self.update_plan_config(&source, &local);
-            let has_new_paths = self.update_local_paths().await;
-            if has_new_ports || has_new_config || has_new_paths {
-                planned = None;
+            if self.update_settings(&source, &local, publishes).await {
+                last.inputs = None;
             }
 
             let inputs = PlanInputs {
-                view,
-                local,
+                view: Arc::clone(&view),
+                local: Arc::clone(&local),
                 trust,
                 failover: Arc::clone(&failover.inputs),
                 loads: Arc::clone(&failover.loads),
@@ -190,22 +197,10 @@ impl Planner {
                 unreachable: failover.unreachable.clone(),
                 is_disconnected: failover.is_disconnected,
             };
-            let due = replan_at.is_some_and(|at| at <= failover.now);
-            let changed = !planned
-                .as_ref()
-                .is_some_and(|planned| planned.is_same(&inputs));
-            let view = Arc::clone(&inputs.view);
-            let local = Arc::clone(&inputs.local);
-
-            if view.revision != Revision(0) && (due || changed) {
-                if let Some(kubernetes) = &mut self.kubernetes {
-                    kubernetes.restore_ports(&drain).await;
-                    // That may have waited for the first list of the gateways.
-                    self.update_local_paths().await;
-                }
-
-                replan_at = self.plan(&inputs, &failover, started);
-                planned = Some(inputs);
+            if view.revision != Revision(0) && !last.is_current(&inputs, failover.now) {
+                self.restore_ports(&drain).await;
+                last.replan_at = self.plan(&inputs, &failover, started);
+                last.inputs = Some(inputs);
                 ready.take();
 
                 // Lets the xDS and gateway streams run first.
@@ -230,20 +225,59 @@ impl Planner {
             tokio::select! {
                 Ok(()) = role.changed() => {}
                 Ok(()) = may_publish.changed() => {}
-                Ok(()) = self.source.changed() => {}
-                Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
-                Ok(()) = self.view.changed() => {}
-                Ok(()) = self.trust.changed() => {}
-                () = self.peer_health.changed(replan_at) => {}
-                Ok(()) = self.gateway_hosts.changed() => {}
-                Ok(()) = self.ingress_hosts.changed() => {}
-                Ok(()) = self.lists_endpoints.changed() => {}
-                Ok(()) = self.keeps_connections.changed() => {}
-                Ok(()) = self.knows_paths.changed() => {}
-                Ok(()) = self.has_earlier_replica.changed() => {}
-                Ok(()) = kubernetes::changed(self.kubernetes.as_mut()) => {}
+                () = self.input_changed(last.replan_at) => {}
                 () = drain.wait() => return,
             }
+        }
+    }
+
+    /// Waits for a change of an input other than the leadership, or until `replan_at`.
+    async fn input_changed(&mut self, replan_at: Option<UnixMillis>) {
+        tokio::select! {
+            Ok(()) = self.source.changed() => {}
+            Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
+            Ok(()) = self.view.changed() => {}
+            Ok(()) = self.trust.changed() => {}
+            () = self.peer_health.changed(replan_at) => {}
+            Ok(()) = self.gateway_hosts.changed() => {}
+            Ok(()) = self.ingress_hosts.changed() => {}
+            Ok(()) = self.lists_endpoints.changed() => {}
+            Ok(()) = self.keeps_connections.changed() => {}
+            Ok(()) = self.knows_paths.changed() => {}
+            Ok(()) = self.has_earlier_replica.changed() => {}
+            Ok(()) = kubernetes::changed(self.kubernetes.as_mut()) => {}
+        }
+    }
+
+    fn local_view(&mut self, source: &Arc<SourceState>, view: &FederationView) -> Arc<LocalView> {
+        self.local_views
+            .set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
+        self.local_views
+            .get(source, view, self.mesh.as_mut(), self.peer_health.now())
+    }
+
+    /// Updates the ports, namespaces and paths of the plan. Returns whether one of them changed.
+    async fn update_settings(
+        &mut self,
+        source: &SourceState,
+        local: &LocalView,
+        publishes: bool,
+    ) -> bool {
+        let has_new_ports = self
+            .kubernetes
+            .as_mut()
+            .is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
+        let has_new_config = self.update_plan_config(source, local);
+        let has_new_paths = self.update_local_paths().await;
+
+        has_new_ports || has_new_config || has_new_paths
+    }
+
+    async fn restore_ports(&mut self, drain: &DrainWatcher) {
+        if let Some(kubernetes) = &mut self.kubernetes {
+            kubernetes.restore_ports(drain).await;
+            // That may have waited for the first list of the gateways.
+            self.update_local_paths().await;
         }
     }
 

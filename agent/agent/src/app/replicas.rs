@@ -37,6 +37,7 @@ use crate::replicas::followers::Followers;
 use crate::replicas::leader::LeaderService;
 use crate::replicas::state_backup::StateBackup;
 use crate::replicas::{DataPlane, unresponsive};
+use crate::status::replica::ReplicaStatus;
 use crate::storage::DataDir;
 
 /// Exists in the data directory while this replica leads.
@@ -192,13 +193,22 @@ impl ReplicaTasks {
         })
     }
 
+    pub(super) fn status(&self) -> ReplicaStatus {
+        ReplicaStatus {
+            name: self.parts.config.name.clone(),
+            role: self.parts.leadership.role.subscribe(),
+            link: self.parts.link.subscribe(),
+            backup_problem: self.parts.backup.problem(),
+        }
+    }
+
     /// Starts all tasks. Call it once the objects are loaded, because a leader publishes them.
     /// `trusted` is the revision whose trust bundles the gateways and proxies of this replica have
     /// applied.
     pub(super) fn start(
         self,
         trusted: watch::Receiver<Revision>,
-        mut has_server: watch::Receiver<bool>,
+        has_server: watch::Receiver<bool>,
         process: &Process,
     ) -> Replicas {
         let Parts {
@@ -212,43 +222,23 @@ impl ReplicaTasks {
             limits,
             link,
         } = self.parts;
-        let tasks = &process.tasks;
-        let drain = &process.drain;
+        let Process { tasks, drain, .. } = process;
         let role = leadership.role.subscribe();
-        let client = api.client();
-        let namespace = api.namespace().to_owned();
-        let gate = process
-            .readiness
-            .register("connection to a federation server");
-        tasks.spawn("first connection", async move {
-            let _ =
-                tokio::time::timeout(SERVER_TIMEOUT, wait_until(&mut has_server, |has| *has)).await;
-            drop(gate);
-        });
-        let (all_pods, pods) = watch::channel(None);
-        tasks.spawn(
-            "system pods",
-            system_pods::run(client.clone(), namespace.clone(), all_pods, drain.clone()),
-        );
-        let prober = unresponsive::run(
-            client.clone(),
-            (namespace.clone(), name.clone()),
-            pods.clone(),
-            drain.clone(),
-        );
-        tasks.spawn_fallible("unresponsive pods", prober);
+
+        delay_readiness(has_server, process);
+        let pods = watch_system_pods(&api, &name, process);
+
         let (earlier_release, has_earlier_release) = watch::channel(false);
-        let is_eligible = watch::Sender::new(false);
         let state = ReplicaState {
             name: name.clone(),
             data,
-            is_eligible,
+            is_eligible: watch::Sender::new(false),
             earlier_release,
             bundles: self.bundles,
         };
         let election = Election {
-            client,
-            namespace,
+            client: api.client(),
+            namespace: api.namespace().to_owned(),
             own: Replica {
                 name: name.clone(),
                 address: SocketAddr::new(ip, self.incoming.local_addr().port()).to_string(),
@@ -257,6 +247,7 @@ impl ReplicaTasks {
             was_leader: state.data.file(LEADER_FILE).exists(),
             role: leadership.role.clone(),
         };
+
         tasks.spawn("election", election.run(drain.clone()));
         tasks.spawn(
             "replica certificate",
@@ -269,7 +260,6 @@ impl ReplicaTasks {
         leadership.spawn_writer(process, "state backup", move |_| backup.clone().run());
 
         let followers = Followers::default();
-        let (to_leader, measurements) = watch::channel(Measurements::default());
         let service = LeaderService {
             role: role.clone(),
             plane: plane.clone(),
@@ -278,6 +268,8 @@ impl ReplicaTasks {
             drain: drain.clone().into_observer(),
         };
         tasks.spawn_fallible("leader service", service.run(self.incoming, drain.clone()));
+
+        let (to_leader, measurements) = watch::channel(Measurements::default());
         let follower = Follower {
             name: name.clone(),
             tls: self.tls,
@@ -287,6 +279,7 @@ impl ReplicaTasks {
             link,
         };
         tasks.spawn("follower", follower.run(role.clone(), drain.clone()));
+
         Replicas {
             name,
             role,
@@ -296,6 +289,40 @@ impl ReplicaTasks {
             has_earlier_release,
         }
     }
+}
+
+/// Keeps the pod unready until it has a federation server, for at most [`SERVER_TIMEOUT`].
+fn delay_readiness(mut has_server: watch::Receiver<bool>, process: &Process) {
+    let gate = process
+        .readiness
+        .register("connection to a federation server");
+    process.tasks.spawn("first connection", async move {
+        let _ = tokio::time::timeout(SERVER_TIMEOUT, wait_until(&mut has_server, |has| *has)).await;
+        drop(gate);
+    });
+}
+
+/// Starts to list the system pods, and to probe them from the replica `name`.
+fn watch_system_pods(
+    api: &ApiServer,
+    name: &str,
+    Process { tasks, drain, .. }: &Process,
+) -> watch::Receiver<Option<Vec<SystemPod>>> {
+    let namespace = api.namespace().to_owned();
+    let (all_pods, pods) = watch::channel(None);
+    tasks.spawn(
+        "system pods",
+        system_pods::run(api.client(), namespace.clone(), all_pods, drain.clone()),
+    );
+
+    let prober = unresponsive::run(
+        api.client(),
+        (namespace, name.to_owned()),
+        pods.clone(),
+        drain.clone(),
+    );
+    tasks.spawn_fallible("unresponsive pods", prober);
+    pods
 }
 
 /// What follows from the role, the pods and the CAs.

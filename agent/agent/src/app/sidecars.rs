@@ -166,58 +166,16 @@ impl SidecarTasks {
         failures: watch::Sender<BTreeMap<String, String>>,
         process: &Process,
     ) {
-        let tasks = &process.tasks;
-        let drain = &process.drain;
+        let Process { tasks, drain, .. } = process;
         let client = api.client();
-        let settings = self.settings;
-        let system = self.system;
-        let for_search = client.clone();
 
-        leadership.spawn_writer(process, "pods without sidecar", move |drain| {
-            missing_sidecars::run(
-                for_search.clone(),
-                settings.clone(),
-                system.clone(),
-                missing.clone(),
-                drain,
-            )
-        });
-
+        self.start_missing_sidecars(api, leadership, missing, process);
         if self.has_capture_daemon_set {
-            let client = client.clone();
-            let namespace = self.node_namespace.clone();
-            leadership.spawn_writer(
-                process,
-                "self-tests of the capture DaemonSet",
-                move |drain| {
-                    capture_failures::run(
-                        client.clone(),
-                        namespace.clone(),
-                        failures.clone(),
-                        drain,
-                    )
-                },
-            );
+            self.start_capture_failures(api, leadership, failures, process);
         }
-
         if self.machines.is_some() {
-            let client = client.clone();
-            let source = self.source;
-            let translations = self.translations.clone();
-            let errors = api.write_errors.clone();
-
-            leadership.spawn_writer(process, "endpoints of machines", move |drain| {
-                let errors = errors.reporter("EndpointSlices of machines");
-                machines::slices::run(
-                    client.clone(),
-                    source.clone(),
-                    translations.clone(),
-                    errors,
-                    drain,
-                )
-            });
+            self.start_machine_slices(api, leadership, process);
         }
-
         if let Some(ingress) = self.ingress {
             ingress.start(api, leadership, process);
         }
@@ -257,6 +215,68 @@ impl SidecarTasks {
             "webhook certificate",
             registration.run(client, errors, drain.clone()),
         );
+    }
+
+    /// Lets the leader search for pods that lack their sidecar.
+    fn start_missing_sidecars(
+        &self,
+        api: &ApiServer,
+        leadership: &Leadership,
+        missing: watch::Sender<BTreeSet<String>>,
+        process: &Process,
+    ) {
+        let client = api.client();
+        let settings = self.settings.clone();
+        let system = self.system.clone();
+
+        leadership.spawn_writer(process, "pods without sidecar", move |drain| {
+            missing_sidecars::run(
+                client.clone(),
+                settings.clone(),
+                system.clone(),
+                missing.clone(),
+                drain,
+            )
+        });
+    }
+
+    /// Lets the leader collect the failed self-tests of the capture DaemonSet.
+    fn start_capture_failures(
+        &self,
+        api: &ApiServer,
+        leadership: &Leadership,
+        failures: watch::Sender<BTreeMap<String, String>>,
+        process: &Process,
+    ) {
+        let client = api.client();
+        let namespace = self.node_namespace.clone();
+
+        leadership.spawn_writer(
+            process,
+            "self-tests of the capture DaemonSet",
+            move |drain| {
+                capture_failures::run(client.clone(), namespace.clone(), failures.clone(), drain)
+            },
+        );
+    }
+
+    /// Lets the leader write the EndpointSlices of virtual machines.
+    fn start_machine_slices(&self, api: &ApiServer, leadership: &Leadership, process: &Process) {
+        let client = api.client();
+        let source = self.source.clone();
+        let translations = self.translations.clone();
+        let errors = api.write_errors.clone();
+
+        leadership.spawn_writer(process, "endpoints of machines", move |drain| {
+            let errors = errors.reporter("EndpointSlices of machines");
+            machines::slices::run(
+                client.clone(),
+                source.clone(),
+                translations.clone(),
+                errors,
+                drain,
+            )
+        });
     }
 }
 

@@ -68,46 +68,22 @@ impl RawConnectivity {
         problems: &mut Problems,
         is_on_kubernetes: bool,
     ) -> ConnectivityConfig {
-        let accepts_reverse_sessions =
-            self.internal_port.is_some() || !self.internal_gateways.is_empty();
-
         if self.internal_port.is_some() && !is_on_kubernetes {
             problems.add(
                 "connectivity.internal_port",
                 "is supported only with [source.kubernetes]; use internal_gateways",
             );
         }
-
-        if self.relay && !accepts_reverse_sessions {
-            problems.add(
-                "connectivity.relay",
-                "requires internal_port or internal_gateways",
-            );
-        }
-
-        if self.relay && !self.inbound {
-            problems.add("connectivity.relay", "requires inbound connections");
-        }
-
-        if self.relays.len() > MAX_RELAYS {
-            problems.add(
-                "connectivity.relays",
-                format!(
-                    "{} given, at most {MAX_RELAYS} are allowed",
-                    self.relays.len()
-                ),
-            );
-        }
+        self.check_relays(problems);
 
         let private = addresses(
             problems,
             "connectivity.private_gateways",
             &self.private_gateways,
         );
-
         let published = Connectivity {
             no_inbound: !self.inbound,
-            accepts_reverse_sessions,
+            accepts_reverse_sessions: self.accepts_reverse_sessions(),
             is_relay: self.relay,
             relays: self
                 .relays
@@ -145,6 +121,33 @@ impl RawConnectivity {
             internal_port: self.internal_port,
             internal_gateways,
             http_proxy,
+        }
+    }
+
+    fn accepts_reverse_sessions(&self) -> bool {
+        self.internal_port.is_some() || !self.internal_gateways.is_empty()
+    }
+
+    fn check_relays(&self, problems: &mut Problems) {
+        if self.relay && !self.accepts_reverse_sessions() {
+            problems.add(
+                "connectivity.relay",
+                "requires internal_port or internal_gateways",
+            );
+        }
+
+        if self.relay && !self.inbound {
+            problems.add("connectivity.relay", "requires inbound connections");
+        }
+
+        if self.relays.len() > MAX_RELAYS {
+            problems.add(
+                "connectivity.relays",
+                format!(
+                    "{} given, at most {MAX_RELAYS} are allowed",
+                    self.relays.len()
+                ),
+            );
         }
     }
 }

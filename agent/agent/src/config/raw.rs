@@ -3,12 +3,12 @@
 mod values;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use agent_imports::vip_view::IpFamily;
 use agent_policy::Hostname;
 use federation_client::Servers;
-use federation_model::TrustDomain;
+use federation_model::{ClusterId, TrustDomain};
 use serde::Deserialize;
 
 use super::connectivity::RawConnectivity;
@@ -207,42 +207,24 @@ impl Raw {
         let zone = problems.parse_some("zone", self.zone.as_deref());
         let own_domain: Option<Option<TrustDomain>> =
             problems.parse_some("trust_domain", self.trust_domain.as_deref());
-        let servers = problems.take("join.servers", Servers::new(self.join.servers));
+        let servers = self.join.parse_servers(problems);
 
-        let servers = servers.and_then(|servers| {
-            problems.take(
-                "join.server_overrides",
-                servers.with_overrides(self.join.server_overrides),
-            )
-        });
-
-        let default_local = format!(
-            "unix:{}",
-            values::absolute(&self.data_dir)
-                .join("agent.sock")
-                .display()
-        );
-
-        let local = self.local.listen.unwrap_or(default_local);
+        let local = self
+            .local
+            .listen
+            .unwrap_or_else(|| default_socket(&self.data_dir));
         let local = problems.parse("local.listen", &local);
         let (dns_listen, upstream) = self
             .dns
             .map_or((None, vec![]), |dns| (dns.listen, dns.upstream));
         let dns = values::listen(problems, "dns.listen", dns_listen.as_deref(), 15_053);
         let dns_upstream = values::upstreams(problems, &upstream);
-
-        let http = values::listen(
-            problems,
-            "http.listen",
-            self.http.as_ref().map(|http| http.listen.as_str()),
-            15_014,
-        );
+        let http = self.http.as_ref().map(|http| http.listen.as_str());
+        let http = values::listen(problems, "http.listen", http, 15_014);
 
         let (gateways, named_gateways) = values::gateways(problems, &self.gateways);
-        let connectivity = self
-            .connectivity
-            .check(problems, self.source.kubernetes.is_some());
         let is_from_files = self.source.kubernetes.is_none();
+        let connectivity = self.connectivity.check(problems, !is_from_files);
         let global_dns = self.global_dns.map(|raw| raw.check(problems));
         let global_hosts = self.global_hosts.check(problems, is_from_files);
 
@@ -259,32 +241,13 @@ impl Raw {
             (self.control, self.gateway, self.sidecars),
             environment,
         );
-
-        match (self.replicas, &mut source) {
-            (Some(raw), Some(SourceConfig::Kubernetes(config))) => {
-                config.replica = replicas::parse(raw, environment, problems)
-            }
-            (Some(_), Some(SourceConfig::Files(_))) => {
-                problems.add("replicas", "is supported only with [source.kubernetes]")
-            }
-            _ => {}
+        if let Some(replicas) = self.replicas {
+            add_replicas(problems, replicas, source.as_mut(), environment);
         }
 
         let cluster = cluster?;
         let clusterset = clusterset?;
-        let trust_domain = match own_domain? {
-            Some(domain) => Some(domain),
-            None => problems.take("clusterset", TrustDomain::of_cluster(&cluster, &clusterset)),
-        }?;
-
-        if trust_domain == clusterset {
-            // Otherwise the CA of this cluster could issue certificates for federation servers.
-            problems.add(
-                "trust_domain",
-                "must differ from the domain of the clusterset",
-            );
-        }
-
+        let trust_domain = trust_domain(problems, own_domain?, &cluster, &clusterset)?;
         let workloads = values::workloads(problems, &trust_domain, self.workloads);
         if self.local.mesh
             && matches!(&source, Some(SourceConfig::Kubernetes(config)) if config.sidecars.is_none())
@@ -324,4 +287,57 @@ impl Raw {
             text: text.to_owned(),
         })
     }
+}
+
+impl Join {
+    fn parse_servers(&self, problems: &mut Problems) -> Option<Servers> {
+        let servers = problems.take("join.servers", Servers::new(self.servers.clone()))?;
+        let overrides = self.server_overrides.clone();
+        problems.take("join.server_overrides", servers.with_overrides(overrides))
+    }
+}
+
+fn default_socket(data_dir: &Path) -> String {
+    let path = values::absolute(data_dir).join("agent.sock");
+    format!("unix:{}", path.display())
+}
+
+/// `source` is `None` if it is invalid.
+fn add_replicas(
+    problems: &mut Problems,
+    raw: RawReplicas,
+    source: Option<&mut SourceConfig>,
+    environment: &Environment,
+) {
+    match source {
+        Some(SourceConfig::Kubernetes(config)) => {
+            config.replica = replicas::parse(raw, environment, problems)
+        }
+        Some(SourceConfig::Files(_)) => {
+            problems.add("replicas", "is supported only with [source.kubernetes]")
+        }
+        None => {}
+    }
+}
+
+/// The configured trust domain, or the default for the cluster.
+fn trust_domain(
+    problems: &mut Problems,
+    configured: Option<TrustDomain>,
+    cluster: &ClusterId,
+    clusterset: &TrustDomain,
+) -> Option<TrustDomain> {
+    let trust_domain = match configured {
+        Some(domain) => domain,
+        None => problems.take("clusterset", TrustDomain::of_cluster(cluster, clusterset))?,
+    };
+
+    if trust_domain == *clusterset {
+        // Otherwise the CA of this cluster could issue certificates for federation servers.
+        problems.add(
+            "trust_domain",
+            "must differ from the domain of the clusterset",
+        );
+    }
+    Some(trust_domain)
 }

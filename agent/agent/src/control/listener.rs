@@ -29,7 +29,7 @@ use super::local_addresses::LocalAddressService;
 use super::probes::Probes;
 use super::service::{GatewayControlService, GatewayReports};
 use super::tls::{Tls, TlsListenError, TlsListener};
-use super::tls_server::serve_tls;
+use super::tls_server::{PodReports, serve_tls};
 
 /// The local listener failed.
 #[derive(Debug, thiserror::Error)]
@@ -213,7 +213,10 @@ impl LocalApi {
 
         let plaintext = PlaintextLog::new(plaintext, streams.child_token());
         let xds_for_pods = xds.clone();
-        let stats_of_pods = (reports.traffic, plaintext.clone());
+        let pod_reports = PodReports {
+            traffic: reports.traffic,
+            plaintext: plaintext.clone(),
+        };
 
         let addresses = OptionFuture::from(
             control
@@ -250,7 +253,8 @@ impl LocalApi {
                     serve_tls(
                         tls,
                         control,
-                        (xds_for_pods, stats_of_pods),
+                        xds_for_pods,
+                        pod_reports,
                         status,
                         streams.clone(),
                     )

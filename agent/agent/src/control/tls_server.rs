@@ -12,10 +12,12 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{AdsService, PlaintextLog, TrafficCollector, XdsServer, XdsStatus};
+use federation_kit::grpc::TlsIncoming;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
 use super::authorized_service::AuthorizedService;
+use super::authorizer::CallAuthorizer;
 use super::machines::MachineReviewer;
 use super::nodes::NodeControlService;
 use super::service::GatewayControlService;
@@ -30,11 +32,18 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// standard metrics and of open connections.
 const MAX_STATS_BYTES: usize = 16 << 20;
 
+/// The receivers of what sidecars report.
+pub(super) struct PodReports {
+    pub(super) traffic: TrafficCollector,
+    pub(super) plaintext: PlaintextLog,
+}
+
 /// Serves gateway control, xDS and the receiver of statistics to clients with a valid token.
 pub(super) async fn serve_tls(
     tls: Tls,
     control: GatewayControlService,
-    (xds, (traffic, plaintext)): (XdsServer, (TrafficCollector, PlaintextLog)),
+    xds: XdsServer,
+    PodReports { traffic, plaintext }: PodReports,
     status: XdsStatus,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
@@ -48,9 +57,7 @@ pub(super) async fn serve_tls(
         ..
     } = tls;
 
-    let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
-
     let nodes = mesh
         .clone()
         .zip(pod_conditions)
@@ -84,50 +91,48 @@ pub(super) async fn serve_tls(
     let control = GatewayControlServer::new(control)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
-    let directory = nodes.clone().map(|nodes| {
-        AuthorizedService::new(MachineDirectoryServer::new(nodes), authorizer.clone())
-    });
+    let directory = nodes.clone().map(MachineDirectoryServer::new);
 
-    let node_control = |nodes, authorizer| {
-        AuthorizedService::new(
-            NodeControlServer::new(nodes).max_decoding_message_size(MAX_REQUEST_BYTES),
-            authorizer,
-        )
-    };
-
-    let for_machines = async {
-        let Some((incoming, nodes)) = machines.zip(nodes.clone()) else {
-            return Ok(());
-        };
-        let authorizer = authorizer.with_reviewer(Arc::new(MachineReviewer::new(&nodes)));
-        server()
-            .add_service(node_control(nodes, authorizer))
-            .serve_with_incoming_shutdown(incoming, stop.cancelled())
-            .await
-    };
-
+    let all_accounts = authorizer.for_all_accounts();
     let for_pods = server()
-        .add_optional_service(directory)
-        .add_optional_service(
-            addresses.map(|service| AuthorizedService::new(service, authorizer.clone())),
-        )
+        .add_optional_service(authorized(directory, &authorizer))
+        .add_optional_service(authorized(addresses, &authorizer))
         .add_service(AuthorizedService::new(control, authorizer.clone()))
-        .add_optional_service(
-            sidecars.map(|service| AuthorizedService::new(service, all_accounts())),
-        )
-        .add_optional_service(
-            nodes
-                .clone()
-                .map(|nodes| node_control(nodes, all_accounts())),
-        )
-        .add_optional_service(stats.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(
-            plaintext.map(|service| AuthorizedService::new(service, all_accounts())),
-        )
-        .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(authorized(sidecars, &all_accounts))
+        .add_optional_service(authorized(nodes.clone().map(node_control), &all_accounts))
+        .add_optional_service(authorized(stats, &all_accounts))
+        .add_optional_service(authorized(plaintext, &all_accounts))
+        .add_optional_service(authorized(limits, &all_accounts))
         .serve_with_incoming_shutdown(incoming, stop.cancelled());
+    let for_machines = serve_machines(machines, nodes, &authorizer, &stop);
 
     tokio::try_join!(for_pods, for_machines).map(drop)
+}
+
+/// Serves node control to virtual machines, if they have a listener.
+async fn serve_machines(
+    incoming: Option<TlsIncoming>,
+    nodes: Option<NodeControlService>,
+    authorizer: &CallAuthorizer,
+    stop: &CancellationToken,
+) -> Result<(), tonic::transport::Error> {
+    let Some((incoming, nodes)) = incoming.zip(nodes) else {
+        return Ok(());
+    };
+
+    let authorizer = authorizer.with_reviewer(Arc::new(MachineReviewer::new(&nodes)));
+    server()
+        .add_service(AuthorizedService::new(node_control(nodes), authorizer))
+        .serve_with_incoming_shutdown(incoming, stop.cancelled())
+        .await
+}
+
+fn node_control(nodes: NodeControlService) -> NodeControlServer<NodeControlService> {
+    NodeControlServer::new(nodes).max_decoding_message_size(MAX_REQUEST_BYTES)
+}
+
+fn authorized<S>(service: Option<S>, authorizer: &CallAuthorizer) -> Option<AuthorizedService<S>> {
+    service.map(|service| AuthorizedService::new(service, authorizer.clone()))
 }
 
 fn server() -> Server {

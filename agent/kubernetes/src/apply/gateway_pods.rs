@@ -5,24 +5,23 @@
 //! own their objects, so their deletion needs no write.
 
 mod cleanup;
+mod objects;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_inject::gateway::{FIXED_REPLICAS, GATEWAY_LABEL, MANAGED_LABEL};
+use agent_inject::gateway::{GATEWAY_LABEL, MANAGED_LABEL};
 use agent_objects::{GATEWAY_CONTROLLER, ObjectKey};
-use agent_translate::ingress::{EnvoyState, GatewayAddress};
+use agent_translate::ingress::EnvoyState;
 use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use http::StatusCode;
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::cleanup::delete_managed;
 use super::FIELD_MANAGER;
 use super::outcome::{Outcome, classify};
 use super::target::Part;
@@ -74,143 +73,167 @@ pub async fn run<T>(
     errors: ErrorReporter,
     drain: DrainWatcher,
 ) {
+    let writer = Writer {
+        client: client.clone(),
+        classes,
+        states,
+        errors,
+        applied: BTreeMap::new(),
+        apply_classes_at: Instant::now(),
+    };
+
     // Any namespace can make the search slow, so no Gateway waits for it.
     tokio::select! {
-        () = cleanup::run(client.clone(), desired.clone()) => {}
-        () = apply_all(client, classes, desired, cluster, states, errors, drain) => {}
+        () = cleanup::run(client, desired.clone()) => {}
+        () = writer.run(desired, cluster, drain) => {}
     }
 }
 
-async fn apply_all<T>(
+/// Writes the objects of all Gateways, and the GatewayClasses.
+struct Writer {
     client: Client,
     classes: Vec<&'static str>,
-    mut desired: watch::Receiver<Option<Arc<GatewayObjects>>>,
-    mut cluster: watch::Receiver<T>,
     states: watch::Sender<Arc<BTreeMap<ObjectKey, EnvoyState>>>,
     errors: ErrorReporter,
-    drain: DrainWatcher,
-) {
-    let mut applied: BTreeMap<ObjectKey, Applied> = BTreeMap::new();
+    applied: BTreeMap<ObjectKey, Applied>,
+    apply_classes_at: Instant,
+}
 
-    let mut search_at = Instant::now();
-    loop {
-        let wanted = desired.borrow_and_update().clone();
-
-        let mut has_more = false;
-        if let Some(wanted) = wanted {
-            let update = async {
-                let mut next = BTreeMap::clone(&states.borrow());
-                next.retain(|key, _| wanted.contains_key(key));
-
-                applied.retain(|key, _| {
-                    wanted
-                        .get(key)
-                        .is_some_and(|(_, objects)| !objects.is_empty())
-                });
-
-                let mut written: BTreeMap<_, usize> = BTreeMap::new();
-                for (key, objects) in due(&wanted, &applied) {
-                    let count = written.entry(&key.namespace).or_default();
-                    if *count == MAX_PER_TURN {
-                        has_more = true;
-                        continue;
-                    }
-
-                    *count += 1;
-                    let result = apply(&client, objects).await;
-                    let error = result
-                        .as_ref()
-                        .err()
-                        .map(|message| format!("Gateway {key}: {message}"));
-
-                    match result {
-                        Ok(state) => {
-                            next.insert(key.clone(), state);
-                        }
-                        // The Gateway keeps its status, also if this replica has just become the
-                        // leader.
-                        Err(message) => {
-                            tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
-                        }
-                    }
-
-                    let is_settled = next
-                        .get(key)
-                        .is_some_and(|it| it.is_ready && !it.addresses.is_empty());
-                    let mut backoff = applied
-                        .remove(key)
-                        .filter(|last| last.objects == *objects && !is_settled)
-                        .map_or_else(|| Backoff::new(PENDING.0, PENDING.1), |last| last.backoff);
-
-                    let delay = if is_settled {
-                        INTERVAL
-                    } else {
-                        backoff.next_delay()
-                    };
-
-                    let next_at = Instant::now() + delay;
-
-                    applied.insert(
-                        key.clone(),
-                        Applied {
-                            objects: objects.clone(),
-                            next_at,
-                            is_settled,
-                            error,
-                            backoff,
-                        },
-                    );
+impl Writer {
+    async fn run<T>(
+        mut self,
+        mut desired: watch::Receiver<Option<Arc<GatewayObjects>>>,
+        mut cluster: watch::Receiver<T>,
+        drain: DrainWatcher,
+    ) {
+        loop {
+            let wanted = desired.borrow_and_update().clone();
+            if let Some(wanted) = wanted {
+                let has_more = tokio::select! {
+                    has_more = self.write_turn(&wanted) => has_more,
+                    () = drain.wait() => return,
+                };
+                if has_more {
+                    continue;
                 }
+            }
 
-                send_if_changed(&states, Arc::new(next));
-                errors.set(
-                    applied
-                        .values()
-                        .filter_map(|applied| applied.error.as_ref()),
-                );
-
-                if search_at <= Instant::now() {
-                    search_at = Instant::now() + INTERVAL;
-
-                    for class in &classes {
-                        if let Err(message) = apply_class(&client, class).await {
-                            tracing::warn!(
-                                class,
-                                message,
-                                "cannot create the GatewayClass, retrying; delete it if it belongs to a removed controller"
-                            );
-                        }
-                    }
-                }
-            };
-
+            let next_at = self
+                .applied
+                .values()
+                .map(|applied| applied.next_at)
+                .fold(self.apply_classes_at, Instant::min);
+            let has_pending = self.applied.values().any(|applied| !applied.is_settled);
             tokio::select! {
-                () = update => {}
+                Ok(()) = desired.changed() => {}
+                Ok(()) = cluster.changed(), if has_pending => self.retry_pending_soon(),
+                () = tokio::time::sleep_until(next_at) => {}
                 () = drain.wait() => return,
             }
         }
+    }
 
-        if has_more {
-            continue;
+    /// Writes the Gateways that are due. Returns whether some must wait for the next turn.
+    async fn write_turn(&mut self, wanted: &GatewayObjects) -> bool {
+        let mut next = BTreeMap::clone(&self.states.borrow());
+        next.retain(|key, _| wanted.contains_key(key));
+        self.applied.retain(|key, _| {
+            wanted
+                .get(key)
+                .is_some_and(|(_, objects)| !objects.is_empty())
+        });
+
+        let mut has_more = false;
+        let mut written: BTreeMap<_, usize> = BTreeMap::new();
+        for (key, objects) in due(wanted, &self.applied) {
+            let count = written.entry(&key.namespace).or_default();
+            if *count == MAX_PER_TURN {
+                has_more = true;
+                continue;
+            }
+
+            *count += 1;
+            self.write_gateway(key, objects, &mut next).await;
         }
 
-        let next_at = applied
-            .values()
-            .map(|applied| applied.next_at)
-            .min()
-            .unwrap_or(search_at)
-            .min(search_at);
+        send_if_changed(&self.states, Arc::new(next));
+        self.errors.set(
+            self.applied
+                .values()
+                .filter_map(|applied| applied.error.as_ref()),
+        );
+        self.apply_classes_if_due().await;
+        has_more
+    }
 
-        tokio::select! {
-            Ok(()) = desired.changed() => {}
-            Ok(()) = cluster.changed(), if applied.values().any(|applied| !applied.is_settled) => {
-                for pending in applied.values_mut().filter(|applied| !applied.is_settled) {
-                    pending.next_at = pending.next_at.min(Instant::now() + AFTER_CHANGE);
-                    pending.backoff.reset();
-                }
+    /// Writes one Gateway, updates its entry in `states`, and schedules its next write.
+    async fn write_gateway(
+        &mut self,
+        key: &ObjectKey,
+        objects: &[Value],
+        states: &mut BTreeMap<ObjectKey, EnvoyState>,
+    ) {
+        let error = match objects::apply(&self.client, objects).await {
+            Ok(state) => {
+                states.insert(key.clone(), state);
+                None
             }
-            () = tokio::time::sleep_until(next_at) => {}
-            () = drain.wait() => return,
+            // The Gateway keeps its status, also if this replica has just become the leader.
+            Err(message) => {
+                tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
+                Some(format!("Gateway {key}: {message}"))
+            }
+        };
+
+        let is_settled = states
+            .get(key)
+            .is_some_and(|it| it.is_ready && !it.addresses.is_empty());
+        let mut backoff = self
+            .applied
+            .remove(key)
+            .filter(|last| last.objects == *objects && !is_settled)
+            .map_or_else(|| Backoff::new(PENDING.0, PENDING.1), |last| last.backoff);
+        let delay = if is_settled {
+            INTERVAL
+        } else {
+            backoff.next_delay()
+        };
+
+        let applied = Applied {
+            objects: objects.to_vec(),
+            next_at: Instant::now() + delay,
+            is_settled,
+            error,
+            backoff,
+        };
+        self.applied.insert(key.clone(), applied);
+    }
+
+    async fn apply_classes_if_due(&mut self) {
+        if Instant::now() < self.apply_classes_at {
+            return;
+        }
+        self.apply_classes_at = Instant::now() + INTERVAL;
+
+        for class in &self.classes {
+            if let Err(message) = apply_class(&self.client, class).await {
+                tracing::warn!(
+                    class,
+                    message,
+                    "cannot create the GatewayClass, retrying; delete it if it belongs to a removed controller"
+                );
+            }
+        }
+    }
+
+    fn retry_pending_soon(&mut self) {
+        for pending in self
+            .applied
+            .values_mut()
+            .filter(|applied| !applied.is_settled)
+        {
+            pending.next_at = pending.next_at.min(Instant::now() + AFTER_CHANGE);
+            pending.backoff.reset();
         }
     }
 }
@@ -265,103 +288,6 @@ async fn apply_class(client: &Client, name: &str) -> Result<(), String> {
     }
 }
 
-/// Applies all objects of a Gateway.
-async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String> {
-    let mut state = EnvoyState::default();
-
-    // The first Service has the addresses.
-    let mut has_service = false;
-
-    for object in objects {
-        let kind = text(object, "/kind");
-        let name = text(object, "/metadata/name");
-        let Some(path) = path(kind, text(object, "/metadata/namespace")) else {
-            continue;
-        };
-
-        let path = format!("{path}/{name}");
-        let describe = |message: String| format!("{kind} {name}: {message}");
-
-        // An object of the same name can belong to a user.
-        let current = call::get(client, &path)
-            .await
-            .map_err(|error| describe(error.to_string()))?;
-
-        if current.status.is_success() {
-            let current: Value = current
-                .object()
-                .map_err(|error| describe(error.to_string()))?;
-
-            if !is_managed(&current) {
-                return Err(describe(
-                    "exists and does not belong to the Gateway; rename one of them".to_owned(),
-                ));
-            }
-
-            // A cluster IP cannot change.
-            if object
-                .pointer("/spec/clusterIP")
-                .is_some_and(|wanted| current.pointer("/spec/clusterIP") != Some(wanted))
-            {
-                delete_managed(client, &path).await.map_err(describe)?;
-            }
-        }
-
-        // By default, the number of pods is set only once, and not by the apply, so that others can
-        // scale the Deployment.
-        let mut object = object.clone();
-        let is_fixed = object
-            .pointer("/metadata/annotations")
-            .is_some_and(|all| all.get(FIXED_REPLICAS).is_some());
-
-        let replicas = if is_fixed {
-            None
-        } else {
-            object
-                .get_mut("spec")
-                .and_then(|spec| spec.as_object_mut()?.remove("replicas"))
-        };
-
-        let apply = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
-        let mut result = call::patch(client, &apply, call::APPLY, &object).await;
-
-        if let Some(replicas) = replicas
-            && result
-                .as_ref()
-                .is_ok_and(|it| it.status == StatusCode::CREATED)
-        {
-            result = call::patch(
-                client,
-                &path,
-                call::MERGE,
-                &json!({ "spec": { "replicas": replicas } }),
-            )
-            .await;
-        }
-
-        match result {
-            Ok(response) if response.status.is_success() => {
-                let current: Value = response
-                    .object()
-                    .map_err(|error| describe(error.to_string()))?;
-
-                match kind {
-                    "Deployment" => {
-                        state.is_ready = current.pointer("/status/readyReplicas").is_some()
-                    }
-                    "Service" if !std::mem::replace(&mut has_service, true) => {
-                        state.addresses = addresses(&current)
-                    }
-                    _ => {}
-                }
-            }
-            other => return Err(describe(message(classify(Part::object, other)))),
-        }
-    }
-
-    Ok(state)
-}
-
 fn path(kind: &str, namespace: &str) -> Option<String> {
     let (_, path) = RESOURCES.into_iter().find(|(other, _)| *other == kind)?;
     Some(path.replace("{}", namespace))
@@ -379,32 +305,6 @@ fn is_managed(object: &Value) -> bool {
     let has = |name: &str| labels.and_then(|labels| labels.get(name)).is_some();
     labels.and_then(|labels| labels.get(MANAGED_LABEL.0)) == Some(&json!(MANAGED_LABEL.1))
         && has(GATEWAY_LABEL)
-}
-
-/// The addresses of a Service: those of its load balancer, or its cluster IPs.
-fn addresses(service: &Value) -> Vec<GatewayAddress> {
-    if text(service, "/spec/type") != "LoadBalancer" {
-        let ips = service
-            .pointer("/spec/clusterIPs")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten();
-        return ips
-            .filter_map(|ip| Some(GatewayAddress::Ip(ip.as_str()?.parse().ok()?)))
-            .collect();
-    }
-
-    let ingress = service
-        .pointer("/status/loadBalancer/ingress")
-        .and_then(Value::as_array);
-
-    let address = |entry: &Value| match entry.get("ip").and_then(Value::as_str) {
-        Some(ip) => Some(GatewayAddress::Ip(ip.parse().ok()?)),
-        None => Some(GatewayAddress::Hostname(
-            entry.get("hostname")?.as_str()?.to_owned(),
-        )),
-    };
-    ingress.into_iter().flatten().filter_map(address).collect()
 }
 
 fn message(outcome: Outcome) -> String {

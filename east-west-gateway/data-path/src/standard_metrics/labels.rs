@@ -32,6 +32,13 @@ pub struct SeriesKey {
     pub(super) failure: Option<&'static str>,
 }
 
+/// The source or the destination of a connection.
+struct Party<'a> {
+    workload: WorkloadInfo,
+    cluster: Option<ClusterId>,
+    principal: Option<&'a SpiffeId>,
+}
+
 impl SeriesKey {
     /// For an established connection. A local endpoint without a sidecar is no `peer`.
     pub fn new(reporter: Reporter, service: &ServiceId, peer: Option<&VerifiedPeer>) -> Self {
@@ -85,33 +92,48 @@ impl SeriesKey {
         }
     }
 
-    /// The types of the values allow no character that needs an escape.
-    pub(super) fn labels(
+    fn peer_party(
         &self,
         local: &ClusterId,
         clusters: &BTreeMap<TrustDomain, ClusterId>,
-    ) -> Vec<(String, String)> {
+    ) -> Party<'_> {
         let (workload, cluster) =
             WorkloadInfo::identify(self.description.as_deref(), self.peer.as_ref(), clusters);
-
         let is_local = self.peer.is_none() && self.failure.is_none() && self.service.is_some();
-        let peer = (
+
+        Party {
             workload,
-            if is_local {
+            cluster: if is_local {
                 Some(local.clone())
             } else {
                 cluster
             },
-            self.peer.as_ref(),
-        );
+            principal: self.peer.as_ref(),
+        }
+    }
 
+    fn local_party(&self, local: &ClusterId) -> Party<'_> {
         let (workload, id) = self
             .pod
             .as_ref()
             .map(|(workload, id)| (workload.as_ref().clone(), id))
             .unzip();
 
-        let local = (workload.unwrap_or_default(), Some(local.clone()), id);
+        Party {
+            workload: workload.unwrap_or_default(),
+            cluster: Some(local.clone()),
+            principal: id,
+        }
+    }
+
+    /// The types of the values allow no character that needs an escape.
+    pub(super) fn labels(
+        &self,
+        local: &ClusterId,
+        clusters: &BTreeMap<TrustDomain, ClusterId>,
+    ) -> Vec<(String, String)> {
+        let peer = self.peer_party(local, clusters);
+        let local = self.local_party(local);
         let (reporter, security, source, mut destination) = match self.reporter {
             Reporter::Source => ("source", "", local, peer),
             Reporter::Destination if self.peer.is_none() => ("destination", "none", peer, local),
@@ -120,7 +142,7 @@ impl SeriesKey {
 
         let service = self.service.as_ref();
         if let Some(service) = service {
-            destination.0.namespace = service.namespace.to_string();
+            destination.workload.namespace = service.namespace.to_string();
         }
 
         let mut labels = Vec::new();
@@ -133,47 +155,31 @@ impl SeriesKey {
 
         add("", "reporter", reporter);
 
-        for (side, (workload, cluster, principal)) in
-            [("source_", source), ("destination_", destination)]
-        {
+        for (side, party) in [("source_", source), ("destination_", destination)] {
+            let workload = party.workload;
+            let cluster = party
+                .cluster
+                .as_ref()
+                .map_or("", |cluster| cluster.as_str());
+            let principal = party.principal.map(ToString::to_string).unwrap_or_default();
+
             add(side, "workload", &workload.name);
             add(side, "workload_namespace", &workload.namespace);
             add(side, "app", &workload.app);
             add(side, "version", &workload.version);
             add(side, "canonical_service", &workload.canonical_service);
             add(side, "canonical_revision", &workload.canonical_revision);
-
-            add(
-                side,
-                "cluster",
-                cluster.as_ref().map_or("", |cluster| cluster.as_str()),
-            );
-
-            add(
-                side,
-                "principal",
-                &principal.map(ToString::to_string).unwrap_or_default(),
-            );
+            add(side, "cluster", cluster);
+            add(side, "principal", &principal);
         }
 
         let imported = service.map(ServiceId::host).unwrap_or_default();
-        add(
-            "destination_",
-            "service",
-            self.host.as_deref().unwrap_or(&imported),
-        );
-
-        add(
-            "destination_",
-            "service_name",
-            service.map_or("", |service| service.name.as_str()),
-        );
-
-        add(
-            "destination_",
-            "service_namespace",
-            service.map_or("", |service| service.namespace.as_str()),
-        );
+        let host = self.host.as_deref().unwrap_or(&imported);
+        let name = service.map_or("", |service| service.name.as_str());
+        let namespace = service.map_or("", |service| service.namespace.as_str());
+        add("destination_", "service", host);
+        add("destination_", "service_name", name);
+        add("destination_", "service_namespace", namespace);
 
         add("", "request_protocol", "tcp");
         add("", "response_flags", self.failure.unwrap_or("-"));

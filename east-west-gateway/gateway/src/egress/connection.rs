@@ -31,6 +31,48 @@ struct ConnectedUpstream {
     tracked: TrackedConnection,
 }
 
+impl ConnectedUpstream {
+    /// Counts the connection in the metrics and the traffic report, with the bytes that the
+    /// upstream has already received.
+    fn counted(
+        self,
+        proxy: &ProxyState,
+        port: &ServicePortId,
+        target: &Target,
+        accepted_at: Instant,
+        sent_bytes: usize,
+    ) -> Self {
+        let Self {
+            server,
+            mut tracked,
+        } = self;
+        proxy
+            .metrics
+            .bytes(Direction::Egress)
+            .from_client
+            .inc_by(sent_bytes as u64);
+
+        tracked.counted =
+            proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, server.peer()));
+        if let Some(counted) = &tracked.counted {
+            counted.moved(relay::Direction::ToServer, sent_bytes);
+        }
+
+        let mut key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
+        // A sidecar with telemetry reports this connection for the graph, and knows its
+        // requests.
+        if server.peer().is_some_and(|peer| peer.description.is_some()) {
+            key.edge = None;
+        }
+
+        let traffic = proxy.traffic.connected(key, accepted_at, sent_bytes);
+        Self {
+            server,
+            tracked: tracked.with_traffic(traffic),
+        }
+    }
+}
+
 pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: ServicePortId) {
     let accepted_at = Instant::now();
     let Accepted {
@@ -94,28 +136,26 @@ async fn connect(
     } else {
         None
     };
-
     let choice = Choice::new(rand::random(), key);
     let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
+
     let mut buffered = Vec::new();
     let needs_detection = outbound.app == AppProtocol::Undeclared
         && outbound
             .targets()
             .any(|target| target.via.reaches_workload());
-
     let is_http = needs_detection
         && detect_http(client, &mut buffered)
             .await
             .map_err(|_disconnected| RefusalReason::ClientClosed)?;
-    let dial = |target| dial_target(proxy, target, address, is_http, key);
 
+    let dial = |target| dial_target(proxy, target, address, is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target);
         let kind = ConnectionKind::Outbound {
             port: port.clone(),
             server: server.peer().cloned().map(Box::new),
         };
-
         let tracked = match proxy.tracker.register(kind) {
             Ok(tracked) => tracked,
             // The gateway was revoked during the handshake. Another one may still be trusted.
@@ -134,45 +174,18 @@ async fn connect(
         let can_fail_over = outbound
             .targets()
             .any(|other| other.address != target.address || other.cluster != target.cluster);
-
         let watched = if can_fail_over {
             peer_watchdog::watch_peer(proxy, target)
         } else {
             None
         };
-
         let mut tracked = tracked.with_peer(watched);
 
         match send_buffered(client, key, &mut server, &mut buffered, &mut tracked).await {
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target);
-                proxy
-                    .metrics
-                    .bytes(Direction::Egress)
-                    .from_client
-                    .inc_by(buffered.len() as u64);
-
-                tracked.counted =
-                    proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, server.peer()));
-                tracked
-                    .counted
-                    .iter()
-                    .for_each(|counted| counted.moved(relay::Direction::ToServer, buffered.len()));
-
-                let mut key =
-                    proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
-
-                // A sidecar with telemetry reports this connection for the graph, and knows its
-                // requests.
-                if server.peer().is_some_and(|peer| peer.description.is_some()) {
-                    key.edge = None;
-                }
-
-                let traffic = proxy.traffic.connected(key, accepted_at, buffered.len());
-                return Ok(ConnectedUpstream {
-                    server,
-                    tracked: tracked.with_traffic(traffic),
-                });
+                let upstream = ConnectedUpstream { server, tracked };
+                return Ok(upstream.counted(proxy, port, target, accepted_at, buffered.len()));
             }
             ConnectReply::Unreachable => {
                 proxy

@@ -16,6 +16,7 @@ use super::copy::Side;
 use super::registry::Callback;
 use super::server;
 use super::wire::{Header, ReplicaId, with_proxied};
+use crate::applied_config::AppliedConfig;
 use crate::forwarded::{ForwardGuard, Purpose};
 use crate::listen::hello;
 use crate::listen::ingress::{Relayed, refusal};
@@ -42,24 +43,17 @@ pub(crate) async fn accept(
     arrival: Arrival,
     connection: ReverseConnection,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let ReverseConnection {
-        header: Header { replica, ticket },
-        is_proxied,
-        ..
-    } = connection;
-
+    let Header { replica, ticket } = connection.header;
     if let Some(client) = ticket.and_then(|ticket| proxy.reverse_from.redeem(ticket)) {
         let stream = connection
             .stream
             .into_std()
             .map_err(|_| RefusalReason::ClientClosed)?;
-
         let callback = Callback {
             stream,
             response: connection.bytes,
-            is_proxied,
+            is_proxied: connection.is_proxied,
         };
-
         return client
             .send(callback)
             .map(|()| None)
@@ -78,77 +72,85 @@ pub(crate) async fn accept(
         .local_addr()
         .map(|address| address.ip().to_canonical())
         .ok();
-
     let own_address = own_ip.zip(proxy.internal_port).map(SocketAddr::from);
     let address = match (arrival, ticket) {
         (Arrival::Internal, _) => None,
         (_, Some(_)) => proxy.replicas.address(replica),
-        // The client of a removed replica learns of the new ones only from a response.
-        (_, None) => {
-            let rank = |(id, address): &(ReplicaId, SocketAddr)| {
-                (
-                    *id != replica,
-                    Some(*address) != own_address,
-                    rand::random::<u32>(),
-                )
-            };
-
-            Some(
-                proxy
-                    .replicas
-                    .ready()
-                    .into_iter()
-                    .min_by_key(rank)
-                    .ok_or(RefusalReason::NotReady)?
-                    .1,
-            )
-        }
+        (_, None) => Some(select_replica(proxy, replica, own_address)?),
     };
 
-    let replica = address.map_or(replica, ReplicaId::of);
-
-    match (
-        address.filter(|address| Some(*address) != own_address),
-        ticket,
-    ) {
-        (Some(address), _) => {
-            drop(applied);
-            hand_over(proxy, connection, address).await
-        }
-        // Its client has given up, or another gateway was faster.
-        (None, Some(_)) => Err(RefusalReason::ClientClosed),
-        (None, None) => {
-            let ReverseConnection {
-                mut stream,
-                client,
-                bytes,
-                reservation,
-                ..
-            } = connection;
-
-            // After a handover, the client is not local, although it is at the internal listener.
-            reservation.enter(&proxy.unverified, Step::FirstBytes, client);
-
-            let hello = timeout(
-                Duration::from_secs(proxy.limits.hello_seconds),
-                hello::read_rest(&mut stream, bytes),
-            );
-
-            let (hello, bytes) = hello.await.map_err(|_| RefusalReason::SlowHello)??;
-            let inbound = InboundConnection {
-                stream,
-                client,
-                bytes,
-                hello,
-                is_proxied,
-                reservation,
-            };
-
-            Box::pin(server::serve(proxy, applied, inbound, replica))
-                .await
-                .map(|()| None)
-        }
+    if let Some(address) = address
+        && Some(address) != own_address
+    {
+        drop(applied);
+        return hand_over(proxy, connection, address).await;
     }
+    if ticket.is_some() {
+        // Its client has given up, or another gateway was faster.
+        return Err(RefusalReason::ClientClosed);
+    }
+
+    let replica = address.map_or(replica, ReplicaId::of);
+    serve_session(proxy, applied, connection, replica).await?;
+    Ok(None)
+}
+
+/// The ready replica for a new session: `wanted`, or else this gateway, or else any replica.
+/// The client of a removed replica learns of the new ones only from a response.
+fn select_replica(
+    proxy: &ProxyState,
+    wanted: ReplicaId,
+    own_address: Option<SocketAddr>,
+) -> Result<SocketAddr, RefusalReason> {
+    let best = proxy
+        .replicas
+        .ready()
+        .into_iter()
+        .min_by_key(|(id, address)| {
+            (
+                *id != wanted,
+                Some(*address) != own_address,
+                rand::random::<u32>(),
+            )
+        });
+    let (_, address) = best.ok_or(RefusalReason::NotReady)?;
+    Ok(address)
+}
+
+/// Reads the ClientHello, and serves the reverse session until it ends.
+async fn serve_session(
+    proxy: &Arc<ProxyState>,
+    applied: Arc<AppliedConfig>,
+    connection: ReverseConnection,
+    replica: ReplicaId,
+) -> Result<(), RefusalReason> {
+    let ReverseConnection {
+        mut stream,
+        client,
+        bytes,
+        is_proxied,
+        reservation,
+        ..
+    } = connection;
+
+    // After a handover, the client is not local, although it is at the internal listener.
+    reservation.enter(&proxy.unverified, Step::FirstBytes, client);
+
+    let hello = timeout(
+        Duration::from_secs(proxy.limits.hello_seconds),
+        hello::read_rest(&mut stream, bytes),
+    );
+    let (hello, bytes) = hello.await.map_err(|_| RefusalReason::SlowHello)??;
+
+    let inbound = InboundConnection {
+        stream,
+        client,
+        bytes,
+        hello,
+        is_proxied,
+        reservation,
+    };
+    Box::pin(server::serve(proxy, applied, inbound, replica)).await
 }
 
 /// Sends the connection to the internal listener of a replica, which hands over no further.

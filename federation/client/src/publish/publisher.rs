@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use federation_api::federation::PublishRequest;
+use federation_api::federation::{PublishRequest, PublishResponse};
 use federation_kit::backoff::Backoff;
 use federation_kit::long_link::{MAX_ROUND_TRIP, transfer_time};
 use federation_model::{FederationView, Generation, ServiceId, UnixMillis};
@@ -142,10 +142,7 @@ impl Publisher {
                 biased;
                 response = responses.message() => {
                     let response = response.map_err(|status| ClientError::from_status(server, status))?;
-                    let refused = |RegistrationRefused { reason, message }| {
-                        ClientError::RegistrationRefused { server: server.to_owned(), reason, message }
-                    };
-                    tracker.handle_response(response.ok_or_else(ended)?).map_err(refused)?;
+                    handle_response(tracker, server, response.ok_or_else(ended)?)?;
                     waiting_since = Instant::now();
                     *succeeded = true;
                     if tracker.has_rejected() && retry_at.is_none() {
@@ -192,6 +189,22 @@ impl Publisher {
         };
         tracker.next_request(now(), on_servers)
     }
+}
+
+fn handle_response(
+    tracker: &mut Tracker,
+    server: &str,
+    response: PublishResponse,
+) -> Result<(), ClientError> {
+    tracker
+        .handle_response(response)
+        .map_err(
+            |RegistrationRefused { reason, message }| ClientError::RegistrationRefused {
+                server: server.to_owned(),
+                reason,
+                message,
+            },
+        )
 }
 
 fn now() -> UnixMillis {

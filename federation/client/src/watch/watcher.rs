@@ -81,7 +81,6 @@ impl Watcher {
 
         let timing = &self.connector.timing;
         let (incarnation, revision) = assembler.start_stream();
-
         let request = wire::WatchRequest {
             resume_revision: revision.0,
             resume_incarnation: incarnation.0,
@@ -116,17 +115,9 @@ impl Watcher {
                     server: server.clone(),
                 })?;
 
-            let step = assembler.apply(message).map_err(|error| match error {
-                AssemblerError::InvalidItem(error) => ClientError::InvalidResponse {
-                    server: server.clone(),
-                    error,
-                },
-                AssemblerError::Protocol(problem) => ClientError::Protocol {
-                    server: server.clone(),
-                    problem,
-                },
-            })?;
-
+            let step = assembler
+                .apply(message)
+                .map_err(|error| invalid_message(&server, error))?;
             let Step::Complete {
                 revision,
                 leader_time,
@@ -154,6 +145,14 @@ impl Watcher {
                 return Err(ClientError::LeaderStalled { server, limit });
             }
         }
+    }
+}
+
+fn invalid_message(server: &str, error: AssemblerError) -> ClientError {
+    let server = server.to_owned();
+    match error {
+        AssemblerError::InvalidItem(error) => ClientError::InvalidResponse { server, error },
+        AssemblerError::Protocol(problem) => ClientError::Protocol { server, problem },
     }
 }
 

@@ -71,6 +71,57 @@ impl ServiceLoad {
     }
 }
 
+/// The input of the allocation for one service. Offers and limits refer to exporters by index.
+struct SpillInputs<'a> {
+    /// Sorted.
+    exporters: Vec<&'a ClusterId>,
+    limits: Vec<Option<Limit>>,
+    client_ids: Vec<&'a ClusterId>,
+    clients: Vec<Client>,
+}
+
+impl SpillInputs<'_> {
+    fn client_loads(&self) -> BTreeMap<ClusterId, ClientLoad> {
+        let accepted = allocate(&self.clients, &self.limits);
+        let totals: Vec<u64> = (0..self.exporters.len())
+            .map(|index| accepted.iter().filter_map(|all| all.get(index)).sum())
+            .collect();
+
+        let mut loads = BTreeMap::new();
+        for ((id, client), accepted) in self.client_ids.iter().zip(&self.clients).zip(&accepted) {
+            let room = client
+                .offers
+                .iter()
+                .filter_map(|(index, _)| self.usable_share(*index, accepted, &totals))
+                .collect();
+            let demand = client.demand;
+            loads.insert((*id).clone(), ClientLoad { demand, room });
+        }
+        loads
+    }
+
+    /// How much of the exporter at `index` a client may use: what it has got, and what is still
+    /// free. `None` if other clients do not restrict it.
+    fn usable_share(
+        &self,
+        index: usize,
+        accepted: &[u64],
+        totals: &[u64],
+    ) -> Option<(ClusterId, Utilization)> {
+        let capacity = self.limits.get(index)?.as_ref()?.capacity;
+        let target = Utilization::TARGET.apply(capacity).millis();
+        let free = target.saturating_sub(*totals.get(index)?);
+        let usable = accepted.get(index)? + free;
+        if usable == target {
+            return None;
+        }
+
+        let exporter = *self.exporters.get(index)?;
+        let share = Utilization::of(Rate::from_millis(usable), capacity);
+        Some((exporter.clone(), share))
+    }
+}
+
 impl Routing {
     /// The routing in a scenario. The demand stays the same, also that of a cluster that is down.
     pub fn after(&self, scenario: &Scenario) -> Result<Self, UnknownTarget> {
@@ -105,12 +156,16 @@ impl Routing {
             return BTreeMap::new();
         }
 
+        self.spill_inputs(service).client_loads()
+    }
+
+    fn spill_inputs(&self, service: &ServiceId) -> SpillInputs<'_> {
         let exporters: Vec<&ClusterId> = self
             .exports(service)
             .map(|export| &export.cluster)
             .collect();
         let mut limits = vec![None; exporters.len()];
-        let mut ids = Vec::new();
+        let mut client_ids = Vec::new();
         let mut clients = Vec::new();
 
         for id in self.view.clusters.keys() {
@@ -141,7 +196,7 @@ impl Routing {
                 offers.push((index, offer));
             }
 
-            ids.push(id);
+            client_ids.push(id);
             clients.push(Client {
                 demand: self.demand_of(service, id),
                 offers,
@@ -149,48 +204,12 @@ impl Routing {
             });
         }
 
-        let accepted = allocate(&clients, &limits);
-        let total = |index: usize| {
-            accepted
-                .iter()
-                .filter_map(|all| all.get(index))
-                .sum::<u64>()
-        };
-
-        let totals: Vec<u64> = (0..exporters.len()).map(total).collect();
-
-        let load = |client: &Client, accepted: &[u64]| {
-            // A client may use what it has got, and what is still free.
-            let room = |(index, _): &(usize, _)| {
-                let capacity = limits.get(*index)?.as_ref()?.capacity;
-                let own = *accepted.get(*index)?;
-
-                let total = *totals.get(*index)?;
-                let free = Utilization::TARGET
-                    .apply(capacity)
-                    .millis()
-                    .saturating_sub(total);
-                if own + free == Utilization::TARGET.apply(capacity).millis() {
-                    return None;
-                }
-
-                Some((
-                    (*exporters.get(*index)?).clone(),
-                    Utilization::of(Rate::from_millis(own + free), capacity),
-                ))
-            };
-
-            ClientLoad {
-                demand: client.demand,
-                room: client.offers.iter().filter_map(room).collect(),
-            }
-        };
-
-        let loads = clients
-            .iter()
-            .zip(&accepted)
-            .map(|(client, accepted)| load(client, accepted));
-        ids.into_iter().cloned().zip(loads).collect()
+        SpillInputs {
+            exporters,
+            limits,
+            client_ids,
+            clients,
+        }
     }
 
     /// The exporters that answer the calls of each cluster to the first port of `service`. Clusters

@@ -12,6 +12,20 @@ impl State {
     /// Describes every violated invariant; empty if all hold.
     pub fn violations(&self) -> Vec<String> {
         let mut violations = Vec::new();
+        self.check_service_invariants(&mut violations);
+
+        let domains: BTreeSet<_> = self.clusters.values().map(|c| &c.trust_domain).collect();
+        if domains.len() != self.clusters.len() {
+            violations.push("two clusters share a trust domain".to_owned());
+        }
+
+        self.check_session_invariants(&mut violations);
+        self.check_trust_invariants(&domains, &mut violations);
+        self.check_cluster_invariants(&mut violations);
+        violations
+    }
+
+    fn check_service_invariants(&self, violations: &mut Vec<String>) {
         for export in self.exports() {
             if !self.clusters.contains_key(&export.cluster) {
                 violations.push(format!(
@@ -25,6 +39,16 @@ impl State {
             }
         }
 
+        self.check_vip_invariants(violations);
+
+        for (service, by_cluster) in &self.exports {
+            if by_cluster.is_empty() {
+                violations.push(format!("service {service} has no export"));
+            }
+        }
+    }
+
+    fn check_vip_invariants(&self, violations: &mut Vec<String>) {
         let addresses: BTreeSet<_> = self
             .vips
             .values()
@@ -51,21 +75,9 @@ impl State {
                 "{service} is exported or has no VIP, but is listed as unused"
             ));
         }
+    }
 
-        for service in self
-            .exports
-            .iter()
-            .filter(|(_, by_cluster)| by_cluster.is_empty())
-            .map(|(s, _)| s)
-        {
-            violations.push(format!("service {service} has no export"));
-        }
-
-        let domains: BTreeSet<_> = self.clusters.values().map(|c| &c.trust_domain).collect();
-        if domains.len() != self.clusters.len() {
-            violations.push("two clusters share a trust domain".to_owned());
-        }
-
+    fn check_session_invariants(&self, violations: &mut Vec<String>) {
         for (cluster, session) in &self.sessions {
             if !self.clusters.contains_key(cluster) {
                 violations.push(format!("session of {cluster} has no registered cluster"));
@@ -87,7 +99,14 @@ impl State {
                 ));
             }
         }
+    }
 
+    /// `domains` has the trust domains of all clusters.
+    fn check_trust_invariants(
+        &self,
+        domains: &BTreeSet<&TrustDomain>,
+        violations: &mut Vec<String>,
+    ) {
         for domain in self.relationships.keys().filter(|d| domains.contains(d)) {
             violations.push(format!("{domain} belongs to a cluster and is federated"));
         }
@@ -100,7 +119,9 @@ impl State {
         for domain in self.rotations.keys().filter(|d| !domains.contains(d)) {
             violations.push(format!("the rotation of {domain} has no cluster"));
         }
+    }
 
+    fn check_cluster_invariants(&self, violations: &mut Vec<String>) {
         let drains = self
             .drains
             .keys()
@@ -126,7 +147,5 @@ impl State {
                 violations.push(format!("cluster {cluster} exists although it was removed"));
             }
         }
-
-        violations
     }
 }

@@ -3,8 +3,6 @@
 use federation_api::raft::raft_server::RaftServer;
 use federation_kit::drain::{self, DrainWatcher};
 use federation_kit::long_link::{PING_INTERVAL, PING_TIMEOUT};
-use federation_kit::tasks::Tasks;
-use federation_model::ServerId;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
@@ -13,15 +11,15 @@ use super::commit::{Committer, Writer};
 use super::compaction::Compaction;
 use super::dependencies::NodeComponents;
 use super::election::Elections;
-use super::heartbeats::FollowerHealth;
 use super::join_state::JoinGate;
 use super::membership::MembershipManager;
 use super::propose::Proposer;
 use super::shared_data::SharedData;
+use super::spawner::Spawner;
 use super::time::ClustersetTime;
 use super::{
-    DiskStatus, Inner, Leadership, MemberAnswers, Node, NodeConfig, NodeDependencies, PeerHandler,
-    RaftFailure, Running, StartError, disk_space, heartbeats, leases, probes,
+    DiskStatus, Inner, Node, NodeConfig, NodeDependencies, PeerHandler, RaftFailure, Running,
+    StartError, disk_space,
 };
 use crate::peer::MAX_PEER_MESSAGE_BYTES;
 use crate::peer::client::Network;
@@ -114,6 +112,7 @@ impl Node {
             catalog,
             replayed,
         } = store;
+
         let raft_config = timing
             .config(clusterset.as_str())
             .map_err(StartError::Timing)?;
@@ -140,19 +139,15 @@ impl Node {
         network.set_raft(raft.clone());
         let gate = JoinGate::new(&raft, store, initial_members).await?;
 
-        let tasks = Tasks::new();
-        let (drain, watcher) = drain::channel();
-        let (leadership_sender, leadership) = watch::channel(Leadership {
-            me: id,
-            term: 0,
-            leader: None,
-        });
+        let spawner = Spawner::start(id, &raft, &network);
+        let leadership = &spawner.leadership;
         let (proposer, proposals) = Proposer::new(Arc::clone(&network.round_trips));
         let time = ClustersetTime::new(clock, Arc::clone(&catalog), replayed);
         let (pause, paused) = watch::channel(false);
         let manager =
             MembershipManager::new(raft.clone(), network.clone(), leadership.clone(), pause);
         let (disk_status_sender, disk_status) = watch::channel(DiskStatus::default());
+
         let writer = Writer {
             raft: raft.clone(),
             network: network.clone(),
@@ -162,20 +157,11 @@ impl Node {
             disk_status: disk_status.clone(),
             metrics,
         };
-        tasks.spawn(
-            "raft leadership",
-            follow_leadership(raft.clone(), leadership_sender),
-        );
-        tasks.spawn("raft commit", Committer::new(writer, proposals).run());
-        let leases = leases::run(
-            raft.clone(),
-            Arc::clone(&network.round_trips),
-            Arc::clone(&catalog),
-            proposer.clone(),
-            leadership.clone(),
-            time.clone(),
-        );
-        tasks.spawn("raft leases", leases);
+        spawner
+            .tasks
+            .spawn("raft commit", Committer::new(writer, proposals).run());
+        spawner.start_leases(&catalog, &proposer, &time);
+
         let disk_checks = disk_space::run(
             disk_space,
             raft.clone(),
@@ -183,22 +169,18 @@ impl Node {
             manager.clone(),
             leadership.clone(),
         );
-        tasks.spawn("raft disk space", disk_checks);
+        spawner.tasks.spawn("raft disk space", disk_checks);
         let compaction = compaction.run(raft.clone(), disk_status.clone());
-        tasks.spawn(
-            "raft compaction",
-            until_stopped(leadership.clone(), compaction),
-        );
-        tasks.spawn("raft members", manager.clone().complete_changes());
+        spawner.spawn_until_stopped("raft compaction", compaction);
+
+        spawner
+            .tasks
+            .spawn("raft members", manager.clone().complete_changes());
         let join_state = gate.join_state();
         let joining = gate.clone().join(raft.clone(), network.clone());
-        tasks.spawn_fallible("raft join", joining);
-        let (follower_health, followers) = watch::channel(FollowerHealth::default());
-        let heartbeats = heartbeats::run(raft.clone(), network.clone(), timing, follower_health);
-        tasks.spawn(
-            "raft heartbeats",
-            until_stopped(leadership.clone(), heartbeats),
-        );
+        spawner.tasks.spawn_fallible("raft join", joining);
+
+        let followers = spawner.start_heartbeats(timing);
         let elections = Elections {
             transferring: paused,
             raft: raft.clone(),
@@ -207,13 +189,9 @@ impl Node {
             followers: followers.clone(),
             disk_status: disk_status.clone(),
         };
-        tasks.spawn(
-            "raft elections",
-            until_stopped(leadership.clone(), elections.clone().run()),
-        );
-        let (answers, member_answers) = watch::channel(MemberAnswers::new());
-        let probes = probes::run(raft.clone(), network.clone(), answers);
-        tasks.spawn("raft probes", until_stopped(leadership.clone(), probes));
+        spawner.spawn_until_stopped("raft elections", elections.clone().run());
+        let member_answers = spawner.start_probes();
+
         let shared_data = SharedData::default();
         let service = RaftService {
             me: id,
@@ -226,11 +204,15 @@ impl Node {
             shared_data: shared_data.clone(),
         };
 
+        let (drain, watcher) = drain::channel();
         let running = Mutex::new(Some(Running {
             proposer,
             drain,
             db,
         }));
+        let Spawner {
+            leadership, tasks, ..
+        } = spawner;
         let inner = Inner {
             id,
             raft,
@@ -247,50 +229,8 @@ impl Node {
             tasks,
             running,
         };
-        Ok((
-            Self {
-                inner: Arc::new(inner),
-            },
-            service,
-            watcher,
-        ))
-    }
-}
-
-/// Runs `task`, and cancels it when Raft stops.
-async fn until_stopped(mut leadership: watch::Receiver<Leadership>, task: impl Future) {
-    tokio::select! {
-        _ = task => {}
-        _ = leadership.wait_for(|_| false) => {}
-    }
-}
-
-/// Publishes the term and the leader until Raft stops.
-async fn follow_leadership(raft: Raft, leadership: watch::Sender<Leadership>) {
-    let mut metrics = raft.server_metrics();
-    loop {
-        let seen = {
-            let metrics = metrics.borrow_and_update();
-            (
-                metrics.vote.leader_id().get_term(),
-                metrics.current_leader.map(ServerId),
-            )
-        };
-
-        leadership.send_if_modified(|present| {
-            let next = Leadership {
-                me: present.me,
-                term: seen.0,
-                leader: seen.1,
-            };
-            let changed = *present != next;
-            *present = next;
-            changed
-        });
-
-        if metrics.changed().await.is_err() {
-            return;
-        }
+        let inner = Arc::new(inner);
+        Ok((Self { inner }, service, watcher))
     }
 }
 

@@ -61,17 +61,7 @@ impl Db {
             }
         }
 
-        let engine = disk.engine().map_err(|error| match error {
-            OpenError::InUse => StoreError::InUse {
-                path: dir.to_owned(),
-            },
-            OpenError::Damaged => StoreError::damaged(
-                dir,
-                "data that the storage engine needs to read its file".to_owned(),
-            ),
-            OpenError::Engine(error) => StoreError::engine("opening the log")(error),
-        })?;
-        let engine: Arc<dyn Engine> = engine.into();
+        let engine = open_engine(disk)?;
         let file = disk.watermark_file(owner.is_none());
         let watermark_file = file
             .and_then(|file| WatermarkFile::open(file, owner.is_none()))
@@ -79,6 +69,7 @@ impl Db {
                 StoreError::damaged(dir, format!("the watermark of its log ({source})"))
             })?;
         let watermark = watermark_file.watermark();
+
         let executor = disk.executor();
         let flusher = Arc::new(Flusher::start(
             Arc::clone(&engine),
@@ -95,27 +86,7 @@ impl Db {
             dir: dir.into(),
         };
 
-        let found = this.engine.get(Tree::Meta, META_IDENTITY.as_bytes());
-        match found.map_err(StoreError::engine("reading the identity"))? {
-            Some(text) => check_marker(dir, &String::from_utf8_lossy(&text), identity)?,
-            // The marker is written last. An engine without an identity beside a marker is
-            // therefore not the original one.
-            None if owner.is_some() => {
-                return Err(StoreError::Lost {
-                    path: dir.to_owned(),
-                });
-            }
-            None => {
-                let failed = StoreError::engine("writing the identity");
-                let text = Marker::text(identity).into_bytes();
-                let written = this
-                    .engine
-                    .apply(Tree::Meta, vec![(META_IDENTITY.into(), Some(text))]);
-                written
-                    .and_then(|()| this.engine.flush_now())
-                    .map_err(failed)?;
-            }
-        }
+        this.check_or_write_identity(identity, owner.is_some())?;
         if owner
             .as_deref()
             .and_then(Marker::parse)
@@ -125,6 +96,33 @@ impl Db {
                 .map_err(file_error("written"))?;
         }
         Ok(this)
+    }
+
+    /// Compares the identity in the engine with `identity`. A new engine gets `identity`.
+    fn check_or_write_identity(
+        &self,
+        identity: &StoreIdentity,
+        has_marker: bool,
+    ) -> Result<(), StoreError> {
+        let found = self.engine.get(Tree::Meta, META_IDENTITY.as_bytes());
+        match found.map_err(StoreError::engine("reading the identity"))? {
+            Some(text) => check_marker(&self.dir, &String::from_utf8_lossy(&text), identity),
+            // The marker is written last. An engine without an identity beside a marker is
+            // therefore not the original one.
+            None if has_marker => Err(StoreError::Lost {
+                path: self.dir.to_path_buf(),
+            }),
+            None => {
+                let failed = StoreError::engine("writing the identity");
+                let text = Marker::text(identity).into_bytes();
+                let written = self
+                    .engine
+                    .apply(Tree::Meta, vec![(META_IDENTITY.into(), Some(text))]);
+                written
+                    .and_then(|()| self.engine.flush_now())
+                    .map_err(failed)
+            }
+        }
     }
 
     /// The id of this data directory. A new directory gets `new_id`, which is durable when this
@@ -306,6 +304,21 @@ impl Db {
             .apply(Tree::Snapshot, writes)
             .map_err(StoreError::engine("writing the snapshot"))
     }
+}
+
+fn open_engine(disk: &dyn Disk) -> Result<Arc<dyn Engine>, StoreError> {
+    let dir = disk.path();
+    let engine = disk.engine().map_err(|error| match error {
+        OpenError::InUse => StoreError::InUse {
+            path: dir.to_owned(),
+        },
+        OpenError::Damaged => StoreError::damaged(
+            dir,
+            "data that the storage engine needs to read its file".to_owned(),
+        ),
+        OpenError::Engine(error) => StoreError::engine("opening the log")(error),
+    })?;
+    Ok(engine.into())
 }
 
 /// Converts a log key to its index. Keys have eight bytes; only a damaged one is shorter, and

@@ -4,17 +4,15 @@ use std::sync::Arc;
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_server::Admin;
-use federation_health::RefusedAgent;
-use federation_model::{Cluster, ClusterId, Item, Lease, State, UnixMillis};
+use federation_model::{ClusterId, Item, State};
 use federation_raft::MemberRole;
 use tonic::{Request, Response, Status};
 
 use super::{
     Context, ResponseStream, audit, backup, dashboard, drain, host_grants, membership,
-    relationships, tokens, traffic, trust, trust_domains,
+    relationships, server_status, tokens, traffic, trust, trust_domains,
 };
-use crate::trust::clusters_with_shared_ca;
-use crate::{authz, expiry};
+use crate::authz;
 
 /// `isthmus.federation.v1.Admin`.
 #[derive(Debug, Clone)]
@@ -33,94 +31,7 @@ impl Admin for AdminService {
         request: Request<wire::StatusRequest>,
     ) -> Result<Response<wire::StatusResponse>, Status> {
         self.operator(&request)?;
-
-        let status = self.0.node.status();
-        let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        let (clusters, expired, exports) = self.0.node.read(|state, _| {
-            let expired = |cluster: &Cluster| match &cluster.lease {
-                Lease::Held { .. } => None,
-                Lease::Expired { at } => Some(wire::ExpiredCluster {
-                    id: cluster.id.to_string(),
-                    since_unix_millis: at.0,
-                    exports: to_u32(state.exports().filter(|e| e.cluster == cluster.id).count()),
-                }),
-            };
-
-            let expired: Vec<_> = state.clusters().filter_map(expired).collect();
-            (state.clusters().count(), expired, state.exports().count())
-        });
-
-        let refused = self.0.metrics.refusal_counts();
-        let health = self.0.health.report();
-        let disconnected = |(cluster, since): (&ClusterId, &UnixMillis)| wire::DisconnectedAgent {
-            cluster: cluster.to_string(),
-            disconnected_millis: health.now.since(*since),
-        };
-        let shared_cas = self.0.node.read(|state, _| clusters_with_shared_ca(state));
-
-        let refused_agent = |RefusedAgent {
-                                 cluster,
-                                 instance,
-                                 copied,
-                                 trust_domain,
-                             }| wire::RefusedAgent {
-            cluster,
-            instance,
-            copied,
-            trust_domain,
-        };
-
-        // Two lists, because an earlier CLI advises to remove the cluster of each entry in
-        // `refused_agents`.
-        let agents = self
-            .0
-            .recently_refused_agents()
-            .into_iter()
-            .map(refused_agent);
-
-        let (refused_agents, refused_trust_domains) =
-            agents.partition(|agent| agent.trust_domain.is_none());
-
-        Ok(Response::new(wire::StatusResponse {
-            clusterset: self.0.trust.clusterset().to_string(),
-            server_id: self.0.node.id().0,
-            leader_id: status.leadership.leader.map(|leader| leader.0),
-            term: status.leadership.term,
-            revision: status.revision.0,
-            last_log_index: status.last_log_index,
-            version: federation_kit::build_info::version().to_string(),
-            clusters: to_u32(clusters),
-            clusters_alive: to_u32(clusters.saturating_sub(expired.len())),
-            exports: to_u32(exports),
-            watchers: u32::try_from(self.0.metrics.watchers.get()).unwrap_or(0),
-            disk_bytes: status.disk_bytes,
-            snapshot_index: status.snapshot_index,
-            stalled_servers: status.stalled.iter().map(|server| server.0).collect(),
-            quorum_millis: status.quorum_millis,
-            uptime_seconds: self.0.uptime().as_secs(),
-            leader_unix_millis: self.0.node.last_batch_at().0,
-            expired,
-            ending: expiry::expiring_certificates(&self.0.node, &self.0.trust),
-            refused: refused
-                .into_iter()
-                .map(|(reason, count)| (reason.to_owned(), count))
-                .collect(),
-            refused_agents,
-            refused_trust_domains,
-            shared_cas: shared_cas
-                .into_iter()
-                .map(|clusters| wire::SharedCa { clusters })
-                .collect(),
-            calls: health.call_problems.iter().map(Into::into).collect(),
-            disconnected_agents: health
-                .disconnected_agents
-                .iter()
-                .map(disconnected)
-                .collect(),
-            conflicting_services: to_u32(health.catalog.conflict_count()),
-            disk_full: self.0.node.disk_status().borrow().low,
-            proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
-        }))
+        Ok(Response::new(server_status::status(&self.0)))
     }
 
     async fn members(

@@ -3,6 +3,7 @@ use std::sync::{Barrier, Mutex};
 
 use federation_model::Cluster;
 use federation_model::testing::{self, parse};
+use tokio::sync::Semaphore;
 
 use super::*;
 

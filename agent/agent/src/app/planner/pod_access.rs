@@ -52,7 +52,22 @@ impl PodAccessTracker {
         families: &VipView,
         now: Instant,
     ) -> PodAccess {
-        let objects = &source.objects;
+        let mut services = self.read_derived_services(&source.objects, families, now);
+        self.mark_direct_exports(&mut services, source, local);
+
+        PodAccess {
+            mode: self.mode,
+            services,
+        }
+    }
+
+    /// Returns the cluster IPs of each import, and updates `forwarded_until`.
+    fn read_derived_services(
+        &mut self,
+        objects: &LocalObjects,
+        families: &VipView,
+        now: Instant,
+    ) -> BTreeMap<ServiceId, ServiceAccess> {
         let mut services: BTreeMap<ServiceId, ServiceAccess> = BTreeMap::new();
         let before = std::mem::take(&mut self.forwarded_until);
 
@@ -92,6 +107,17 @@ impl PodAccessTracker {
             );
         }
 
+        services
+    }
+
+    /// Lets local clients bypass the gateways for each export that a NetworkPolicy may isolate.
+    fn mark_direct_exports(
+        &self,
+        services: &mut BTreeMap<ServiceId, ServiceAccess>,
+        source: &SourceState,
+        local: &LocalView,
+    ) {
+        let objects = &source.objects;
         let is_always_direct = self.is_always_direct || source.problems.iter().any(hides_policies);
         let mut vips_by_namespace = BTreeMap::new();
         let mut all_vips = 0;
@@ -102,9 +128,8 @@ impl PodAccessTracker {
                 .services
                 .get(&own.source)
                 .and_then(|service| service.spec.as_ref());
-            if !is_always_direct
-                && !has_network_policy(objects, id, spec.and_then(|spec| spec.selector.as_ref()))
-            {
+            let selector = spec.and_then(|spec| spec.selector.as_ref());
+            if !is_always_direct && !has_network_policy(objects, id, selector) {
                 continue;
             }
 
@@ -130,11 +155,6 @@ impl PodAccessTracker {
             access.only_family = [IpFamily::IPv4, IpFamily::IPv6]
                 .into_iter()
                 .find(|family| families == [family.as_str()]);
-        }
-
-        PodAccess {
-            mode: self.mode,
-            services,
         }
     }
 

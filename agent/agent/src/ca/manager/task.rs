@@ -30,6 +30,13 @@ pub struct CaReplication {
     pub may_publish: watch::Sender<bool>,
 }
 
+/// The result of one turn of the leader.
+enum Turn {
+    /// The files of the CAs have changed, and must be shared before the next turn.
+    FilesChanged,
+    Wait(Duration),
+}
+
 impl CaManager {
     /// Follows the rotation in the federation until the drain.
     pub async fn run(
@@ -67,7 +74,10 @@ impl CaManager {
                 let role = role.borrow_and_update();
                 (role.writes(), role.publishes())
             };
-            is_shared &= !writes || wrote;
+            if writes && !wrote {
+                // A new leader first needs the CAs of the previous one.
+                is_shared = false;
+            }
             wrote = writes;
 
             if !is_shared {
@@ -82,12 +92,6 @@ impl CaManager {
             }
 
             let published = view.borrow_and_update().bundles.get(&self.domain).cloned();
-            let mut wait = if is_shared {
-                CHECK_INTERVAL
-            } else {
-                SYNC_RETRY
-            };
-
             if is_shared {
                 self.publish_trust(published.as_ref());
             }
@@ -95,34 +99,18 @@ impl CaManager {
             let was_publishing = *may_publish.borrow();
             send_if_changed(&may_publish, publishes && (is_shared || was_publishing));
 
+            let mut wait = if is_shared {
+                CHECK_INTERVAL
+            } else {
+                SYNC_RETRY
+            };
             if is_shared && writes {
-                let mut replace = false;
-                if Instant::now() >= next_check {
-                    match self.adopt_renewed_certificate() {
-                        Ok(true) => {
-                            is_shared = false;
-                            continue;
-                        }
-                        Ok(false) => {}
-                        Err(error) => {
-                            tracing::error!(error = %chain(&error), "cannot store the renewed CA certificate, retrying")
-                        }
+                match self.lead(&view, published.as_ref(), &mut next_check).await {
+                    Turn::FilesChanged => {
+                        is_shared = false;
+                        continue;
                     }
-
-                    replace = self.should_replace();
-                    self.shared_key.check(&view.borrow(), &self.domain);
-                    next_check = Instant::now() + CHECK_INTERVAL;
-                }
-
-                let had_next = self.rotation.next.is_some();
-                let delay = self.advance(published.as_ref(), replace).await;
-                wait = delay
-                    .unwrap_or(wait)
-                    .min(next_check.saturating_duration_since(Instant::now()));
-
-                if had_next != self.rotation.next.is_some() {
-                    is_shared = false;
-                    continue;
+                    Turn::Wait(delay) => wait = delay,
                 }
             }
 
@@ -133,6 +121,38 @@ impl CaManager {
                 () = sleep_until(Instant::now() + wait) => {}
             }
         }
+    }
+
+    /// Checks the CA if `next_check` has come, and advances the rotation.
+    async fn lead(
+        &mut self,
+        view: &watch::Receiver<Arc<FederationView>>,
+        published: Option<&Bundle>,
+        next_check: &mut Instant,
+    ) -> Turn {
+        let mut replace = false;
+        if Instant::now() >= *next_check {
+            match self.adopt_renewed_certificate() {
+                Ok(true) => return Turn::FilesChanged,
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::error!(error = %chain(&error), "cannot store the renewed CA certificate, retrying")
+                }
+            }
+
+            replace = self.should_replace();
+            self.shared_key.check(&view.borrow(), &self.domain);
+            *next_check = Instant::now() + CHECK_INTERVAL;
+        }
+
+        let had_next = self.rotation.next.is_some();
+        let delay = self.advance(published, replace).await;
+        if had_next != self.rotation.next.is_some() {
+            return Turn::FilesChanged;
+        }
+
+        let until_check = next_check.saturating_duration_since(Instant::now());
+        Turn::Wait(delay.unwrap_or(CHECK_INTERVAL).min(until_check))
     }
 
     fn publish_trust(&mut self, published: Option<&Bundle>) {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_kubernetes::Client;
-use agent_kubernetes::source::{Feeds, KubernetesSource, SourceOptions};
+use agent_kubernetes::source::{
+    Feeds, KubernetesSource, LocalGateways, SourceOptions, SourceStatus,
+};
 use agent_mcs::observed::{Capabilities, McsVersion};
 use agent_objects::source_state::{Problem, Severity, SourceState};
 use agent_policy::ClusterDomain;
@@ -87,23 +89,7 @@ async fn watch_kubernetes(
     drop(trigger);
 
     if !complete {
-        let missing = status.watches().into_iter().filter(|watch| !watch.synced);
-        let missing: Vec<String> = missing
-            .map(|watch| match watch.problem {
-                Some(problem) => format!("{}: {problem}", watch.kind),
-                None => watch.kind,
-            })
-            .collect();
-
-        report.step(
-            "objects",
-            false,
-            format!(
-                "not all objects were listed within {} s: {}",
-                LIST_TIMEOUT.as_secs(),
-                missing.join("; ")
-            ),
-        );
+        report_unlisted(&status, report);
     }
 
     let observed = Arc::clone(&observed.borrow());
@@ -123,9 +109,32 @@ async fn watch_kubernetes(
         problems(findings.into_iter(), report);
     }
 
-    let gateways = Arc::clone(&gateways.borrow());
-    let service = &config.gateway_service;
+    report_gateways(&gateways.borrow(), config, report);
+}
 
+/// Reports the kinds whose list has not arrived in time.
+fn report_unlisted(status: &SourceStatus, report: &mut Report) {
+    let missing = status.watches().into_iter().filter(|watch| !watch.synced);
+    let missing: Vec<String> = missing
+        .map(|watch| match watch.problem {
+            Some(problem) => format!("{}: {problem}", watch.kind),
+            None => watch.kind,
+        })
+        .collect();
+
+    report.step(
+        "objects",
+        false,
+        format!(
+            "not all objects were listed within {} s: {}",
+            LIST_TIMEOUT.as_secs(),
+            missing.join("; ")
+        ),
+    );
+}
+
+fn report_gateways(gateways: &LocalGateways, config: &KubernetesConfig, report: &mut Report) {
+    let service = &config.gateway_service;
     let addresses: Vec<String> = gateways
         .external
         .iter()

@@ -1,6 +1,7 @@
 //! The writer with a fake API server.
 
 use agent_testkit::fake_api::objects::put;
+use agent_translate::ingress::GatewayAddress;
 use federation_kit::drain::{self, DrainTrigger};
 use federation_testkit::eventually;
 

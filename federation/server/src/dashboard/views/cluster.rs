@@ -6,9 +6,9 @@ mod preview;
 
 use std::collections::BTreeMap;
 
-use federation_health::measurements::AgentReplica;
+use federation_health::measurements::{AgentReplica, Measurements};
 use federation_health::{HealthState, Severity};
-use federation_model::{ClusterId, Connectivity, Export, Lease};
+use federation_model::{Cluster, ClusterId, Connectivity, Export, Lease};
 use serde::Serialize;
 
 use self::hosts::{HostRow, hosts};
@@ -141,8 +141,9 @@ pub(super) fn cluster(
 ) -> Option<ClusterPage> {
     let cluster = snapshot.state.cluster(id)?;
     let measurements = snapshot.live.of(id);
-    let all: Vec<&Export> = snapshot.state.exports().collect();
+    let measurements = measurements.as_deref();
 
+    let all: Vec<&Export> = snapshot.state.exports().collect();
     let exports: Vec<&Export> = all
         .iter()
         .copied()
@@ -153,54 +154,6 @@ pub(super) fn cluster(
     let imported = services
         .filter(|exports| exports.iter().any(|export| export.visible_to(id)))
         .count();
-    let calls = &snapshot.health.calls;
-
-    let export = |export: &&Export| ExportRow {
-        service: export.service.to_string(),
-        ready: export.ready(),
-        total: export.total(),
-        condition: calls.worst(&export.service).as_str(),
-        traffic: cluster.traffic_of(&export.service).get(),
-    };
-
-    let mut sorted: Vec<ExportRow> = exports.iter().map(export).collect();
-    sorted.sort_by_key(|row| {
-        HealthState::ALL
-            .iter()
-            .position(|state| state.as_str() == row.condition)
-    });
-
-    sorted.truncate(MAX_ROWS);
-    let unhealthy = calls.unhealthy.iter().filter_map(|(service, callers)| {
-        let health = CallerHealth::new(callers.get(id)?);
-        Some(UnhealthyImport {
-            service: service.to_string(),
-            health,
-        })
-    });
-
-    let gateways = measurements
-        .iter()
-        .flat_map(|measurements| &measurements.gateways);
-    let proxies = measurements
-        .iter()
-        .flat_map(|measurements| &measurements.proxies);
-
-    let proxies = proxies.map(|(name, proxy)| ProxyRow {
-        name: name.clone(),
-        since: snapshot.health.now.0.saturating_sub(proxy.connected_ms),
-        problem: proxy.problem.clone(),
-    });
-
-    let links = snapshot.state.clusters().filter_map(|to| {
-        let (link, _) = present(snapshot, id, &to.id)?;
-        Some(LinkRow {
-            to: to.id.to_string(),
-            micros: link.round_trip_micros.map(|[p50, ..]| p50),
-            answers: link.reachable,
-            path: indirect_path(snapshot, cluster, to),
-        })
-    });
 
     let mut outgoing = rates(snapshot, |from, _, _| from == id);
     let mut incoming = rates(snapshot, |from, _, to| from != id && to == Some(id));
@@ -208,10 +161,6 @@ pub(super) fn cluster(
     incoming.truncate(MAX_CALLS);
 
     let drain = snapshot.state.drains().get(id);
-    let named = |problem: &&federation_health::Problem| {
-        problem.clusters().iter().any(|name| name == id.as_str())
-    };
-
     Some(ClusterPage {
         id: id.to_string(),
         region: cluster.region.as_ref().map(ToString::to_string),
@@ -221,42 +170,21 @@ pub(super) fn cluster(
         standing: ClusterState::of(cluster),
         severity: severity_of(snapshot, id),
         heard: last_heartbeat(cluster),
-        disconnected: match cluster.lease {
-            Lease::Expired { at } => Some(at.0),
-            Lease::Held { .. } => snapshot
-                .health
-                .disconnected_agents
-                .get(id)
-                .map(|since| since.0),
-        },
+        disconnected: disconnected_since(snapshot, cluster),
         version: snapshot.agent_version(id),
         agents: measurements
-            .as_ref()
             .map(|measurements| measurements.agents.clone())
             .unwrap_or_default(),
         traffic: cluster.traffic.get(),
         traffic_to: drain
             .map(|drain| drain.to.get())
             .filter(|to| *to != cluster.traffic.get()),
-        problems: snapshot
-            .health
-            .problems
-            .iter()
-            .filter(named)
-            .map(ProblemRow::from)
-            .collect(),
-        gateways: gateways
-            .map(|(name, gateway)| GatewayRow {
-                name: name.clone(),
-                version: gateway.version.clone(),
-                connected: gateway.connected,
-                problems: gateway.problems.clone(),
-            })
-            .collect(),
-        envoys: measurements
-            .as_ref()
-            .map_or(0, |measurements| measurements.envoys),
-        proxies: proxies.collect(),
+        problems: problem_rows(snapshot, id),
+        gateways: measurements.map(gateway_rows).unwrap_or_default(),
+        envoys: measurements.map_or(0, |measurements| measurements.envoys),
+        proxies: measurements
+            .map(|measurements| proxy_rows(snapshot, measurements))
+            .unwrap_or_default(),
         addresses: cluster.gateway_host_ports(),
         connectivity: cluster.connectivity.clone(),
         ca_expires: snapshot
@@ -266,10 +194,10 @@ pub(super) fn cluster(
             .find(|(name, _)| name == id.as_str())
             .map(|(_, until)| *until),
         exported: exports.len(),
-        exports: sorted,
+        exports: export_rows(snapshot, cluster, &exports),
         imported,
-        unhealthy: unhealthy.take(MAX_ROWS).collect(),
-        links: links.collect(),
+        unhealthy: unhealthy_imports(snapshot, id),
+        links: link_rows(snapshot, cluster),
         outgoing,
         incoming,
         drain: if preview_drain {
@@ -281,6 +209,103 @@ pub(super) fn cluster(
         loss: loss(snapshot, id, &exports),
         hosts: hosts(snapshot, cluster),
     })
+}
+
+fn disconnected_since(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Option<u64> {
+    match cluster.lease {
+        Lease::Expired { at } => Some(at.0),
+        Lease::Held { .. } => snapshot
+            .health
+            .disconnected_agents
+            .get(&cluster.id)
+            .map(|since| since.0),
+    }
+}
+
+fn problem_rows(snapshot: &DashboardSnapshot, id: &ClusterId) -> Vec<ProblemRow> {
+    snapshot
+        .health
+        .problems
+        .iter()
+        .filter(|problem| problem.clusters().iter().any(|name| name == id.as_str()))
+        .map(ProblemRow::from)
+        .collect()
+}
+
+fn gateway_rows(measurements: &Measurements) -> Vec<GatewayRow> {
+    measurements
+        .gateways
+        .iter()
+        .map(|(name, gateway)| GatewayRow {
+            name: name.clone(),
+            version: gateway.version.clone(),
+            connected: gateway.connected,
+            problems: gateway.problems.clone(),
+        })
+        .collect()
+}
+
+fn proxy_rows(snapshot: &DashboardSnapshot, measurements: &Measurements) -> Vec<ProxyRow> {
+    measurements
+        .proxies
+        .iter()
+        .map(|(name, proxy)| ProxyRow {
+            name: name.clone(),
+            since: snapshot.health.now.0.saturating_sub(proxy.connected_ms),
+            problem: proxy.problem.clone(),
+        })
+        .collect()
+}
+
+/// The exports, sorted by the health of their calls.
+fn export_rows(
+    snapshot: &DashboardSnapshot,
+    cluster: &Cluster,
+    exports: &[&Export],
+) -> Vec<ExportRow> {
+    let mut rows: Vec<ExportRow> = exports
+        .iter()
+        .map(|export| ExportRow {
+            service: export.service.to_string(),
+            ready: export.ready(),
+            total: export.total(),
+            condition: snapshot.health.calls.worst(&export.service).as_str(),
+            traffic: cluster.traffic_of(&export.service).get(),
+        })
+        .collect();
+
+    rows.sort_by_key(|row| {
+        HealthState::ALL
+            .iter()
+            .position(|state| state.as_str() == row.condition)
+    });
+    rows.truncate(MAX_ROWS);
+    rows
+}
+
+fn unhealthy_imports(snapshot: &DashboardSnapshot, id: &ClusterId) -> Vec<UnhealthyImport> {
+    let calls = &snapshot.health.calls;
+    let unhealthy = calls.unhealthy.iter().filter_map(|(service, callers)| {
+        let health = CallerHealth::new(callers.get(id)?);
+        Some(UnhealthyImport {
+            service: service.to_string(),
+            health,
+        })
+    });
+    unhealthy.take(MAX_ROWS).collect()
+}
+
+fn link_rows(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<LinkRow> {
+    let links = snapshot.state.clusters().filter_map(|to| {
+        let (link, _) = present(snapshot, &cluster.id, &to.id)?;
+        Some(LinkRow {
+            to: to.id.to_string(),
+            micros: link.round_trip_micros.map(|[p50, ..]| p50),
+            answers: link.reachable,
+            path: indirect_path(snapshot, cluster, to),
+        })
+    });
+    links.collect()
 }
 
 /// `None` if the cluster exports no service with a capacity.

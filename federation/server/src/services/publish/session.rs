@@ -52,7 +52,6 @@ impl Publish {
         let context = &self.context;
         let cluster = &self.cluster;
         let opened = self.session.as_ref().map(|session| session.number);
-
         let mut session = opened.unwrap_or_else(|| {
             context
                 .node
@@ -61,9 +60,6 @@ impl Publish {
         });
 
         for _ in 0..MAX_SESSION_ATTEMPTS {
-            let stream = self.stream;
-            let hello = self.hello_count;
-            let registration = registration.clone();
             let instance = registration.instance.clone();
 
             // A replacement of the agent takes a session number. So either this check fails, or the
@@ -76,55 +72,50 @@ impl Publish {
             }
 
             if let Err((reason, message)) = context.check_trust_domain(&registration) {
-                self.respond_refused(
-                    item,
-                    Refusal {
-                        reason,
-                        message,
-                        exceeded: None,
-                    },
-                );
+                let refusal = Refusal {
+                    reason,
+                    message,
+                    exceeded: None,
+                };
+                self.respond_refused(item, refusal);
                 return Ok(());
             }
 
             let command = Command::OpenSession {
                 session,
-                stream,
-                registration_seq: hello,
-                registration,
+                stream: self.stream,
+                registration_seq: self.hello_count,
+                registration: registration.clone(),
             };
-
             context.metrics.commands.inc();
-
             let committed = context.node.propose(vec![command]).await;
             let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
+            let outcome = committed.outcomes.into_iter().next().unwrap_or(Ok(()));
 
-            match committed.outcomes.into_iter().next().unwrap_or(Ok(())) {
-                // Another stream was faster, or this server has not applied the present session
-                // yet.
-                Err(Rejection::Fenced { present, .. }) if opened.is_none() => {
-                    context.catch_up(committed.revision).await?;
-                    session = present.next();
-                }
-                outcome => {
-                    if outcome.is_ok() {
-                        self.committed = committed.revision;
-                        self.hello_count += 1;
-                        self.session = Some(Session {
-                            cluster: cluster.clone(),
-                            instance,
-                            number: session,
-                        });
-                    }
-
-                    self.respond(item, outcome)?;
-                    return if opened.is_none() {
-                        self.load_usage().await
-                    } else {
-                        Ok(())
-                    };
-                }
+            // Another stream was faster, or this server has not applied the present session yet.
+            if let Err(Rejection::Fenced { present, .. }) = outcome
+                && opened.is_none()
+            {
+                context.catch_up(committed.revision).await?;
+                session = present.next();
+                continue;
             }
+
+            if outcome.is_ok() {
+                self.committed = committed.revision;
+                self.hello_count += 1;
+                self.session = Some(Session {
+                    cluster: cluster.clone(),
+                    instance,
+                    number: session,
+                });
+            }
+
+            self.respond(item, outcome)?;
+            if opened.is_none() {
+                self.load_usage().await?;
+            }
+            return Ok(());
         }
 
         let message = "several publish streams of this cluster compete; retry later";

@@ -1,0 +1,150 @@
+//! Builds the planner and the first publication, once the cluster's objects are loaded.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_dns::SharedTable;
+use agent_exports::{ClusterFacts, LocalView};
+use agent_imports::PlanConfig;
+use agent_xds::ConfigSender;
+use federation_kit::daemon::Process;
+use federation_kit::exit::{Exit, Failure, OrExit};
+use federation_model::{FailoverInputs, Revision};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::shared::Shared;
+use crate::app::endpoint_lists::Capability;
+use crate::app::gateway_hosts::{GatewayHosts, HostResolver};
+use crate::app::global_hosts::GlobalHosts;
+use crate::app::peer_health::PeerHealthTracker;
+use crate::app::planner::{KubernetesPlanner, LocalViewCache, MeshPlanner, Planner, own_gateways};
+use crate::app::trust_rollout::TrustRolloutTracker;
+use crate::config::Config;
+use crate::control::probes::Probes;
+use crate::federation::publication::{self, GatewaySupport};
+use crate::source::SourceState;
+use crate::status::StatusPage;
+
+/// How long the first exports may wait for the list of pods with a sidecar.
+const SIDECARS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The inputs and outputs that only the planner has.
+#[derive(Debug)]
+pub(super) struct PlannerParts {
+    pub(super) plan_config: PlanConfig,
+    pub(super) dns_table: SharedTable,
+    pub(super) data_plane: ConfigSender,
+    pub(super) mesh: Option<MeshPlanner>,
+    pub(super) local: watch::Sender<Arc<LocalView>>,
+    pub(super) failover_inputs: watch::Sender<Arc<FailoverInputs>>,
+    pub(super) gateway_hosts: GatewayHosts,
+    pub(super) host_resolver: HostResolver,
+    pub(super) global_hosts: GlobalHosts,
+}
+
+impl PlannerParts {
+    /// Waits for the cluster's objects, and starts the tasks that feed the planner.
+    pub(super) async fn into_planner(
+        self,
+        shared: &Shared,
+        status: &StatusPage,
+        probes: &Probes,
+        mut kubernetes: Option<KubernetesPlanner>,
+        process: &Process,
+    ) -> Result<Planner, Failure> {
+        let Process { tasks, drain, .. } = process;
+        let config = &shared.config;
+
+        // Publishing before the objects are loaded would withdraw all exports.
+        let source = loaded(shared.source.clone()).await?;
+        let mut mesh = self.mesh;
+        if let Some(mesh) = &mut mesh {
+            // Otherwise, the exports of services with sidecars would change back and forth.
+            let _ = timeout(SIDECARS_TIMEOUT, mesh.listed()).await;
+        }
+
+        let view = Arc::clone(&status.view.borrow());
+        let follow = |capability: Capability| {
+            let at_start = capability.is_assumed_at_start(&view, &config.cluster);
+            capability.start(at_start, status.gateways.clone(), process)
+        };
+        let lists_endpoints = follow(Capability::SelectsEndpoints);
+        let keeps_connections = follow(Capability::KeepsConnections);
+        let knows_paths = follow(Capability::KnowsPaths);
+
+        let mut local_views = LocalViewCache::new(cluster_facts(config));
+        local_views.set_gateways_keep_connections(*keeps_connections.borrow());
+        let clock = shared.clock();
+        let local = local_views.get(&source, &view, mesh.as_mut(), clock.now());
+        let gateway_hosts = self.gateway_hosts;
+        let gateways = own_gateways(config, kubernetes.as_mut(), &gateway_hosts, &view);
+        // Only now, because the resolver forgets the saved answers of names that are not in use.
+        tasks.spawn("gateway host names", self.host_resolver.run(drain.clone()));
+
+        let support = GatewaySupport {
+            lists_endpoints: *lists_endpoints.borrow(),
+            knows_paths: *knows_paths.borrow(),
+        };
+        let ingress_hosts = self.global_hosts.start(status, process);
+        let hosts = Arc::clone(&ingress_hosts.borrow());
+        let publication = publication::build(
+            config,
+            shared.data.instance(),
+            self.plan_config.bundle.clone(),
+            gateways,
+            &hosts,
+            &local,
+            support,
+        );
+
+        Ok(Planner {
+            config: Arc::clone(config),
+            instance: shared.data.instance().clone(),
+            plan_config: Arc::new(self.plan_config),
+            planner: agent_imports::ImportPlanner::default(),
+            source: shared.source.clone(),
+            view: status.view.clone(),
+            local_views,
+            mesh,
+            peer_health: PeerHealthTracker::new(probes, &shared.loads, clock, self.failover_inputs),
+            trust: shared.trust.clone(),
+            kubernetes,
+            gateway_hosts,
+            ingress_hosts,
+            lists_endpoints,
+            keeps_connections,
+            knows_paths,
+            has_earlier_replica: watch::channel(false).1,
+            leadership: shared.leadership.clone(),
+            publication: watch::Sender::new(Arc::new(publication)),
+            local: self.local,
+            loads: shared.loads.clone(),
+            dns: self.dns_table,
+            data_plane: self.data_plane,
+            issuer: Arc::clone(&shared.issuer),
+            trust_rollout: TrustRolloutTracker::new(),
+            applied: watch::Sender::new(Revision(0)),
+            metrics: shared.metrics.clone(),
+        })
+    }
+}
+
+fn cluster_facts(config: &Config) -> ClusterFacts {
+    ClusterFacts {
+        cluster: config.cluster.clone(),
+        trust_domain: config.trust_domain.clone(),
+        zone: config.zone.clone(),
+        pod_vips: config.pod_vips,
+    }
+}
+
+async fn loaded(
+    mut states: watch::Receiver<Arc<SourceState>>,
+) -> Result<Arc<SourceState>, Failure> {
+    let state = states
+        .wait_for(|state| state.loaded)
+        .await
+        .or_exit(Exit::Internal)?;
+    Ok(Arc::clone(&state))
+}

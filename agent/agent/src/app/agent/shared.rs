@@ -1,0 +1,134 @@
+//! The handles that several parts of the agent use, and the construction of the optional parts.
+
+use std::sync::{Arc, OnceLock};
+
+use agent_api::replica::leader_client::LeaderClient;
+use agent_xds::MeshReceiver;
+use federation_client::{AgentHandle, RequestCounts};
+use federation_kit::daemon::Process;
+use federation_kit::exit::Failure;
+use federation_trust::LocalCa;
+use prometheus_client::registry::Registry;
+use tokio::sync::watch;
+use tonic::transport::Channel;
+
+use crate::app::api_server::ApiServer;
+use crate::app::leadership::Leadership;
+use crate::app::mesh::MeshChannels;
+use crate::app::peer_health::ClustersetClock;
+use crate::app::replicas::{self, ReplicaTasks};
+use crate::app::sidecars::SidecarTasks;
+use crate::ca::ClusterTrust;
+use crate::config::Config;
+use crate::control::{LocalApi, RequestLimits};
+use crate::load::Loads;
+use crate::metrics::Metrics;
+use crate::replicas::DataPlane;
+use crate::replicas::state_backup::StateBackup;
+use crate::source::SourceState;
+use crate::storage::DataDir;
+
+/// The connection of a follower to the leading replica.
+type LeaderLink = watch::Sender<Option<LeaderClient<Channel>>>;
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) config: Arc<Config>,
+    pub(super) data: Arc<DataDir>,
+    pub(super) leadership: Leadership,
+    pub(super) source: watch::Receiver<Arc<SourceState>>,
+    pub(super) trust: watch::Receiver<Arc<ClusterTrust>>,
+    pub(super) issuer: Arc<LocalCa>,
+    /// Set once the agent is a member of the federation.
+    pub(super) client: Arc<OnceLock<AgentHandle>>,
+    pub(super) request_counts: RequestCounts,
+    pub(super) loads: Loads,
+    pub(super) metrics: Metrics,
+}
+
+impl Shared {
+    pub(super) fn clock(&self) -> ClustersetClock {
+        ClustersetClock(Arc::clone(&self.client))
+    }
+
+    /// Binds the injection webhook, if sidecars are configured.
+    pub(super) async fn bind_sidecars(
+        &self,
+        mesh: Option<&MeshChannels>,
+        registry: &mut Registry,
+    ) -> Result<Option<SidecarTasks>, Failure> {
+        if let Some(mesh) = mesh
+            && let Some(kubernetes) = self.config.kubernetes()
+            && let Some(sidecars) = &kubernetes.sidecars
+        {
+            let source = self.source.clone();
+            SidecarTasks::bind(&self.config, kubernetes, sidecars, source, mesh, registry)
+                .await
+                .map(Some)
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Starts to follow the global rate limits in `ir`.
+    pub(super) fn start_rate_limits(
+        &self,
+        ir: MeshReceiver,
+        link: &LeaderLink,
+        process: &Process,
+        registry: &mut Registry,
+    ) -> RequestLimits {
+        let clock = self.clock();
+        let limits = RequestLimits::new(
+            ir,
+            self.request_counts.clone(),
+            Arc::new(move || clock.now()),
+            registry,
+        )
+        .with_leader(link.subscribe());
+
+        process.tasks.spawn(
+            "global rate limits",
+            limits.clone().follow_policies(process.drain.clone()),
+        );
+        limits
+    }
+
+    /// Binds the listener for other replicas, if the agent has replicas.
+    pub(super) async fn bind_replicas(
+        &self,
+        api: Option<ApiServer>,
+        backup: Option<StateBackup>,
+        local_api: &LocalApi,
+        limits: Option<RequestLimits>,
+        link: LeaderLink,
+        registry: &mut Registry,
+    ) -> Result<Option<ReplicaTasks>, Failure> {
+        let (Some(config), Some(api), Some(backup)) = (self.config.replica(), api, backup) else {
+            return Ok(None);
+        };
+
+        let plane = DataPlane {
+            gateways: local_api.gateways(),
+            probes: local_api.probes(),
+            traffic: local_api.traffic(),
+            loads: self.loads.clone(),
+            used: local_api.used_clusters(),
+            rejected: local_api.xds_status().rejected_resources(),
+        };
+        let parts = replicas::Parts {
+            config: config.clone(),
+            api,
+            data: Arc::clone(&self.data),
+            leadership: self.leadership.clone(),
+            trust: self.trust.clone(),
+            backup,
+            plane,
+            limits,
+            link,
+        };
+
+        let issuer = Arc::clone(&self.issuer);
+        ReplicaTasks::bind(parts, issuer, registry).await.map(Some)
+    }
+}

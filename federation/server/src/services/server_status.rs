@@ -1,0 +1,99 @@
+//! The status of one server, for operators.
+
+use federation_api::federation as wire;
+use federation_health::RefusedAgent;
+use federation_model::{Lease, State};
+
+use super::Context;
+use crate::expiry;
+use crate::trust::clusters_with_shared_ca;
+
+pub(super) fn status(context: &Context) -> wire::StatusResponse {
+    let status = context.node.status();
+    let (clusters, expired, exports) = context.node.read(|state, _| {
+        let expired = expired_clusters(state);
+        (state.clusters().count(), expired, state.exports().count())
+    });
+    let refused = context.metrics.refusal_counts();
+    let health = context.health.report();
+    let shared_cas = context.node.read(|state, _| clusters_with_shared_ca(state));
+
+    // Two lists, because an earlier CLI advises to remove the cluster of each entry in
+    // `refused_agents`.
+    let (refused_agents, refused_trust_domains) = context
+        .recently_refused_agents()
+        .into_iter()
+        .map(refused_agent)
+        .partition(|agent| agent.trust_domain.is_none());
+
+    wire::StatusResponse {
+        clusterset: context.trust.clusterset().to_string(),
+        server_id: context.node.id().0,
+        leader_id: status.leadership.leader.map(|leader| leader.0),
+        term: status.leadership.term,
+        revision: status.revision.0,
+        last_log_index: status.last_log_index,
+        version: federation_kit::build_info::version().to_string(),
+        clusters: to_u32(clusters),
+        clusters_alive: to_u32(clusters.saturating_sub(expired.len())),
+        exports: to_u32(exports),
+        watchers: u32::try_from(context.metrics.watchers.get()).unwrap_or(0),
+        disk_bytes: status.disk_bytes,
+        snapshot_index: status.snapshot_index,
+        stalled_servers: status.stalled.iter().map(|server| server.0).collect(),
+        quorum_millis: status.quorum_millis,
+        uptime_seconds: context.uptime().as_secs(),
+        leader_unix_millis: context.node.last_batch_at().0,
+        expired,
+        ending: expiry::expiring_certificates(&context.node, &context.trust),
+        refused: refused
+            .into_iter()
+            .map(|(reason, count)| (reason.to_owned(), count))
+            .collect(),
+        refused_agents,
+        refused_trust_domains,
+        shared_cas: shared_cas
+            .into_iter()
+            .map(|clusters| wire::SharedCa { clusters })
+            .collect(),
+        calls: health.call_problems.iter().map(Into::into).collect(),
+        disconnected_agents: health
+            .disconnected_agents
+            .iter()
+            .map(|(cluster, since)| wire::DisconnectedAgent {
+                cluster: cluster.to_string(),
+                disconnected_millis: health.now.since(*since),
+            })
+            .collect(),
+        conflicting_services: to_u32(health.catalog.conflict_count()),
+        disk_full: context.node.disk_status().borrow().low,
+        proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
+    }
+}
+
+fn expired_clusters(state: &State) -> Vec<wire::ExpiredCluster> {
+    state
+        .clusters()
+        .filter_map(|cluster| match &cluster.lease {
+            Lease::Held { .. } => None,
+            Lease::Expired { at } => Some(wire::ExpiredCluster {
+                id: cluster.id.to_string(),
+                since_unix_millis: at.0,
+                exports: to_u32(state.exports().filter(|e| e.cluster == cluster.id).count()),
+            }),
+        })
+        .collect()
+}
+
+fn refused_agent(agent: RefusedAgent) -> wire::RefusedAgent {
+    wire::RefusedAgent {
+        cluster: agent.cluster,
+        instance: agent.instance,
+        copied: agent.copied,
+        trust_domain: agent.trust_domain,
+    }
+}
+
+fn to_u32(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
