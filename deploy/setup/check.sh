@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 . deploy/setup/common.sh
 
 # The crates whose output the golden files show.
-TRANSLATION='agent-ambient agent-exports agent-imports agent-ir agent-objects agent-policy agent-translate agent-xds'
+TRANSLATION='agent-ambient agent-diagnostics agent-exports agent-imports agent-ir agent-objects agent-policy agent-translate agent-xds'
 
 changed=''
 [ -n "$CRATE" ] || changed=$(git diff --name-only --no-renames "$BASE" -- && git ls-files --others --exclude-standard)
@@ -33,8 +33,8 @@ for crate in $crates; do
 
     case " $TRANSLATION " in
     *" $crate "*)
-        packages="$packages -p agent-agent"
-        filter="$filter | test(golden::translation_matches_golden_files)"
+        packages="$packages -p agent-golden"
+        filter="$filter | test(translation_matches_golden_files)"
         ;;
     esac
 

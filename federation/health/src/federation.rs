@@ -119,191 +119,189 @@ pub struct ExpiredCluster {
 impl FederationHealth {
     /// All problems, worst first.
     pub fn problems(&self) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        let is_unreachable =
-            |server: &&ServerHealth| matches!(server.answer, ServerAnswer::Unreachable(_));
-        let unreachable = self.servers.iter().filter(is_unreachable).count();
-        let voters = self.servers.iter().filter(|server| server.votes).count();
-        let is_stalled = |server: &ServerHealth| self.stalled_servers.contains(&server.id);
-        let is_available = |server: &&ServerHealth| !is_unreachable(server) && !is_stalled(server);
+        let mut problems = self.server_problems();
+        problems.extend(self.mixed_versions());
+        problems.extend(self.cluster_problems());
 
-        let reachable = self
-            .servers
-            .iter()
-            .filter(|server| server.votes)
-            .filter(is_available)
-            .count();
-
-        match self.quorum_millis {
-            // The server has just started, and knows no members yet.
-            _ if voters == 0 => {}
-            _ if !self.has_leader => problems.push(Problem::NoLeader {
-                voters,
-                unreachable,
-            }),
-            Some(millis) if millis > QUORUM_MILLIS => problems.push(Problem::NoQuorum { millis }),
-            // A single server has no fault tolerance by design.
-            _ if voters > 1 && reachable <= voters / 2 + 1 && reachable < voters => {
-                problems.push(Problem::NoFaultTolerance { voters, reachable });
-            }
-            _ => {}
-        }
-
-        let up = |server: &ServerHealth| match &server.answer {
-            ServerAnswer::Up {
-                revision, version, ..
-            } => Some((*revision, version.clone())),
-            ServerAnswer::Unreachable(_) | ServerAnswer::NotQueried => None,
-        };
-
-        let newest = self
-            .servers
-            .iter()
-            .filter_map(up)
-            .map(|(revision, _)| revision)
-            .max()
-            .unwrap_or(0);
-
-        for server in &self.servers {
-            if matches!(
-                server.answer,
-                ServerAnswer::Up {
-                    disk_full: true,
-                    ..
-                }
-            ) {
-                problems.push(Problem::DiskFull { server: server.id });
-            }
-
-            match &server.answer {
-                ServerAnswer::Unreachable(reason) => {
-                    problems.push(Problem::ServerUnreachable {
-                        server: server.id,
-                        reason: reason.clone(),
-                    });
-                }
-                // A full disk is the more exact cause.
-                ServerAnswer::Up {
-                    disk_full: false, ..
-                } if is_stalled(server) => {
-                    problems.push(Problem::ServerStalled { server: server.id });
-                }
-                ServerAnswer::Up { revision, .. } if newest.saturating_sub(*revision) > MAX_LAG => {
-                    let entries = newest.saturating_sub(*revision);
-                    problems.push(Problem::ServerLagging {
-                        server: server.id,
-                        entries,
-                    });
-                }
-                ServerAnswer::Up { .. } | ServerAnswer::NotQueried => {}
-            }
-        }
-
-        problems.extend(
-            self.expired
-                .iter()
-                .cloned()
-                .map(|expired| Problem::ClusterExpired {
-                    cluster: expired.cluster,
-                    millis: expired.millis,
-                    exports: expired.exports,
-                }),
-        );
-
-        // Servers without a quorum refuse the agents.
-        let is_consequence = problems
-            .iter()
-            .any(|problem| matches!(problem, Problem::NoLeader { .. } | Problem::NoQuorum { .. }));
-
-        if !is_consequence {
+        let quorum = self.quorum_problem();
+        // Servers without a quorum refuse the agents, which is no second problem.
+        if !matches!(
+            quorum,
+            Some(Problem::NoLeader { .. } | Problem::NoQuorum { .. })
+        ) {
             for (cluster, millis) in self.disconnected_agents.iter().cloned() {
                 problems.push(Problem::AgentDisconnected { cluster, millis });
             }
         }
+        problems.extend(quorum);
 
-        problems.extend(self.calls.iter().cloned().map(Problem::Calls));
+        problems.sort_by(|a, b| (a.severity(), a).cmp(&(b.severity(), b)));
+        problems
+    }
 
-        for proxies in self.proxies.iter().cloned() {
-            let ProxyProblems {
-                cluster,
-                pods_without_sidecar,
-                policies,
-                rejecting,
-                error,
-                failures,
-            } = proxies;
+    fn quorum_problem(&self) -> Option<Problem> {
+        let voters = self.count_servers(|server| server.votes);
+        if voters == 0 {
+            // The server has just started, and knows no members yet.
+            return None;
+        }
 
-            for (kind, causes) in failures {
-                problems.push(Problem::Local(LocalFailure {
-                    kind,
-                    cluster: cluster.clone(),
-                    causes,
-                }));
+        if !self.has_leader {
+            let unreachable = self.count_servers(ServerHealth::is_unreachable);
+            return Some(Problem::NoLeader {
+                voters,
+                unreachable,
+            });
+        }
+
+        if let Some(millis) = self.quorum_millis
+            && millis > QUORUM_MILLIS
+        {
+            return Some(Problem::NoQuorum { millis });
+        }
+
+        let majority = voters / 2 + 1;
+        let reachable = self.count_servers(|server| {
+            server.votes && !server.is_unreachable() && !self.stalled_servers.contains(&server.id)
+        });
+        // A single server has no fault tolerance by design.
+        if voters > 1 && reachable <= majority && reachable < voters {
+            return Some(Problem::NoFaultTolerance { voters, reachable });
+        }
+        None
+    }
+
+    fn count_servers(&self, condition: impl Fn(&ServerHealth) -> bool) -> usize {
+        self.servers
+            .iter()
+            .filter(|server| condition(server))
+            .count()
+    }
+
+    fn server_problems(&self) -> Vec<Problem> {
+        let revisions = self.servers.iter().filter_map(ServerHealth::revision);
+        let newest = revisions.max().unwrap_or(0);
+
+        let mut problems = Vec::new();
+        for health in &self.servers {
+            let server = health.id;
+            match health.answer.clone() {
+                ServerAnswer::NotQueried => {}
+                ServerAnswer::Unreachable(reason) => {
+                    problems.push(Problem::ServerUnreachable { server, reason });
+                }
+                ServerAnswer::Up {
+                    revision,
+                    disk_full,
+                    ..
+                } => {
+                    if disk_full {
+                        problems.push(Problem::DiskFull { server });
+                    }
+
+                    let entries = newest.saturating_sub(revision);
+                    // A full disk is the more exact cause of a stall.
+                    if !disk_full && self.stalled_servers.contains(&server) {
+                        problems.push(Problem::ServerStalled { server });
+                    } else if entries > MAX_LAG {
+                        problems.push(Problem::ServerLagging { server, entries });
+                    }
+                }
             }
+        }
+        problems
+    }
 
-            if !policies.is_empty() {
-                problems.push(Problem::PolicyNotEnforced {
-                    cluster: cluster.clone(),
-                    policies,
-                });
-            }
-
-            if !pods_without_sidecar.is_empty() {
-                let cluster = cluster.clone();
-                problems.push(Problem::PodsWithoutSidecar {
-                    cluster,
-                    pods: pods_without_sidecar,
-                });
-            }
-
-            if !rejecting.is_empty() {
-                problems.push(Problem::ConfigurationRejected {
-                    cluster,
-                    proxies: rejecting,
-                    error,
-                });
+    fn mixed_versions(&self) -> Option<Problem> {
+        let mut versions = BTreeSet::new();
+        for server in &self.servers {
+            if let ServerAnswer::Up { version, .. } = &server.answer {
+                versions.insert(version.clone());
             }
         }
 
+        if versions.len() < 2 {
+            return None;
+        }
+        Some(Problem::MixedVersions {
+            versions: versions.into_iter().collect(),
+        })
+    }
+
+    /// The problems of clusters, their traffic and certificates.
+    fn cluster_problems(&self) -> Vec<Problem> {
+        let mut problems: Vec<_> = self.calls.iter().cloned().map(Problem::Calls).collect();
+        problems.extend(self.proxies.iter().flat_map(ProxyProblems::problems));
         if self.conflicts > 0 {
             problems.push(Problem::ConflictingExports {
                 services: self.conflicts,
             });
         }
 
-        problems.extend(
-            self.shared_cas
-                .iter()
-                .cloned()
-                .map(|clusters| Problem::SharedCa { clusters }),
-        );
-
-        problems.extend(
-            self.refused_agents
-                .iter()
-                .cloned()
-                .map(Problem::AgentRefused),
-        );
-
-        let certificates = self.expiring_certificates.iter().cloned();
-        problems.extend(
-            certificates.map(|(what, seconds)| Problem::CertificateExpiring { what, seconds }),
-        );
-
-        let mut versions: Vec<String> = self
-            .servers
-            .iter()
-            .filter_map(up)
-            .map(|(_, version)| version)
-            .collect();
-
-        versions.sort();
-        versions.dedup();
-        if versions.len() > 1 {
-            problems.push(Problem::MixedVersions { versions });
+        for expired in &self.expired {
+            problems.push(Problem::ClusterExpired {
+                cluster: expired.cluster.clone(),
+                millis: expired.millis,
+                exports: expired.exports,
+            });
+        }
+        for agent in &self.refused_agents {
+            problems.push(Problem::AgentRefused(agent.clone()));
         }
 
-        problems.sort_by(|a, b| (a.severity(), a).cmp(&(b.severity(), b)));
+        for clusters in self.shared_cas.iter().cloned() {
+            problems.push(Problem::SharedCa { clusters });
+        }
+        for (what, seconds) in self.expiring_certificates.iter().cloned() {
+            problems.push(Problem::CertificateExpiring { what, seconds });
+        }
+        problems
+    }
+}
+
+impl ServerHealth {
+    fn is_unreachable(&self) -> bool {
+        matches!(self.answer, ServerAnswer::Unreachable(_))
+    }
+
+    fn revision(&self) -> Option<u64> {
+        match self.answer {
+            ServerAnswer::Up { revision, .. } => Some(revision),
+            ServerAnswer::Unreachable(_) | ServerAnswer::NotQueried => None,
+        }
+    }
+}
+
+impl ProxyProblems {
+    fn problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for (kind, causes) in &self.failures {
+            problems.push(Problem::Local(LocalFailure {
+                kind: *kind,
+                cluster: self.cluster.clone(),
+                causes: causes.clone(),
+            }));
+        }
+
+        if !self.policies.is_empty() {
+            problems.push(Problem::PolicyNotEnforced {
+                cluster: self.cluster.clone(),
+                policies: self.policies.clone(),
+            });
+        }
+        if !self.pods_without_sidecar.is_empty() {
+            problems.push(Problem::PodsWithoutSidecar {
+                cluster: self.cluster.clone(),
+                pods: self.pods_without_sidecar.clone(),
+            });
+        }
+        if !self.rejecting.is_empty() {
+            problems.push(Problem::ConfigurationRejected {
+                cluster: self.cluster.clone(),
+                proxies: self.rejecting.clone(),
+                error: self.error.clone(),
+            });
+        }
         problems
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{ExportedPort, ServicePortId};
 use agent_testkit::clusterset::{config, port};
-use agent_testkit::envoy::Envoy;
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_model::{ExportScope, Revoked};

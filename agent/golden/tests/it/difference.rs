@@ -1,5 +1,6 @@
 //! Keeps snapshots small: each output is printed as its difference from a known one.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -9,59 +10,55 @@ use super::render::print;
 
 /// The fields of an object, or the items of a list. Named items are listed by name, so that an
 /// inserted one does not change the others.
-fn children(value: &Value) -> BTreeMap<String, Value> {
-    match value {
-        Value::Object(fields) => fields.clone().into_iter().collect(),
-        Value::Array(items) => {
-            // The name of a filter chain ends with a hash of its telemetry.
-            let names = items
-                .iter()
-                .filter_map(|item| item["name"].as_str()?.split('#').next());
-
-            let names: Vec<String> = names.map(str::to_owned).collect();
-            if items.len() > 1 && BTreeSet::from_iter(&names).len() == items.len() {
-                let order = ("order".to_owned(), names.join(" ").into());
-                return names
-                    .into_iter()
-                    .zip(items.clone())
-                    .chain([order])
-                    .collect();
-            }
-
-            items
-                .iter()
-                .enumerate()
-                .map(|(index, item)| (index.to_string(), item.clone()))
-                .collect()
+fn children(value: &Value) -> BTreeMap<Cow<'_, str>, Cow<'_, Value>> {
+    let mut children = BTreeMap::new();
+    if let Value::Object(fields) = value {
+        for (name, field) in fields {
+            children.insert(name.into(), Cow::Borrowed(field));
         }
-        _ => BTreeMap::new(),
     }
+    let Value::Array(items) = value else {
+        return children;
+    };
+
+    // The name of a filter chain ends with a hash of its telemetry.
+    let names: Vec<&str> = items
+        .iter()
+        .filter_map(|item| item["name"].as_str()?.split('#').next())
+        .collect();
+
+    if items.len() > 1 && BTreeSet::from_iter(&names).len() == items.len() {
+        for (&name, item) in names.iter().zip(items) {
+            children.insert(name.into(), Cow::Borrowed(item));
+        }
+        children.insert("order".into(), Cow::Owned(names.join(" ").into()));
+    } else {
+        for (index, item) in items.iter().enumerate() {
+            children.insert(index.to_string().into(), Cow::Borrowed(item));
+        }
+    }
+    children
 }
 
 /// `after` without what is the same in `before`. A removed field is null.
 fn difference(before: &Value, after: &Value) -> Value {
-    let old = children(before);
+    let mut old = children(before);
     let new = children(after);
     if old.is_empty() || new.is_empty() {
         return after.clone();
     }
 
-    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let changed = names
-        .into_iter()
-        .filter(|name| old.get(*name) != new.get(*name));
-
-    changed
-        .map(|name| {
-            (
-                name.clone(),
-                difference(
-                    old.get(name).unwrap_or_default(),
-                    new.get(name).unwrap_or_default(),
-                ),
-            )
-        })
-        .collect()
+    let mut changed = BTreeMap::new();
+    for (name, child) in new {
+        let previous = old.remove(&name);
+        if previous.as_ref() != Some(&child) {
+            changed.insert(name, difference(&previous.unwrap_or_default(), &child));
+        }
+    }
+    for removed in old.into_keys() {
+        changed.insert(removed, Value::Null);
+    }
+    changed.into_iter().collect()
 }
 
 /// The second word of a name such as `sidecar cds passthrough`.
@@ -85,9 +82,10 @@ pub(super) fn print_changes(before: &Outputs, after: &Outputs) -> String {
             0,
         );
 
+        let own_kind = kind(name);
         let similar = known
             .iter()
-            .filter(|(other, like)| kind(other) == kind(name) && (old.is_none() || *like == value));
+            .filter(|(other, like)| (old.is_none() || *like == value) && kind(other) == own_kind);
 
         let relative = similar.map(|(other, like)| {
             print(

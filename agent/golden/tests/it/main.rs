@@ -21,13 +21,14 @@ mod mutated;
 mod outputs;
 mod render;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use agent_policy::Semantics;
 use agent_testkit::resources::parse;
+use futures::{StreamExt, stream};
 use serde_json::Value;
 
 use self::difference::print_changes;
@@ -80,21 +81,38 @@ fn resources(case: &str) -> Vec<Value> {
     [inherited, CASES[case].clone()].concat()
 }
 
-#[tokio::test]
-async fn translation_matches_golden_files() {
-    let mut all = BTreeMap::new();
-    for case in CASES.keys() {
-        all.insert(case, outputs(case, Semantics::Isthmus).await);
+/// The text of a case's snapshot. `bases` has the outputs of all bases.
+async fn snapshot(case: &str, bases: Arc<BTreeMap<String, Outputs>>) -> String {
+    let own = outputs(case, Semantics::Isthmus).await;
+    let text = match base_of(case) {
+        Some(base) => print_changes(&bases[&base], &own),
+        None => print_changes(&Outputs::new(), &own),
+    };
+
+    let istio = print_changes(&own, &outputs(case, Semantics::Istio).await);
+    if istio.is_empty() {
+        return text;
     }
+    format!("{text}\n# With Istio's semantics\n{istio}")
+}
 
-    for (case, own) in &all {
-        let base = base_of(case).map_or_else(Outputs::new, |base| all[&base].clone());
-        let mut text = print_changes(&base, own);
-        let istio = print_changes(own, &outputs(case, Semantics::Istio).await);
-        if !istio.is_empty() {
-            text = format!("{text}\n# With Istio's semantics\n{istio}");
-        }
+/// `make check` waits for this test, so it uses all cores.
+#[tokio::test(flavor = "multi_thread")]
+async fn translation_matches_golden_files() {
+    let mut bases = BTreeMap::new();
+    for base in BTreeSet::from_iter(CASES.keys().filter_map(|case| base_of(case))) {
+        let outputs = outputs(&base, Semantics::Isthmus).await;
+        bases.insert(base, outputs);
+    }
+    let bases = Arc::new(bases);
 
+    // Each running case has open sockets.
+    let mut snapshots = stream::iter(CASES.keys())
+        .map(|case| tokio::spawn(snapshot(case, Arc::clone(&bases))))
+        .buffered(16);
+
+    for case in CASES.keys() {
+        let text = snapshots.next().await.unwrap().unwrap();
         let (directory, name) = case.split_once('/').unwrap_or(("", case));
         let directory = Path::new(DIRECTORY).join(directory);
         insta::with_settings!({ snapshot_path => directory, prepend_module_to_snapshot => false, omit_expression => true }, {

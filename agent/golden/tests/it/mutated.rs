@@ -18,6 +18,8 @@ use super::{CASES, resources};
 
 /// Attempted changes of one resource.
 const ATTEMPTS: usize = 12;
+/// etcd's default limit for a whole resource. A text can be repeated more than once.
+const MAX_TEXT_BYTES: usize = 1_536 * 1_024;
 /// Cases from `mutated.yaml` for each seed.
 const RICH_CASES: usize = 8;
 /// With a change of these fields, a resource would apply to no Envoy, or contain what only Envoy
@@ -255,7 +257,10 @@ fn change(value: &mut Value, random: &mut StdRng) {
         Value::String(old) => match random.random_range(0..10) {
             0 => *old = old.to_uppercase(),
             1 => {
-                *old = old.repeat(*[2, 300, 20_000].choose(random).unwrap() / old.len().clamp(1, 2))
+                let count = [2, 300, 20_000].choose(random).unwrap() / old.len().clamp(1, 2);
+                if old.len() * count <= MAX_TEXT_BYTES {
+                    *old = old.repeat(count);
+                }
             }
             2 | 3 => old.push_str(text),
             _ => *old = text.to_owned(),

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_testkit::clusterset::{config, port};
-use agent_testkit::envoy::Envoy;
 use agent_testkit::gateway_api::{ca_config_map, edge, route, secret, tls_listener};
 use agent_testkit::resources::resource;
 use agent_xds::NodeMeta;

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use agent_inject::bootstrap::{Pod, render};
 use agent_testkit::clusterset::config;
-use agent_testkit::envoy::{Envoy, binary};
+use agent_testkit::envoy::binary;
 use agent_xds::bootstrap::XdsProtocol;
 use federation_testkit::ca::Ca;
 use serde_json::{Value, json};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use agent_testkit::gateway_api::{edge, hosts, secret, tls_listener};
 use federation_testkit::ca::bundles;
+use federation_testkit::http::get_on;
 use federation_testkit::web::WebCa;
 use rustls::{CipherSuite, ClientConfig, ProtocolVersion};
 use tokio_rustls::TlsConnector;
@@ -11,7 +12,6 @@ use tokio_rustls::TlsConnector;
 use super::gateways::{EDGE, declared};
 use super::*;
 use crate::support::ingress::{Gateway, to};
-use crate::support::peers;
 
 const HOST: &str = "shop.example.com";
 
@@ -33,7 +33,7 @@ async fn connect(
         session.negotiated_cipher_suite()?.suite(),
     );
 
-    if peers::get_on(stream, HOST, "/").await.ok()?.0 == 200 {
+    if get_on(stream, HOST, "/").await.ok()?.0 == 200 {
         Some(negotiated)
     } else {
         None

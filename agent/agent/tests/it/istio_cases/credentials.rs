@@ -10,6 +10,7 @@ use federation_testkit::ca::Ca;
 use federation_testkit::web::{Certificate, WebCa, chain, key, protocols};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{EncodingKey, Header};
+use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig};
