@@ -28,6 +28,9 @@ BUILD := $(CARGO) build --locked --workspace
 SHIPPED := isthmus isthmus-agent isthmus-gateway isthmus-node isthmus-server
 LAB := $(addprefix --bin ,$(SHIPPED) isthmus-lab)
 
+# Clippy has its own directory, so that it does not hold the lock that the builds of the tests wait for.
+CLIPPY := $(CARGO) clippy --locked --all-targets --target-dir $(TARGET)/lint
+
 NEXTEST := "$$(deploy/setup/nextest.sh)" nextest run --locked --workspace --tests
 # Many tests wait for timeouts, so more of them run than there are cores.
 export NEXTEST_TEST_THREADS ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
@@ -95,7 +98,7 @@ system-tests:
 # Only clippy compiles the examples, which take long to link.
 lint-rust:
 	$(CARGO) fmt --all -- --check
-	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	$(CLIPPY) --workspace -- -D warnings
 
 lint-scripts:
 	multi-cluster-e2e/pods/lint.sh
@@ -103,7 +106,7 @@ lint-scripts:
 	"$$(deploy/setup/kubernetes.sh actionlint)/actionlint" .github/workflows/*.yaml
 
 check-changes:
-	@CARGO='$(CARGO)' MAKE='$(MAKE)' BASE='$(BASE)' CRATE='$(CRATE)' SYSTEM_TESTS='$(SYSTEM_TESTS)' deploy/setup/check.sh
+	@CARGO='$(CARGO)' CLIPPY='$(CLIPPY)' MAKE='$(MAKE)' BASE='$(BASE)' CRATE='$(CRATE)' SYSTEM_TESTS='$(SYSTEM_TESTS)' deploy/setup/check.sh
 
 docs-check:
 	@"$$(deploy/setup/python.sh)/python" multi-cluster-e2e/reference/generate.py --check $(TARGET)/debug

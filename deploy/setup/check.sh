@@ -41,21 +41,31 @@ for crate in $crates; do
     # These tests start the binaries of other crates.
     case $crate in
     agent-agent) "$MAKE" --no-print-directory lab-programs envoy namespace-tools ;;
+    agent-golden) "$MAKE" --no-print-directory envoy namespace-tools ;;
     east-west-gateway-node) "$MAKE" --no-print-directory namespace-tools ;;
     esac
 done
 
-if [ -n "$linted" ]; then
-    say "checking$crates"
-    # shellcheck disable=SC2086 # one flag for each package
-    "$CARGO" fmt $linted -- --check
-    # shellcheck disable=SC2086
-    "$CARGO" clippy --locked --all-targets $linted -- -D warnings
-fi
-! has_changed '\.(py|go|lua)$|^\.github/' || "$MAKE" --no-print-directory lint-scripts
+lint() {
+    if [ -n "$linted" ]; then
+        say "checking$crates"
+        # shellcheck disable=SC2086 # one flag for each package
+        "$CARGO" fmt $linted -- --check
+        # shellcheck disable=SC2086
+        $CLIPPY --quiet $linted -- -D warnings
+    fi
+    ! has_changed '\.(py|go|lua)$|^\.github/' || "$MAKE" --no-print-directory lint-scripts
+}
 
+# An incremental build mostly uses one core, so the lints run beside it.
+lint &
+lints=$!
+
+status=0
 # shellcheck disable=SC2086
-"$(deploy/setup/nextest.sh)" nextest run --locked --tests $packages $linted --filterset "$filter" --status-level slow
+"$(deploy/setup/nextest.sh)" nextest run --locked --tests $packages $linted --filterset "$filter" --status-level slow || status=$?
+wait "$lints" || fail "the lints have failed; their messages are above"
+[ "$status" = 0 ] || exit "$status"
 
 ! has_changed '^deploy/(chart|crds|kind)/' || "$MAKE" --no-print-directory chart-check
 ! has_changed '^Cargo\.(toml|lock)$' || say "the dependencies of all crates may have changed; also run: make test"

@@ -12,6 +12,7 @@ use tokio_rustls::TlsConnector;
 use super::gateways::{EDGE, declared};
 use super::*;
 use crate::support::ingress::{Gateway, to};
+use crate::support::peers::mtls_get;
 
 const HOST: &str = "shop.example.com";
 
@@ -173,8 +174,7 @@ AuthorizationPolicy istio-system/egress:
             ),
             (None, false),
         ] {
-            let response =
-                peers::mtls_get(gateway.at(port), HOST, client, bundles([&gateway.east])).await;
+            let response = mtls_get(gateway.at(port), HOST, client, bundles([&gateway.east])).await;
             assert_eq!(
                 response.is_ok_and(|(_, body)| body == "vendor"),
                 is_allowed,
