@@ -197,10 +197,10 @@ choose_node_image() {
     # Only root can keep such an image up to date.
     if [ "$(id -u)" = 0 ] && docker image inspect "$("$root/deploy/setup/node-image.sh" --name)" >/dev/null 2>&1; then return 0; fi
     # Each release of kind names the image that it works with.
-    public=$(LC_ALL=C grep -aoE 'kindest/node:v[0-9.]+@sha256:[0-9a-f]{64}' "$ISTHMUS_KIND" | head -n1)
-    [ -n "$public" ] || fail "$ISTHMUS_KIND names no node image; set ISTHMUS_KIND to the kind binary, or set ISTHMUS_NODE_IMAGE" 69
-    if public=$(pull_image "docker.io/$public"); then
-        export ISTHMUS_NODE_IMAGE="$public"
+    public_image=$(LC_ALL=C grep -aoE 'kindest/node:v[0-9.]+@sha256:[0-9a-f]{64}' "$ISTHMUS_KIND" | head -n1)
+    [ -n "$public_image" ] || fail "$ISTHMUS_KIND names no node image; set ISTHMUS_KIND to the kind binary, or set ISTHMUS_NODE_IMAGE" 69
+    if public_image=$(pull_image "docker.io/$public_image"); then
+        export ISTHMUS_NODE_IMAGE="$public_image"
     else
         say "could not pull a node image; building one (10 minutes the first time)"
     fi

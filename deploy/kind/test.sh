@@ -50,6 +50,10 @@ mock docker 'case $* in image*@*) exit 1 ;; esac'
 expect 'loaded node image is not pulled' "docker.io/${public%@*}" "$chosen"
 mock docker 'exit 1'
 expect 'node image is built if the pull fails' '*building one* none' "$chosen"
+# A shell function has no local variables, and only a machine without a built node image takes this path.
+for variable in $(sed '/^choose_node_image/q' "$here/up.sh" | grep -oE '(^| )[a-z_]+=' | tr -d = | sort -u); do
+    expect "choice of the node image keeps \$$variable of up.sh" '* kept' "$variable=kept; choose_node_image; echo \$$variable" >/dev/null
+done
 
 mock docker 'echo 128'
 expect 'low inotify limit is explained' '*only 128*sysctl -w*' 'check_inotify image'
