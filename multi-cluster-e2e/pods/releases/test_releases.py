@@ -64,7 +64,11 @@ def test_requests_continue_during_the_upgrade(release: str) -> None:
         output = upgrade()
     assert f"kind-east: {MESHED}/client" in output
     # In west, nodes redirect the connections. So its pods differ from new pods only by their version annotation.
-    assert f"kind-west: {MESHED}/client" in output
+    # The workspace keeps the version of the previous release until the next one is prepared.
+    annotation = r"{.items[0].metadata.annotations.isthmus\.dev/sidecar-version}"
+    old_version = kubectl("-n", MESHED, "get", "pods", f"--output=jsonpath={annotation}").strip()
+    has_new_version = f"Upgraded to {old_version}:" not in output
+    assert (f"kind-west: {MESHED}/client" in output) == has_new_version
     assert "routes" in kubectl("explain", "virtualservices.spec.hosts")
     assert images() == {"isthmus:next"}
     wait_for(direct_services, 1)
@@ -79,8 +83,9 @@ def test_all_paths_work_after_a_rollback(release: str) -> None:
     with load() as results:
         time.sleep(10)
     assert not results.failures
-    # The agent of db25686 starts only after its successors have ended.
-    assert release == "db25686" or not direct_services()
+    # Direct Services are new in 0.3. The agent of db25686 starts only after its successors have ended, so none removes them.
+    if release != "db25686":
+        assert direct_services() == (0 if release == "ba4e20ca" else 1)
 
 
 def test_new_sidecars_work_after_a_second_upgrade() -> None:
