@@ -41,8 +41,9 @@ fn isolated(test: impl AsyncFnOnce(Mesh)) {
     in_namespaces(|| run_with_mesh(test));
 }
 
-/// Runs a test that needs the marks on the probes of the kubelet.
-fn isolated_with_probes(test: impl AsyncFnOnce(Mesh)) {
+/// Runs a test whose rules a restricted user namespace rejects: the marks on the kubelet's probes,
+/// or a very large table.
+fn isolated_as_root(test: impl AsyncFnOnce(Mesh)) {
     in_namespaces_with_packet_edits(|| run_with_mesh(test));
 }
 

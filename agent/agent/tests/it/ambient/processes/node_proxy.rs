@@ -14,7 +14,9 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::host::{Host, LAST_WORD, RESET, is_open, wait_until_closed};
-use super::{WEB, WEB_SERVICE, isolated, kill, policy, policy_for_account, service, strict};
+use super::{
+    WEB, WEB_SERVICE, isolated, isolated_as_root, kill, policy, policy_for_account, service, strict,
+};
 
 const OUTSIDER: &str = "10.0.0.9:8080";
 
@@ -46,7 +48,7 @@ fn node_proxy_sends_no_keepalive_probes_to_the_application() {
 
 #[test]
 fn node_proxy_writes_rules_that_exceed_the_limit_of_an_argument() {
-    isolated(async |mut mesh| {
+    isolated_as_root(async |mut mesh| {
         mesh.apply([strict()]);
         mesh.outsider.wait_until_refused(WEB).await;
 

@@ -8,7 +8,7 @@ use federation_testkit::{DEADLINE, eventually};
 use tokio::net::TcpStream;
 
 use super::host::{Host, NODE, is_open};
-use super::{Mesh, WEB, WEB_SERVICE, isolated, isolated_with_probes, kill, shell, strict};
+use super::{Mesh, WEB, WEB_SERVICE, isolated, isolated_as_root, kill, shell, strict};
 
 async fn passes_as_kubelet() -> bool {
     let Ok(mut stream) = TcpStream::connect(WEB).await else {
@@ -27,7 +27,7 @@ fn failures(mesh: &Mesh) -> Vec<(String, String)> {
 
 #[test]
 fn only_the_kubelet_bypasses_policies_with_any_ttl() {
-    isolated_with_probes(async |mut mesh| {
+    isolated_as_root(async |mut mesh| {
         // The node proxies of this test share the rules of one node.
         kill(&mut mesh.proxies[1]);
         // As with eBPF, the NodePort is beyond the reach of the node proxy's rules. It has the
