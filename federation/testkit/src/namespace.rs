@@ -16,6 +16,10 @@ const AS_ROOT: &[&str] = &["--user", "--map-root-user"];
 /// kernels reject such rules in a user namespace.
 const PACKET_EDIT: &str = "add chain inet probe rules; add rule inet probe rules tcp urgptr set 1";
 
+/// A rule without an effect, apart from starting connection tracking.
+const CONNECTION_TRACKING: &str =
+    "add chain inet probe rules; add rule inet probe rules ct state new";
+
 /// Runs a shell script, and returns its standard output.
 ///
 /// # Panics
@@ -33,6 +37,17 @@ pub fn shell(script: &str) -> String {
 /// Runs an asynchronous test as [`in_namespaces`] does.
 pub fn in_network_namespace(test: impl Future<Output = ()>) {
     in_namespaces(|| tokio::runtime::Runtime::new().unwrap().block_on(test));
+}
+
+/// The same for a test in which Envoy asks for the original destination of a connection. The kernel
+/// knows it only while a rule needs connection tracking, as on a machine that runs Docker.
+pub fn with_connection_tracking(test: impl Future<Output = ()>) {
+    run_isolated(CONNECTION_TRACKING, || {
+        shell(&format!(
+            "nft 'add table inet probe; {CONNECTION_TRACKING}'"
+        ));
+        tokio::runtime::Runtime::new().unwrap().block_on(test);
+    });
 }
 
 /// Starts the current test again as the first process of new namespaces, and calls `test` there. So

@@ -15,6 +15,7 @@ mod matrix;
 mod standalone;
 mod tokens;
 
+use federation_testkit::namespace::with_connection_tracking;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -219,324 +220,336 @@ impl Target {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn authorization_policies_decide_who_may_call_a_pod() {
-    let mut target = Target::start().await;
-    let east = target.east();
-    let west = Ca(Arc::clone(&target.sidecar.west.0));
-    let plain = Caller::Plain;
-    let [web, other] = [
-        "spiffe://east.lab/ns/shop/sa/web",
-        "spiffe://east.lab/ns/other/sa/web",
-    ]
-    .map(|id| Caller::Workload(&east, id));
-    let remote = Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web");
+#[test]
+fn authorization_policies_decide_who_may_call_a_pod() {
+    with_connection_tracking(async {
+        let mut target = Target::start().await;
+        let east = target.east();
+        let west = Ca(Arc::clone(&target.sidecar.west.0));
+        let plain = Caller::Plain;
+        let [web, other] = [
+            "spiffe://east.lab/ns/shop/sa/web",
+            "spiffe://east.lab/ns/other/sa/web",
+        ]
+        .map(|id| Caller::Workload(&east, id));
+        let remote = Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web");
 
-    target.apply(&[]).await;
-    assert!(target.allows(plain, "GET /").await && target.allows(web, "GET /").await);
+        target.apply(&[]).await;
+        assert!(target.allows(plain, "GET /").await && target.allows(web, "GET /").await);
 
-    let from = |source: Value| json!({ "from": [{ "source": source }] });
-    let to = |operation: Value| json!({ "to": [{ "operation": operation }] });
-    let allow = |rule: Value| json!({ "rules": [rule] });
-    let deny = |rule: Value| json!({ "action": "DENY", "rules": [rule] });
-    let here = format!("{}/32", target.client);
-    // The policy, a request, and which callers are allowed: without mTLS, `web`, `other` and the
-    // same `web` of another cluster.
-    let cases = [
-        (json!({}), "GET /", [false; 4]),
-        (allow(json!({})), "GET /", [true; 4]),
-        (
-            allow(from(json!({ "namespaces": ["shop"] }))),
-            "GET /",
-            [false, true, false, false],
-        ),
-        (
-            allow(from(
-                json!({ "principals": ["spiffe://cluster.local/ns/shop/sa/web"] }),
-            )),
-            "GET /",
-            [false, true, false, false],
-        ),
-        (
-            allow(from(json!({ "principals": ["*/ns/other/sa/web"] }))),
-            "GET /",
-            [false, false, true, false],
-        ),
-        (
-            allow(from(json!({ "namespaces": ["*op"] }))),
-            "GET /",
-            [false, true, false, false],
-        ),
-        (
-            allow(from(json!({ "principals": ["*"] }))),
-            "GET /",
-            [false, true, true, false],
-        ),
-        (
-            allow(from(json!({ "principals": ["west.lab/ns/shop/*"] }))),
-            "GET /",
-            [false, false, false, true],
-        ),
-        (
-            allow(from(json!({ "serviceAccounts": ["shop/web"] }))),
-            "GET /",
-            [false, true, false, false],
-        ),
-        (
-            allow(from(json!({ "ipBlocks": [here] }))),
-            "GET /",
-            [true, true, true, false],
-        ),
-        (
-            deny(from(json!({ "ipBlocks": ["192.0.2.1"] }))),
-            "GET /",
-            [true, true, true, false],
-        ),
-        (
-            deny(from(json!({ "notNamespaces": ["shop"] }))),
-            "GET /",
-            [false, true, false, false],
-        ),
-        (
-            deny(from(json!({ "principals": ["*"] }))),
-            "GET /",
-            [true, false, false, false],
-        ),
-        (
-            allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))),
-            "GET /ab?c=d",
-            [true; 4],
-        ),
-        (
-            allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))),
-            "POST /ab",
-            [false; 4],
-        ),
-        (
-            allow(to(json!({ "paths": ["/a/{*}/c"] }))),
-            "GET /a/b/c",
-            [true; 4],
-        ),
-        (
-            allow(to(json!({ "paths": ["/a/{*}/c"] }))),
-            "GET /a/b/b/c",
-            [false; 4],
-        ),
-        (
-            deny(to(json!({ "paths": ["/admin*"] }))),
-            "GET /x/../admin",
-            [false; 4],
-        ),
-        (
-            deny(to(json!({ "paths": ["/admin*"] }))),
-            "GET /%2e/admin",
-            [false; 4],
-        ),
-        (
-            deny(to(json!({ "paths": ["/admin*"] }))),
-            "GET /%61dmin",
-            [false; 4],
-        ),
-        (
-            deny(to(json!({ "paths": ["/admin*"] }))),
-            "GET /;a/admin",
-            [false; 4],
-        ),
-        (
-            deny(to(json!({ "paths": ["/admin*"] }))),
-            "GET /a%2Fb",
-            [true; 4],
-        ),
-        (
-            deny(to(json!({ "paths": ["/admin*"] }))),
-            "GET /a.b/c",
-            [true; 4],
-        ),
-        (allow(to(json!({ "hosts": ["web.*"] }))), "GET /", [true; 4]),
-        (
-            deny(to(json!({ "hosts": ["web.demo"] }))),
-            "GET /",
-            [false; 4],
-        ),
-        (
-            deny(to(json!({ "hosts": ["*"] }))),
-            "GET http://[::1]/",
-            [false; 4],
-        ),
-        (allow(to(json!({ "ports": ["15006"] }))), "GET /", [true; 4]),
-        (
-            allow(to(json!({ "notPorts": ["15006"] }))),
-            "GET /",
-            [false; 4],
-        ),
-        (
-            allow(
-                json!({ "when": [{ "key": "request.headers[x-user]", "values": ["ana", "ben"] }] }),
+        let from = |source: Value| json!({ "from": [{ "source": source }] });
+        let to = |operation: Value| json!({ "to": [{ "operation": operation }] });
+        let allow = |rule: Value| json!({ "rules": [rule] });
+        let deny = |rule: Value| json!({ "action": "DENY", "rules": [rule] });
+        let here = format!("{}/32", target.client);
+        // The policy, a request, and which callers are allowed: without mTLS, `web`, `other` and
+        // the same `web` of another cluster.
+        let cases = [
+            (json!({}), "GET /", [false; 4]),
+            (allow(json!({})), "GET /", [true; 4]),
+            (
+                allow(from(json!({ "namespaces": ["shop"] }))),
+                "GET /",
+                [false, true, false, false],
             ),
-            "GET /",
-            [true; 4],
-        ),
-        (
-            allow(json!({ "when": [{ "key": "request.headers[x-user]", "notValues": ["a*"] }] })),
-            "GET /",
-            [false; 4],
-        ),
-    ];
-    let page = target.sidecar.routes_page().await;
-    for (policy, request, expected) in cases {
-        target.apply(std::slice::from_ref(&policy)).await;
-        let mut allowed = [false; 4];
-        for (allowed, caller) in allowed.iter_mut().zip([plain, web, other, remote]) {
-            *allowed = target.allows(caller, request).await;
+            (
+                allow(from(
+                    json!({ "principals": ["spiffe://cluster.local/ns/shop/sa/web"] }),
+                )),
+                "GET /",
+                [false, true, false, false],
+            ),
+            (
+                allow(from(json!({ "principals": ["*/ns/other/sa/web"] }))),
+                "GET /",
+                [false, false, true, false],
+            ),
+            (
+                allow(from(json!({ "namespaces": ["*op"] }))),
+                "GET /",
+                [false, true, false, false],
+            ),
+            (
+                allow(from(json!({ "principals": ["*"] }))),
+                "GET /",
+                [false, true, true, false],
+            ),
+            (
+                allow(from(json!({ "principals": ["west.lab/ns/shop/*"] }))),
+                "GET /",
+                [false, false, false, true],
+            ),
+            (
+                allow(from(json!({ "serviceAccounts": ["shop/web"] }))),
+                "GET /",
+                [false, true, false, false],
+            ),
+            (
+                allow(from(json!({ "ipBlocks": [here] }))),
+                "GET /",
+                [true, true, true, false],
+            ),
+            (
+                deny(from(json!({ "ipBlocks": ["192.0.2.1"] }))),
+                "GET /",
+                [true, true, true, false],
+            ),
+            (
+                deny(from(json!({ "notNamespaces": ["shop"] }))),
+                "GET /",
+                [false, true, false, false],
+            ),
+            (
+                deny(from(json!({ "principals": ["*"] }))),
+                "GET /",
+                [true, false, false, false],
+            ),
+            (
+                allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))),
+                "GET /ab?c=d",
+                [true; 4],
+            ),
+            (
+                allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))),
+                "POST /ab",
+                [false; 4],
+            ),
+            (
+                allow(to(json!({ "paths": ["/a/{*}/c"] }))),
+                "GET /a/b/c",
+                [true; 4],
+            ),
+            (
+                allow(to(json!({ "paths": ["/a/{*}/c"] }))),
+                "GET /a/b/b/c",
+                [false; 4],
+            ),
+            (
+                deny(to(json!({ "paths": ["/admin*"] }))),
+                "GET /x/../admin",
+                [false; 4],
+            ),
+            (
+                deny(to(json!({ "paths": ["/admin*"] }))),
+                "GET /%2e/admin",
+                [false; 4],
+            ),
+            (
+                deny(to(json!({ "paths": ["/admin*"] }))),
+                "GET /%61dmin",
+                [false; 4],
+            ),
+            (
+                deny(to(json!({ "paths": ["/admin*"] }))),
+                "GET /;a/admin",
+                [false; 4],
+            ),
+            (
+                deny(to(json!({ "paths": ["/admin*"] }))),
+                "GET /a%2Fb",
+                [true; 4],
+            ),
+            (
+                deny(to(json!({ "paths": ["/admin*"] }))),
+                "GET /a.b/c",
+                [true; 4],
+            ),
+            (allow(to(json!({ "hosts": ["web.*"] }))), "GET /", [true; 4]),
+            (
+                deny(to(json!({ "hosts": ["web.demo"] }))),
+                "GET /",
+                [false; 4],
+            ),
+            (
+                deny(to(json!({ "hosts": ["*"] }))),
+                "GET http://[::1]/",
+                [false; 4],
+            ),
+            (allow(to(json!({ "ports": ["15006"] }))), "GET /", [true; 4]),
+            (
+                allow(to(json!({ "notPorts": ["15006"] }))),
+                "GET /",
+                [false; 4],
+            ),
+            (
+                allow(
+                    json!({ "when": [{ "key": "request.headers[x-user]", "values": ["ana", "ben"] }] }),
+                ),
+                "GET /",
+                [true; 4],
+            ),
+            (
+                allow(
+                    json!({ "when": [{ "key": "request.headers[x-user]", "notValues": ["a*"] }] }),
+                ),
+                "GET /",
+                [false; 4],
+            ),
+        ];
+        let page = target.sidecar.routes_page().await;
+        for (policy, request, expected) in cases {
+            target.apply(std::slice::from_ref(&policy)).await;
+            let mut allowed = [false; 4];
+            for (allowed, caller) in allowed.iter_mut().zip([plain, web, other, remote]) {
+                *allowed = target.allows(caller, request).await;
+            }
+
+            assert_eq!(allowed, expected, "{request} with {policy}");
+
+            for (caller, expected) in [plain, web, other, remote].into_iter().zip(expected) {
+                let expected = if expected { "allowed" } else { "refused" };
+                assert_eq!(
+                    target.verdict(&page, caller, request).await,
+                    expected,
+                    "{request} with {policy}"
+                );
+            }
         }
+    });
+}
 
-        assert_eq!(allowed, expected, "{request} with {policy}");
+#[test]
+fn audited_requests_are_logged_with_their_client() {
+    with_connection_tracking(async {
+        let mut target = Target::start().await;
+        let east = target.east();
+        let rule = json!({ "to": [{ "operation": { "paths": ["/admin*"] } }] });
+        target
+            .apply(&[json!({ "action": "AUDIT", "rules": [rule] })])
+            .await;
 
-        for (caller, expected) in [plain, web, other, remote].into_iter().zip(expected) {
-            let expected = if expected { "allowed" } else { "refused" };
-            assert_eq!(
-                target.verdict(&page, caller, request).await,
-                expected,
-                "{request} with {policy}"
+        let web = "spiffe://east.lab/ns/shop/sa/web";
+        for path in ["/", "/admin?a=%22"] {
+            assert!(
+                target
+                    .allows(Caller::Workload(&east, web), &format!("GET {path}"))
+                    .await
             );
         }
-    }
+
+        let envoy = &target.sidecar.envoy;
+        let logged = eventually(DEADLINE, async || {
+            Some(envoy.requests()).filter(|lines| lines.len() >= 2)
+        });
+
+        // It arrives twice, from the client and from the sidecar.
+        let lines = logged.await.unwrap();
+        let lines: Vec<_> = lines
+            .iter()
+            .map(|line| (&line["client"], &line["path"], &line["method"]))
+            .collect();
+
+        assert!(
+            lines.contains(&(&json!(web), &json!("/admin?a=%22"), &json!("GET"))),
+            "{lines:?}"
+        );
+        assert!(
+            lines.iter().all(|(_, path, _)| *path == "/admin?a=%22"),
+            "{lines:?}"
+        );
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn audited_requests_are_logged_with_their_client() {
-    let mut target = Target::start().await;
-    let east = target.east();
-    let rule = json!({ "to": [{ "operation": { "paths": ["/admin*"] } }] });
-    target
-        .apply(&[json!({ "action": "AUDIT", "rules": [rule] })])
-        .await;
-
-    let web = "spiffe://east.lab/ns/shop/sa/web";
-    for path in ["/", "/admin?a=%22"] {
+#[test]
+fn pod_whose_policies_are_unknown_accepts_nothing() {
+    with_connection_tracking(async {
+        let mut target = Target::start().await;
+        let selector = json!({ "matchLabels": { "app": "other" } });
+        let policy = json!({ "selector": selector, "rules": [{}] });
+        target.apply(std::slice::from_ref(&policy)).await;
         assert!(
-            target
-                .allows(Caller::Workload(&east, web), &format!("GET {path}"))
+            target.allows(Caller::Plain, "GET /").await,
+            "the policy is for other pods"
+        );
+
+        target
+            .sidecar
+            .cluster
+            .retain(|resource| resource["kind"] != "Pod");
+
+        target.apply(&[policy]).await;
+        assert!(target.try_send(Caller::Plain, "GET /").await.is_err());
+        assert!(
+            !target
+                .allows(
+                    Caller::Workload(&target.east(), "spiffe://east.lab/ns/shop/sa/web"),
+                    "GET /"
+                )
                 .await
         );
-    }
-
-    let envoy = &target.sidecar.envoy;
-    let logged = eventually(DEADLINE, async || {
-        Some(envoy.requests()).filter(|lines| lines.len() >= 2)
     });
-
-    // It arrives twice, from the client and from the sidecar.
-    let lines = logged.await.unwrap();
-    let lines: Vec<_> = lines
-        .iter()
-        .map(|line| (&line["client"], &line["path"], &line["method"]))
-        .collect();
-
-    assert!(
-        lines.contains(&(&json!(web), &json!("/admin?a=%22"), &json!("GET"))),
-        "{lines:?}"
-    );
-    assert!(
-        lines.iter().all(|(_, path, _)| *path == "/admin?a=%22"),
-        "{lines:?}"
-    );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn pod_whose_policies_are_unknown_accepts_nothing() {
-    let mut target = Target::start().await;
-    let selector = json!({ "matchLabels": { "app": "other" } });
-    let policy = json!({ "selector": selector, "rules": [{}] });
-    target.apply(std::slice::from_ref(&policy)).await;
-    assert!(
-        target.allows(Caller::Plain, "GET /").await,
-        "the policy is for other pods"
-    );
+#[test]
+fn agent_knows_clients_that_send_plain_text() {
+    with_connection_tracking(async {
+        let mut target = Target::start().await;
+        target.apply(&[]).await;
 
-    target
-        .sidecar
-        .cluster
-        .retain(|resource| resource["kind"] != "Pod");
+        let east = target.east();
+        assert!(
+            target
+                .allows(
+                    Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
+                    "GET /"
+                )
+                .await
+        );
 
-    target.apply(&[policy]).await;
-    assert!(target.try_send(Caller::Plain, "GET /").await.is_err());
-    assert!(
-        !target
-            .allows(
-                Caller::Workload(&target.east(), "spiffe://east.lab/ns/shop/sa/web"),
-                "GET /"
-            )
-            .await
-    );
+        let other = std::mem::replace(&mut target.client, unused_address());
+        assert!(target.allows(Caller::Plain, "GET /").await);
+
+        let clients = &target.sidecar.plain_text;
+        let has_plain = async || {
+            clients
+                .list()
+                .iter()
+                .any(|(client, ..)| *client == target.client)
+        };
+        assert!(eventually(DEADLINE, has_plain).await.is_ok());
+
+        let clients = clients.list();
+        let pod = SocketAddr::new(target.sidecar.pod, INBOUND);
+        assert!(
+            clients
+                .iter()
+                .all(|(client, to, _)| *client != other && *to == pod),
+            "{clients:?}"
+        );
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn agent_knows_clients_that_send_plain_text() {
-    let mut target = Target::start().await;
-    target.apply(&[]).await;
+#[test]
+fn sidecar_admits_another_cluster_only_to_the_exported_port() {
+    with_connection_tracking(async {
+        let mut target = Target::start().await;
+        let east = target.east();
+        let west = Ca(Arc::clone(&target.sidecar.west.0));
+        let remote = Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web");
+        target.apply(&[]).await;
+        assert!(target.allows(remote, "GET /").await);
 
-    let east = target.east();
-    assert!(
+        let other_port = SocketAddr::new(target.sidecar.pod, 8080);
         target
-            .allows(
-                Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
-                "GET /"
-            )
-            .await
-    );
+            .sidecar
+            .cluster
+            .retain(|object| object["kind"] != "Service" && object["kind"] != "EndpointSlice");
+        target.sidecar.cluster.extend(service(
+            "web",
+            "10.96.0.1",
+            ("undeclared", 80),
+            &[other_port],
+        ));
+        target.apply(&[]).await;
 
-    let other = std::mem::replace(&mut target.client, unused_address());
-    assert!(target.allows(Caller::Plain, "GET /").await);
-
-    let clients = &target.sidecar.plain_text;
-    let has_plain = async || {
-        clients
-            .list()
-            .iter()
-            .any(|(client, ..)| *client == target.client)
-    };
-    assert!(eventually(DEADLINE, has_plain).await.is_ok());
-
-    let clients = clients.list();
-    let pod = SocketAddr::new(target.sidecar.pod, INBOUND);
-    assert!(
-        clients
-            .iter()
-            .all(|(client, to, _)| *client != other && *to == pod),
-        "{clients:?}"
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn sidecar_admits_another_cluster_only_to_the_exported_port() {
-    let mut target = Target::start().await;
-    let east = target.east();
-    let west = Ca(Arc::clone(&target.sidecar.west.0));
-    let remote = Caller::Workload(&west, "spiffe://west.lab/ns/shop/sa/web");
-    target.apply(&[]).await;
-    assert!(target.allows(remote, "GET /").await);
-
-    let other_port = SocketAddr::new(target.sidecar.pod, 8080);
-    target
-        .sidecar
-        .cluster
-        .retain(|object| object["kind"] != "Service" && object["kind"] != "EndpointSlice");
-    target.sidecar.cluster.extend(service(
-        "web",
-        "10.96.0.1",
-        ("undeclared", 80),
-        &[other_port],
-    ));
-    target.apply(&[]).await;
-
-    assert!(target.try_send(remote, "GET /").await.is_err());
-    assert!(
-        target
-            .allows(
-                Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
-                "GET /"
-            )
-            .await
-    );
+        assert!(target.try_send(remote, "GET /").await.is_err());
+        assert!(
+            target
+                .allows(
+                    Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"),
+                    "GET /"
+                )
+                .await
+        );
+    });
 }

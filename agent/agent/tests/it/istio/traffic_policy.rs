@@ -1,6 +1,7 @@
 //! Settings of DestinationRules.
 
 use agent_ir::ClusterLocality;
+use federation_testkit::namespace::with_connection_tracking;
 use tokio::net::TcpListener;
 
 use super::*;
@@ -139,13 +140,14 @@ DestinationRule store: {host: store, trafficPolicy: {retryBudget: {percent: 1, m
     assert_has(&second, "HTTP/1.1 500");
 }
 
-#[tokio::test]
-async fn passthrough_keeps_the_address_of_the_client() {
-    let mut sidecar = sidecar().await;
-    let backend = Backend::start("backend").await;
-    let listed = sidecar.start_pod("listed").await;
+#[test]
+fn passthrough_keeps_the_address_of_the_client() {
+    with_connection_tracking(async {
+        let mut sidecar = sidecar().await;
+        let backend = Backend::start("backend").await;
+        let listed = sidecar.start_pod("listed").await;
 
-    let resources = "
+        let resources = "
 ServiceEntry api:
   hosts: [shop.example.com]
   ports: [{number: 15001, targetPort: $0, name: http, protocol: HTTP}]
@@ -153,16 +155,17 @@ ServiceEntry api:
   endpoints: [{address: $1}]
 DestinationRule api: {host: shop.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
 
-    apply(
-        &mut sidecar,
-        &yaml(resources, &[&backend.port, &listed.ip()]),
-    )
-    .await;
+        apply(
+            &mut sidecar,
+            &yaml(resources, &[&backend.port, &listed.ip()]),
+        )
+        .await;
 
-    assert_has(
-        &exchange(sidecar.address("outside"), "", "/address", "").await,
-        &OUTSIDE.to_string(),
-    );
+        assert_has(
+            &exchange(sidecar.address("outside"), "", "/address", "").await,
+            &OUTSIDE.to_string(),
+        );
+    });
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 //! Clients connect to addresses that Envoy does not know. The host of a request or the SNI says
 //! where it goes.
 
+use federation_testkit::namespace::with_connection_tracking;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -184,47 +185,49 @@ async fn dns_resolves_endpoints() {
     sidecar.envoy.assert_no_rejections().await;
 }
 
-#[tokio::test]
-async fn unknown_connections_keep_their_destination() {
-    let mut sidecar = start().await;
-    let server = sidecar.start_pod("server").await;
+#[test]
+fn unknown_connections_keep_their_destination() {
+    with_connection_tracking(async {
+        let mut sidecar = start().await;
+        let server = sidecar.start_pod("server").await;
 
-    // Without a redirection, the port of Envoy is the only one that clients can call, so the server
-    // has another one.
-    let mut original = entry("*.example.com", "HTTP", json!({"resolution": "NONE"}));
-    original["spec"]["ports"][0]["targetPort"] = server.port().into();
+        // Without a redirection, the port of Envoy is the only one that clients can call, so the
+        // server has another one.
+        let mut original = entry("*.example.com", "HTTP", json!({"resolution": "NONE"}));
+        original["spec"]["ports"][0]["targetPort"] = server.port().into();
 
-    let endpoints = json!({"resolution": "STATIC", "endpoints": [endpoint("127.0.0.1", 9)]});
-    sidecar
-        .apply(&[original, entry("tls.example.org", "TLS", endpoints)])
-        .await;
+        let endpoints = json!({"resolution": "STATIC", "endpoints": [endpoint("127.0.0.1", 9)]});
+        sidecar
+            .apply(&[original, entry("tls.example.org", "TLS", endpoints)])
+            .await;
 
-    let request = client(HOST, server.ip())
-        .get(format!("http://{HOST}:{PORT}/"))
-        .send()
-        .await
-        .unwrap();
-    assert_eq!(Answer::read(request).await.pod(), "server");
+        let request = client(HOST, server.ip())
+            .get(format!("http://{HOST}:{PORT}/"))
+            .send()
+            .await
+            .unwrap();
+        assert_eq!(Answer::read(request).await.pod(), "server");
 
-    // What the listener for TLS gets if no ServiceEntry has the SNI.
-    let mut stream = TcpStream::connect("127.0.0.1:15002").await.unwrap();
+        // What the listener for TLS gets if no ServiceEntry has the SNI.
+        let mut stream = TcpStream::connect("127.0.0.1:15002").await.unwrap();
 
-    let origin = format!(
-        "PROXY TCP4 127.0.0.1 {} 1 {}\r\n",
-        server.ip(),
-        server.port()
-    );
+        let origin = format!(
+            "PROXY TCP4 127.0.0.1 {} 1 {}\r\n",
+            server.ip(),
+            server.port()
+        );
 
-    let request = format!("{origin}GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
+        let request = format!("{origin}GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
 
-    let mut answer = String::new();
-    within_deadline(stream.read_to_string(&mut answer))
-        .await
-        .unwrap();
-    assert!(answer.contains("\"server\""), "{answer}");
+        let mut answer = String::new();
+        within_deadline(stream.read_to_string(&mut answer))
+            .await
+            .unwrap();
+        assert!(answer.contains("\"server\""), "{answer}");
 
-    sidecar.envoy.assert_no_rejections().await;
+        sidecar.envoy.assert_no_rejections().await;
+    });
 }
 
 /// The sidecar accepts only the identity that the endpoint should have.
