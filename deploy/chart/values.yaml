@@ -158,6 +158,11 @@ server:
   replicas: 1
   # True for a server that joins an existing group. It waits for `isthmus members add`.
   join: false
+  # Set by `isthmus recover`. It selects a new data directory, in which the server waits for the rebuilt catalog.
+  recovery: ""
+  # Whether a drained cluster serves clients that have no healthy exporter, unless the drain has --fence. Default: true, but false
+  # in clustersets that were created by release 0.3 or earlier.
+  drainsAreLastResort: null
   # Server addresses (host:port) that agents receive. Default: the members' api addresses.
   advertise: []
   ca:

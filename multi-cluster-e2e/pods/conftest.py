@@ -25,6 +25,7 @@ PHASES = {
     "nat": "a cluster behind NAT, and a relay around a cut link",
     "global_dns": "one public name, spill-over and a rehearsed loss of a cluster",
     "uninstall": "`isthmus uninstall`",
+    "disaster": "the loss of the cluster with the only server, in a new lab",
     "releases": "an upgrade from the previous release and its rollback, in a new lab",
     "soak": "tests that need real time, another lab or outside software",
     "cost": "measurements of CPU time and memory",

@@ -19,6 +19,7 @@ pub mod listener;
 mod local_addresses;
 mod machines;
 pub mod nodes;
+mod peer_records;
 pub mod probes;
 pub mod request_limits;
 mod review_queues;

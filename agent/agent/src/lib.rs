@@ -33,6 +33,7 @@ pub mod jwks;
 pub mod load;
 pub mod metrics;
 pub mod node_capture;
+pub mod peer_records;
 pub mod replicas;
 mod report_limits;
 pub mod source;

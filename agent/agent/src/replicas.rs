@@ -13,6 +13,7 @@ pub mod followers;
 pub mod leader;
 mod load_exchange;
 mod observations;
+mod record_exchange;
 pub mod state_backup;
 pub mod unresponsive;
 
@@ -24,6 +25,7 @@ use tonic::transport::Channel;
 
 use crate::control::{Gateways, Probes};
 use crate::load::Loads;
+use crate::peer_records::PeerRecords;
 
 /// The connection to the leader; `None` while this replica leads, or reaches no leader.
 pub type LeaderLink = watch::Receiver<Option<LeaderClient<Channel>>>;
@@ -43,4 +45,6 @@ pub struct DataPlane {
     pub used: UsedClusters,
     /// The resources that Envoys reject.
     pub rejected: RejectedResources,
+    /// The records that the gateways have fetched from other clusters.
+    pub records: PeerRecords,
 }

@@ -3,6 +3,7 @@
 pub(crate) mod failures;
 pub mod kubernetes;
 pub mod replica;
+mod view;
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,14 +15,17 @@ use federation_model::named_gateway::HostAddresses;
 use federation_model::{FailoverInputs, FederationView, InstanceId, Rate};
 use serde_json::{Value, json};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use self::kubernetes::KubernetesStatus;
 use self::replica::ReplicaStatus;
+use crate::app::health_checks::HealthCheckResults;
 use crate::ca::ClusterTrust;
 use crate::control::Gateways;
 use crate::control::link_traffic::LinkTraffic;
 use crate::load::Loads;
 use crate::metrics::loads::remote_ratio;
+use crate::peer_records::PeerRecords;
 use crate::source::{Problem, Severity, SourceState};
 
 /// The sources of the page.
@@ -43,6 +47,12 @@ pub struct StatusPage {
     pub local: watch::Receiver<Arc<LocalView>>,
     /// The applied view of the federation.
     pub view: watch::Receiver<Arc<FederationView>>,
+    /// The view as the servers have sent it.
+    pub stored_view: watch::Receiver<Arc<FederationView>>,
+    /// What other clusters have sent directly.
+    pub records: PeerRecords,
+    /// Of the exports of this cluster.
+    pub health_checks: watch::Receiver<Arc<HealthCheckResults>>,
     /// Measured links and failover policies.
     pub failover_inputs: watch::Receiver<Arc<FailoverInputs>>,
     /// The traffic of the gateways with other clusters.
@@ -90,6 +100,8 @@ impl StatusPage {
             "link_traffic": self.link_traffic.render(),
             "loads": self.loads(),
             "policies": self.policies(&view),
+            "overrides": self.source.borrow().objects.overrides(),
+            "answering_clusters": self.records.answering(Instant::now()),
         });
 
         if let Some(kubernetes) = &self.kubernetes {
@@ -131,6 +143,7 @@ impl StatusPage {
             "revision": watch.revision,
             "applied_revision": view.revision,
             "age_millis": age,
+            "has_quorum": watch.has_quorum(),
             "problem": watch.problem,
             "lease": {"until_unix_millis": lease.until, "problem": lease.problem},
             "registration": item_state(&client.publish.borrow().registration),

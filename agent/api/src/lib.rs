@@ -44,3 +44,6 @@ mod generated {
         include!("gen/isthmus.replica.v1.rs");
     }
 }
+
+/// Largest record of a cluster, in bytes. It fits into a gRPC message of the default size.
+pub const MAX_RECORD_BYTES: usize = 3 << 20;

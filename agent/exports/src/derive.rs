@@ -11,9 +11,10 @@ mod ports;
 mod warnings;
 mod zone_drains;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::{LocalObjects, Slices};
+use federation_model::active_cluster::ActiveCluster;
 use federation_model::export::{MAX_METADATA, Protocol};
 use federation_model::{
     ClusterId, Export, ExportKind, Generation, Recovery, ServiceId, ServicePort, TrustDomain,
@@ -23,7 +24,7 @@ use k8s_openapi::api::core::v1::ServiceSpec;
 
 use self::annotations::ExportOptions;
 use self::builder::ExportObjects;
-use self::endpoints::{ServiceEndpoints, Usable};
+use self::endpoints::{Exclusions, ServiceEndpoints, Usable};
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
 pub use builder::LocalViewBuilder;
@@ -90,7 +91,7 @@ fn derive_export(
     let ports = forwardable_ports(spec, kind)?;
 
     let (options, error) = match (
-        annotations::parse(service_export, service, facts),
+        annotations::parse(service_export, service, facts, kind, &ports),
         last_options,
     ) {
         (Ok(options), _) => (options, None),
@@ -131,6 +132,10 @@ fn derive_export(
         },
         endpoint_list: None,
         capacity: None,
+        active: options.term.map(|term| ActiveCluster {
+            term,
+            cluster: facts.cluster.clone(),
+        }),
     };
 
     let capacity = annotations::capacity(service_export, service, &export);
@@ -145,6 +150,7 @@ fn derive_export(
         is_mtls_automatic: options.is_mtls_automatic,
         listed_labels: options.listed_labels.clone(),
         proxy_protocol: options.proxy_protocol,
+        health_check: options.health_check.clone(),
         ..LocalExport::new(export)
     };
 
@@ -193,7 +199,10 @@ fn parse_endpoints(
         ports,
         facts.zone.as_ref(),
         usable,
-        &objects.drained,
+        Exclusions {
+            drained: &objects.drained,
+            failing: &objects.failing,
+        },
         protocol,
     )
 }
@@ -216,7 +225,10 @@ pub fn service_backends(
         ports,
         None,
         usable,
-        &DrainedZones::default(),
+        Exclusions {
+            drained: &DrainedZones::default(),
+            failing: &BTreeSet::new(),
+        },
         protocol,
     )?;
 

@@ -3,6 +3,7 @@
 //! Reading order: [`local`] (the result) → [`derive`] (which ServiceExports are valid) →
 //! [`listing`] (endpoints and their mTLS modes).
 
+pub mod active_clusters;
 pub mod derive;
 pub mod listing;
 pub mod local;

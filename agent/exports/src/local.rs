@@ -89,6 +89,8 @@ pub struct LocalExport {
     pub clients: BTreeMap<NonZeroU16, ClientRules>,
     /// Whether the gateways name the client to the endpoints with a PROXY protocol header.
     pub proxy_protocol: bool,
+    /// The check of its endpoints.
+    pub health_check: Option<EndpointCheck>,
 }
 
 impl LocalExport {
@@ -107,9 +109,21 @@ impl LocalExport {
             subsets: BTreeMap::new(),
             clients: BTreeMap::new(),
             proxy_protocol: false,
+            health_check: None,
         }
     }
 }
+
+/// The HTTP health check of an export.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EndpointCheck {
+    /// A port of the service.
+    pub port: NonZeroU16,
+    pub path: String,
+}
+
+/// The endpoints that fail the health check of their export.
+pub type FailingEndpoints = BTreeMap<ServiceId, BTreeSet<IpAddr>>;
 
 /// One address of this cluster that serves one port of an export.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,9 +5,11 @@ use std::net::IpAddr;
 
 use agent_data_plane::CompletedDrain;
 use agent_exports::LocalView;
+use federation_model::drain::MAX_PARTIAL_DRAINS;
 use federation_model::{Cluster, DrainScope, Traffic, Zone};
 
-/// The drains of `own` that have reached 0 %.
+/// The drains of `own` that have reached 0 %. A standby counts as drained, so that a promotion
+/// closes the connections of the cluster that was active.
 pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope, CompletedDrain> {
     let drain = |scope: &DrainScope| {
         let endpoints = match scope {
@@ -27,9 +29,29 @@ pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope
     let scopes = [&DrainScope::Cluster]
         .into_iter()
         .chain(own.partial_traffic.keys());
-    scopes
+    let standbys = local.exports.iter().filter(|(_, it)| {
+        it.export
+            .active
+            .as_ref()
+            .is_some_and(|active| active.cluster != own.id)
+    });
+    let standbys = standbys.map(|(service, _)| {
+        (
+            DrainScope::Service(service.clone()),
+            CompletedDrain {
+                closes: true,
+                endpoints: BTreeSet::new(),
+            },
+        )
+    });
+
+    let drains = scopes
         .filter(|scope| own.traffic_in(scope) == Traffic::NONE)
-        .map(drain)
+        .map(drain);
+
+    drains
+        .chain(standbys)
+        .take(MAX_PARTIAL_DRAINS + 1)
         .collect()
 }
 

@@ -26,8 +26,8 @@ pub enum Action {
     ApplyDerived {
         /// Namespace and name.
         name: ObjectName,
-        /// The ServiceImport that owns it.
-        owner: Owner,
+        /// The ServiceImport that owns it; `None` if the Service outlasts its import.
+        owner: Option<Owner>,
         content: DerivedContent,
     },
     /// Updates the VIPs in the status of a derived Service.
@@ -71,7 +71,12 @@ pub struct Owner {
 impl Action {
     /// The ServiceImport that owns the object, if there is one.
     pub fn owner(&self) -> Option<Object> {
-        let (Self::ApplyDerived { name, owner, .. } | Self::ApplySlice { name, owner, .. }) = self
+        let (Self::ApplyDerived {
+            name,
+            owner: Some(owner),
+            ..
+        }
+        | Self::ApplySlice { name, owner, .. }) = self
         else {
             return None;
         };

@@ -28,6 +28,7 @@ pub mod metadata;
 pub mod names;
 pub mod observed;
 pub mod parse;
+mod pruned_imports;
 pub mod render;
 pub mod testing;
 
@@ -40,6 +41,7 @@ pub use egress_ports::{EgressPorts, PortRange};
 pub use events::{EventContent, export_events};
 pub use input::Input;
 pub use observed::ObservedObjects;
+pub use pruned_imports::PrunedImports;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -64,7 +64,7 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
             content,
         } => (
             false,
-            derived::body(capabilities.imports?, name, owner, content),
+            derived::body(capabilities.imports?, name, owner.as_ref(), content),
         ),
         Action::ApplyDerivedStatus { name, content } => (true, derived::status(name, content)),
         Action::ApplySlice {

@@ -39,7 +39,8 @@
 //!            let grant: Self = document.spec()?;
 //!            match grant.from.iter().position(|peer| peer.kind.is_empty()) {
 //!                Some(index) => {
-//!                    Err(Finding::new(FieldPath::of(&["spec", "from"]).index(index).key("kind"), "is empty"))
+//!                    Err(Finding::new(FieldPath::of(&["spec", "from"]).index(index).key("kind"),
+//!   "is empty"))
 //!                }
 //!                None => Ok(grant),
 //!            }
@@ -83,6 +84,7 @@ mod serialize;
 mod service;
 mod service_export;
 pub mod source_state;
+mod traffic_override;
 
 pub use agent_policy::ClusterDomain;
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};

@@ -9,6 +9,7 @@ use agent_policy::{
     AuthorizationPolicy, DestinationRule, RateLimitPolicy, RequestAuthentication, ServiceEntry,
     Sidecar, WorkloadEntry,
 };
+use federation_model::traffic_override::TrafficOverride;
 use federation_model::{Namespace, ServiceId};
 use k8s_openapi::api::core::v1::{Endpoints, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -74,6 +75,16 @@ macro_rules! kinds {
     };
 }
 
+impl LocalObjects {
+    /// The TrafficOverrides, also expired ones.
+    pub fn overrides(&self) -> Vec<TrafficOverride> {
+        self.traffic_overrides
+            .values()
+            .map(|it| TrafficOverride::clone(it))
+            .collect()
+    }
+}
+
 /// A kind with a [`Table`] of its own in [`LocalObjects`].
 #[derive(Debug, Clone, Copy)]
 pub struct TableKind {
@@ -104,6 +115,8 @@ pub const FILE_KINDS: &[AnyKind] = &[AnyKind::of::<Endpoints>()];
 kinds! {
     /// FailoverPolicies.
     policies: FailoverPolicyResource,
+    /// Drains without the federation servers.
+    traffic_overrides: TrafficOverride,
     /// PeerAuthentications, for sidecars.
     peer_authentications: PeerAuthentication,
     /// AuthorizationPolicies, for sidecars.

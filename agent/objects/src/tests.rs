@@ -112,6 +112,7 @@ fn every_kind_is_listed_once() {
             "telemetries",
             "tls_routes",
             "traffic_extensions",
+            "traffic_overrides",
             "udp_routes",
             "virtual_services",
             "wasm_plugins",

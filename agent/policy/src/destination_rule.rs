@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use federation_model::failover_inputs::CLUSTER_LABEL;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -138,9 +139,6 @@ pub struct Subset {
     /// See [`DestinationRule::ports`].
     pub ports: BTreeMap<u16, TrafficPolicy>,
 }
-
-/// The label of a subset that selects the endpoints of one cluster.
-const CLUSTER_LABEL: &str = "topology.istio.io/cluster";
 
 impl Subset {
     /// The name of the cluster whose endpoints it selects; `None`: all.

@@ -21,6 +21,7 @@ mod destination;
 mod destination_rule;
 pub mod envoy_filter;
 mod forward;
+pub mod health_check;
 mod hostname;
 mod ingress;
 mod locality;

@@ -28,7 +28,7 @@ rules:
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports/status, serviceimports/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [get, list, watch, create, patch, delete]}
   - {apiGroups: [about.k8s.io], resources: [clusterproperties], verbs: [get, list, watch, create, patch, delete]}
-  - {apiGroups: [isthmus.dev], resources: [failoverpolicies, ratelimitpolicies], verbs: [get, list, watch]}
+  - {apiGroups: [isthmus.dev], resources: [failoverpolicies, ratelimitpolicies, trafficoverrides], verbs: [get, list, watch]}
   - apiGroups: [security.istio.io]
     resources: [peerauthentications, authorizationpolicies, requestauthentications]
     verbs: [get, list, watch]

@@ -13,7 +13,15 @@ data:
   server.toml: |
     id = {{ .Values.server.id }}
     clusterset = {{ .Values.clusterset | toJson }}
+    {{- with .Values.server.recovery }}
+    data_dir = "/var/lib/isthmus/recovered-{{ . }}"
+    await_restore = true
+    {{- else }}
     data_dir = "/var/lib/isthmus/server"
+    {{- end }}
+    {{- if kindIs "bool" .Values.server.drainsAreLastResort }}
+    drains_are_last_resort = {{ .Values.server.drainsAreLastResort }}
+    {{- end }}
     api_listen = "{{ .Values.listenAddress }}:7400"
     raft_listen = "{{ .Values.listenAddress }}:7401"
     http_listen = "{{ .Values.listenAddress }}:7402"

@@ -1,6 +1,7 @@
 //! What all connections to one address of another cluster learn about the network path to it.
 
 mod counters;
+mod loss;
 mod proxy_tunnel;
 mod socket;
 
@@ -16,6 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
 pub use self::counters::TcpCounters;
+pub use self::loss::Loss;
+use self::loss::LossDetector;
 pub use self::proxy_tunnel::ProxyTunnel;
 pub use self::socket::{LinkSocket, SocketActivity};
 use crate::dial::hedge::Hedger;
@@ -29,6 +32,7 @@ pub type PeerStream = TlsStream<PrefixedIo<LinkSocket>>;
 #[derive(Debug, Default)]
 pub struct PeerPath {
     round_trips: Mutex<RoundTrips>,
+    loss: Mutex<LossDetector>,
     contact: LastEvent,
     counters: Option<Arc<TcpCounters>>,
     http_proxy: Option<HttpProxy>,
@@ -75,6 +79,16 @@ impl PeerPath {
     pub fn record_round_trip(&self, sample: Duration) {
         self.round_trips()
             .record(sample, self.contact.start.elapsed());
+    }
+
+    /// The same for one of the periodic pings, which also show packet loss.
+    pub fn record_ping(&self, sample: Duration) -> Loss {
+        self.record_round_trip(sample);
+
+        self.loss
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .record(sample)
     }
 
     /// The time since any connection received data.

@@ -28,6 +28,7 @@ pub mod agent_status;
 mod apply;
 mod certificate;
 mod local_addresses;
+mod peer_records;
 mod probe_reporter;
 pub mod store;
 pub mod validate;
@@ -217,6 +218,8 @@ impl ConfigSource {
             self.store.clone(),
         );
         let _local_clients = AbortOnDropHandle::new(tokio::spawn(local_clients));
+        let records = peer_records::follow(Arc::clone(&self.proxy), connection.channel.clone());
+        let _records = AbortOnDropHandle::new(tokio::spawn(records));
         let mut machines = Box::pin(crate::machines::follow(
             Arc::clone(&self.proxy),
             connection.channel,

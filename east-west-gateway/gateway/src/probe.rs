@@ -6,6 +6,7 @@
 
 pub mod link;
 pub mod ping;
+pub mod records;
 mod schedule;
 pub mod summary;
 
@@ -74,6 +75,14 @@ impl PeerLinks {
     /// Requests an immediate probe of a gateway, because a connection to it failed.
     pub fn probe_now(&self, peer: RemoteGateway) {
         self.probe_requests.send_replace(Some(peer));
+    }
+
+    fn set_lossy(&self, peer: &RemoteGateway, is_lossy: bool) {
+        self.all.send_if_modified(|links| {
+            links
+                .get_mut(peer)
+                .is_some_and(|link| std::mem::replace(&mut link.is_lossy, is_lossy) != is_lossy)
+        });
     }
 
     fn with(&self, change: impl FnOnce(&mut BTreeMap<RemoteGateway, Link>)) {

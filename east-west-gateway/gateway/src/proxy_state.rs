@@ -35,6 +35,7 @@ use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::permits::Permits;
 use crate::probe::PeerLinks;
+use crate::probe::records::RecordSource;
 use crate::relay::RelayLimits;
 use crate::reverse::{OutboundSessions, Registry, Replicas};
 use crate::tls::Credentials;
@@ -65,6 +66,8 @@ pub struct ProxyState {
     pub health: HealthTracker,
     /// Probe results for the gateways of other clusters.
     pub links: PeerLinks,
+    /// This cluster's record for other clusters.
+    pub records: RecordSource,
     /// Sessions with the gateways of other clusters.
     pub peers: Peers,
     /// Connections of other gateways that can move to another session.
@@ -145,6 +148,7 @@ impl ProxyState {
             peer_activities: PeerActivities::default(),
             health: HealthTracker::default(),
             links: PeerLinks::default(),
+            records: RecordSource::default(),
             peers: Peers::new(pools, metrics.peer_traffic.clone()),
             moves: Moves::default(),
             reverse_from: Registry::default(),

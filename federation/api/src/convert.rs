@@ -11,6 +11,7 @@
 pub mod bundle;
 pub mod capacity;
 pub mod cluster;
+pub mod cluster_record;
 mod connectivity;
 pub mod drain;
 mod endpoint_list;
@@ -21,6 +22,7 @@ pub mod field;
 pub mod gateway;
 pub mod global_host;
 pub mod health;
+mod history;
 pub mod item;
 pub mod measurements;
 pub mod policy;

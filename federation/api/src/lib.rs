@@ -15,6 +15,14 @@ pub const MAX_MESSAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Metadata key of the reason code in a gRPC error.
 pub const REASON: &str = "isthmus-reason";
 
+/// Metadata key in the responses of a server without a quorum: the age of its catalog in
+/// milliseconds.
+pub const CATALOG_AGE: &str = "isthmus-catalog-age-millis";
+
+/// The reason with which a server refuses a watch that it can only accept with the agent's saved
+/// state.
+pub const NEEDS_SAVED_STATE: &str = "needs_saved_state";
+
 pub mod content_hash;
 pub mod convert;
 

@@ -14,6 +14,7 @@ mod members;
 mod migrate;
 mod network_policies;
 mod proxy;
+mod recovery;
 mod setup;
 mod snapshot;
 mod token;
@@ -40,6 +41,7 @@ pub use self::members::MembersCommand;
 pub use self::migrate::MigrateArgs;
 pub use self::network_policies::NetworkPoliciesArgs;
 pub use self::proxy::{InjectArgs, KubectlArgs, PodArgs, ProxyCommand, Section};
+pub use self::recovery::{PromoteArgs, RecoverArgs};
 pub use self::setup::{
     ChartArgs, ClustersArgs, GatherArgs, InstallArgs, JoinArgs, NewClusterArgs, ProbeCommand,
     UninstallArgs, UpgradeArgs,
@@ -67,6 +69,9 @@ Examples:
   # Move traffic away from cluster west over five minutes
   isthmus drain west --over 5m
 
+  # Rebuild the federation servers after the loss of their region
+  isthmus recover --context west
+
   # Create a join token for a new cluster
   isthmus token create --cluster north --format secret | kubectl apply -f -
 
@@ -74,6 +79,7 @@ Environment variables:
   ISTHMUS_HOME      default of --home
   ISTHMUS_SERVERS   default of --servers
   ISTHMUS_IDENTITY  default of --identity
+  ISTHMUS_AGENTS    default of --agents
 
 Exit codes:
   0  success
@@ -88,7 +94,8 @@ Use \"isthmus COMMAND --help\" for the options and examples of a command.";
 const STATUS_EXAMPLES: &str = "\
 Examples:
   isthmus status
-  isthmus status -o json";
+  isthmus status -o json
+  isthmus status --agents west,south   # without servers, and without --home";
 
 const CHECK_EXAMPLES: &str = "\
 Examples:
@@ -183,6 +190,16 @@ pub struct ConnectionArgs {
     /// --servers and --identity. Default: ~/.config/isthmus.
     #[arg(long, global = true, env = "ISTHMUS_HOME", value_name = "DIR")]
     pub home: Option<PathBuf>,
+    /// The agents to use while no federation server has a quorum: contexts of the kubeconfig, or
+    /// the IP:PORT of status pages. Default: the clusters in --home.
+    #[arg(
+        long,
+        global = true,
+        env = "ISTHMUS_AGENTS",
+        value_name = "CONTEXT,...",
+        value_delimiter = ','
+    )]
+    pub agents: Vec<String>,
 }
 
 /// Output format.
@@ -214,6 +231,13 @@ pub enum Verb {
     /// agents and east-west gateways of each cluster, and lists the pods with an old sidecar. Run
     /// it again after an interruption.
     Upgrade(UpgradeArgs),
+    /// Replace lost federation servers with a new one, from what the surviving clusters have
+    /// stored.
+    ///
+    /// Keeps members, removals, revocations, grants and drains. Needs a kubeconfig, and either
+    /// --home or the recovery key that `install` has saved. The old servers stop when they return.
+    /// Run it again after an interruption.
+    Recover(RecoverArgs),
     /// Remove a cluster from the clusterset, and Isthmus from the cluster.
     ///
     /// Refuses while pods have a sidecar, or if the other clusters would lose their federation
@@ -336,6 +360,8 @@ pub enum Verb {
     /// connections may continue, unless --close-after is given. The servers reject a drain that
     /// would leave a client without a target. The command fails if the drain is aborted or replaced
     /// while it waits. A gateway takes only --over and --detach.
+    ///
+    /// Without a quorum, it writes a TrafficOverride to each cluster that it reaches.
     #[command(after_help = drain::DRAIN_EXAMPLES)]
     Drain(DrainArgs),
     /// Restore normal traffic to a cluster, or to one of its services, zones or gateways.
@@ -344,6 +370,11 @@ pub enum Verb {
     /// gateways as they are.
     #[command(after_help = drain::UNDRAIN_EXAMPLES)]
     Undrain(UndrainArgs),
+    /// Make a cluster the active exporter of a service that fails over manually.
+    ///
+    /// Raises the annotation isthmus.dev/term of its ServiceExport, with or without servers. The
+    /// cluster that was active closes its connections.
+    Promote(PromoteArgs),
     /// List the drains, with their traffic, expiry and remaining connections.
     #[command(after_help = drain::DRAINS_EXAMPLES)]
     Drains,

@@ -7,8 +7,8 @@ use federation_api::convert::drain::ActiveDrain;
 use federation_health::CallHealth;
 use federation_model::capacity::{ClientLoads, Demand, NO_LOADS};
 use federation_model::failover::scenario::FailoverInputsByCluster;
-use federation_model::failover::{Caller, Ranking, Routing};
-use federation_model::{ClusterId, FederationView, ServiceId, UnixMillis};
+use federation_model::failover::{Caller, Ranking, Routing, Stranded};
+use federation_model::{ClusterId, DrainScope, FederationView, ServiceId, UnixMillis};
 
 /// The whole catalog, or the part that one cluster may see.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -78,6 +78,20 @@ impl CatalogView {
             demand: self.demand.clone(),
             now: self.now,
         }
+    }
+
+    /// The clients that a full drain would leave without a target, once the other drains are
+    /// complete.
+    pub fn stranded_by(&self, cluster: &ClusterId, scope: &DrainScope) -> Vec<Stranded> {
+        let mut routing = self.routing();
+        routing.complete_drains(
+            self.drains
+                .iter()
+                .flatten()
+                .map(|it| (&it.cluster, &it.scope, &it.drain)),
+        );
+
+        routing.stranded_by(cluster, scope)
     }
 
     /// Bytes per second from `from` to `to`, if measured.

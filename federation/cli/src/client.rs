@@ -2,9 +2,11 @@
 
 mod failover;
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use federation_client::admin_streams::StreamError;
@@ -29,11 +31,14 @@ use crate::diagnose::{self, OperatorCertificate};
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
 use crate::kubectl::{Cluster, ForwardedPort};
+use crate::output::{format_age, note};
 
 /// The pod of the federation server in a cluster.
 pub(crate) const SERVER_POD: &str = "isthmus-server-0";
 /// The reason of a failure if a server has an earlier release.
 pub(crate) const NOT_UPGRADED: &str = "not_upgraded";
+/// The reason of a failure if this machine knows no server.
+pub(crate) const NOT_CONFIGURED: &str = "not_configured";
 /// A saved server that accepts no connection within this time is reached through a forwarded port.
 const DIRECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Limits the delay that an unavailable API server adds to each command.
@@ -49,6 +54,10 @@ pub struct Client {
     certificate: OperatorCertificate,
     /// The forwarded ports that `admin` uses.
     tunnels: Vec<Arc<ForwardedPort>>,
+    /// The cluster of each server in `--home`, by its address.
+    pub(crate) saved_servers: BTreeMap<String, ClusterId>,
+    /// Whether the operator has been told that the data is old.
+    has_warned: Arc<AtomicBool>,
 }
 
 impl Client {
@@ -74,6 +83,14 @@ impl Client {
 
         let servers: Vec<String> = saved.iter().map(|(member, _)| member.api.clone()).collect();
         let mut client = Self::new(&servers, identity.as_ref())?;
+        for (name, cluster) in &clusterset.clusters {
+            client.saved_servers.extend(
+                cluster
+                    .server
+                    .iter()
+                    .map(|own| (own.api.clone(), name.clone())),
+            );
+        }
 
         let tunnels = join_all(
             saved
@@ -97,7 +114,7 @@ impl Client {
         if servers.is_empty() {
             return Err(Failure::new(Kind::Usage, "no federation servers are configured").hint(
                 "use --servers HOST:PORT,... or set ISTHMUS_SERVERS; to create a clusterset: isthmus install",
-            ));
+).with_reason(NOT_CONFIGURED));
         }
 
         let Some(dir) = identity else {
@@ -148,6 +165,8 @@ impl Client {
             tls,
             certificate,
             tunnels: Vec::new(),
+            saved_servers: BTreeMap::new(),
+            has_warned: Arc::default(),
         })
     }
 
@@ -157,7 +176,10 @@ impl Client {
         call: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, Failure> {
         match call.await {
-            Ok(response) => Ok(response),
+            Ok(response) => {
+                self.warn_if_outdated();
+                Ok(response)
+            }
             Err(error) => Err(self.explain(&error).await),
         }
     }
@@ -168,7 +190,10 @@ impl Client {
         call: impl Future<Output = Result<(), StreamError<Failure>>>,
     ) -> Result<(), Failure> {
         match call.await {
-            Ok(()) => Ok(()),
+            Ok(()) => {
+                self.warn_if_outdated();
+                Ok(())
+            }
             Err(StreamError::Callback(failure)) => Err(failure),
             Err(StreamError::Client(error)) => Err(self.explain(&error).await),
         }
@@ -185,6 +210,17 @@ impl Client {
             unregistered_clusters: catalog.unregistered_clusters,
             ..CatalogView::default()
         })
+    }
+
+    fn warn_if_outdated(&self) {
+        if let Some(age) = self.admin.outdated_catalog_age()
+            && !self.has_warned.swap(true, Ordering::Relaxed)
+        {
+            let age = format_age(age.as_millis().try_into().unwrap_or(u64::MAX));
+            note(format_args!(
+                "warning: the server has no quorum, and its catalog is {age} old"
+            ));
+        }
     }
 
     async fn explain(&self, error: &ClientError) -> Failure {

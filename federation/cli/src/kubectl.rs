@@ -62,7 +62,7 @@ fn not_installed(program: &str, error: &std::io::Error) -> Failure {
 /// errors.
 pub(crate) async fn execute(
     mut command: Command,
-    input: &str,
+    input: impl AsRef<[u8]>,
     action: &str,
 ) -> Result<String, Failure> {
     let program = command
@@ -83,7 +83,7 @@ pub(crate) async fn execute(
     let stdin = child.stdin.take();
 
     // A command that fails early does not read its input. Its status decides.
-    let write = async move { stdin?.write_all(input.as_bytes()).await.ok() };
+    let write = async move { stdin?.write_all(input.as_ref()).await.ok() };
     let output = tokio::join!(child.wait_with_output(), write)
         .0
         .map_err(Failure::from_io)?;

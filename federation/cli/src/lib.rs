@@ -24,6 +24,7 @@ mod kubernetes;
 mod migration;
 pub mod output;
 mod setup;
+pub mod survivors;
 mod values;
 pub mod verbs;
 

@@ -19,6 +19,7 @@ pub(crate) mod platforms;
 pub(crate) mod preflight;
 pub(crate) mod probes;
 pub(crate) mod rollout;
+pub(crate) mod sealed_ca;
 pub(crate) mod server;
 pub(crate) mod target;
 

@@ -95,6 +95,7 @@ pub(crate) struct Server {
     pub(crate) id: u64,
     pub(crate) members: Vec<Member>,
     pub(crate) added_members: Vec<Member>,
+    pub(crate) recovery: String,
     pub(crate) ca: SecretName,
     pub(crate) vips: Option<Vips>,
     pub(crate) service: ServiceValues,

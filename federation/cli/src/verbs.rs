@@ -26,8 +26,11 @@ pub mod migrate;
 mod network_policies;
 pub mod plain_text;
 mod probe;
+mod promote;
 pub mod proxy;
+mod recover;
 pub mod rehearse;
+pub mod risks;
 pub mod services;
 pub mod simulate;
 pub mod snapshot;
@@ -39,6 +42,7 @@ pub mod trust;
 mod uninstall;
 mod upgrade;
 pub mod version;
+pub mod without_servers;
 
 use std::time::Duration;
 
@@ -60,7 +64,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let connect = || Client::connect(&connection);
 
     match verb {
-        Verb::Status => print(&status::fetch(&connect().await?).await?, output),
+        Verb::Status => without_servers::status(&connection, output).await,
+        Verb::Recover(arguments) => recover::run(&connection, &arguments, output).await,
+        Verb::Promote(arguments) => print(&promote::run(&connection, &arguments).await?, output),
         Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
         Verb::Join(arguments) => join::run(&connection, &arguments, output).await,
         Verb::Upgrade(arguments) => upgrade::run(&connection, &arguments, output).await,
@@ -99,14 +105,20 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Dashboard(arguments) => dashboard::run(&connection, &arguments, output).await,
         Verb::Clusters {
             command: None | Some(ClustersCommand::List),
-        } => print(&clusters::fetch(&connect().await?).await?, output),
+        } => without_servers::list(&connection, output, clusters::fetch, clusters::report).await,
         Verb::Clusters {
-            command: Some(ClustersCommand::Remove { cluster }),
+            command: Some(ClustersCommand::Remove { cluster, force }),
         } => print(
-            &clusters::remove(&connect().await?, &cluster).await?,
+            &clusters::remove_and_forget(&connection, &cluster, force).await?,
             output,
         ),
-        Verb::Services { all } => print(&services::fetch(&connect().await?, all).await?, output),
+        Verb::Services { all } => {
+            let fetch = async |client: &Client| services::fetch(client, all).await;
+            without_servers::list(&connection, output, fetch, |catalog| {
+                services::listed(catalog, all)
+            })
+            .await
+        }
         Verb::Explain {
             service,
             gateway: Some(gateway),
@@ -126,9 +138,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             ..
         }
         | Verb::Failover(FailoverCommand::Explain { service, from }) => {
-            let report = explain::fetch(&connect().await?, &service, &from).await?;
-            print(&report, output)?;
-            report.to_result()
+            without_servers::explain(&connection, &service, &from, output).await
         }
         // One of the arguments is required.
         Verb::Explain {
@@ -146,9 +156,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             )
         }
         Verb::Dns(command) => dns::run(&connection, command, output).await,
-        Verb::Drain(arguments) => drain::drain(&connect().await?, &arguments, output).await,
-        Verb::Undrain(arguments) => drain::undrain(&connect().await?, &arguments, output).await,
-        Verb::Drains => print(&drains::fetch(&connect().await?).await?, output),
+        Verb::Drain(arguments) => drain::drain(&connection, &arguments, output).await,
+        Verb::Undrain(arguments) => drain::undrain(&connection, &arguments, output).await,
+        Verb::Drains => {
+            without_servers::list(&connection, output, drains::fetch, drains::report).await
+        }
         Verb::Failover(FailoverCommand::Simulate { scenario, service }) => {
             let simulation =
                 simulate::fetch(&connect().await?, &scenario, service.as_ref()).await?;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use federation_api::CATALOG_AGE;
 use federation_api::convert::ConvertError;
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;
@@ -14,6 +15,7 @@ use federation_model::{
     Bundle, ClusterId, FailoverInputs, FederationView, Revision, ServiceId, TrustDomain, UnixMillis,
 };
 use federation_trust::{BundleSet, Identity, SharedBundles, SharedIdentity};
+use futures::TryFutureExt;
 use rustls::ClientConfig;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
@@ -35,6 +37,8 @@ pub struct AdminClient {
     timing: Timing,
     /// Addresses to connect to, by the address of the server that they lead to.
     tunnels: BTreeMap<String, String>,
+    /// The age of the catalog in the last response, if its server had no quorum.
+    catalog_age: Arc<Mutex<Option<Duration>>>,
 }
 
 /// The server that has responded to a call.
@@ -100,6 +104,7 @@ impl AdminClient {
             tls,
             timing,
             tunnels: BTreeMap::new(),
+            catalog_age: Arc::default(),
         })
     }
 
@@ -117,6 +122,25 @@ impl AdminClient {
         self.servers.get()
     }
 
+    /// The age of the catalog behind the last response, if its server had no quorum.
+    pub fn outdated_catalog_age(&self) -> Option<Duration> {
+        *self
+            .catalog_age
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn record_age<R>(&self, response: &Response<R>) {
+        let millis = response
+            .metadata()
+            .get(CATALOG_AGE)
+            .and_then(|it| it.to_str().ok()?.parse().ok());
+        *self
+            .catalog_age
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = millis.map(Duration::from_millis);
+    }
+
     fn stub(&self, server: &str) -> (AdminStub<Channel>, ChannelActivity) {
         let address = self.tunnels.get(server).map_or(server, String::as_str);
         let (channel, activity) = channel(&self.timing, address, None, &self.tls);
@@ -132,7 +156,7 @@ impl AdminClient {
     ) -> Result<(Responder, R), ClientError> {
         first_response(&self.servers(), |server| {
             let (stub, activity) = self.stub(&server);
-            let response = method(stub, request.clone());
+            let response = method(stub, request.clone()).inspect_ok(|it| self.record_age(it));
             async move {
                 let response = call(&server, &activity, limit, response).await?;
                 Ok((
@@ -351,7 +375,7 @@ impl AdminClient {
                 &server,
                 &activity,
                 self.timing.response_timeout,
-                stub.catalog(request),
+                stub.catalog(request).inspect_ok(|it| self.record_age(it)),
             )
             .await?;
 

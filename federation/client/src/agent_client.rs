@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use federation_health::measurements::Measurements;
 use federation_kit::channel::run_while;
 use federation_kit::drain::DrainWatcher;
-use federation_model::{FailoverInputs, FederationView, Revision, TrustDomain};
+use federation_model::{
+    FailoverInputs, FederationView, Revision, SignedOperatorState, TrustDomain,
+};
 use federation_trust::{SharedBundles, SharedIdentity};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -17,12 +19,16 @@ use crate::counts::{CountExchange, RequestCounts};
 use crate::error::ClientError;
 use crate::last_known_good::Store;
 use crate::measure::{Measurer, ReceivedRooms};
+use crate::notices::NoticeFollower;
 use crate::publish::{Publication, PublishStatus, Publisher};
 use crate::renew::{RenewedIdentity, Renewer};
 use crate::report::{LeaseStatus, Reporter};
 use crate::servers::Servers;
 use crate::timing::Timing;
 use crate::watch::{WatchStatus, Watcher};
+
+/// Further notices are dropped. Other clusters repeat them.
+const MAX_WAITING_NOTICES: usize = 16;
 
 /// Configuration of an [`AgentClient`].
 #[derive(Debug)]
@@ -82,6 +88,8 @@ pub struct AgentHandle {
     pub renewed: watch::Receiver<Option<Arc<RenewedIdentity>>>,
     /// The last rooms for spill-over. They arrive only while this replica sends the measurements.
     pub rooms: watch::Receiver<Option<Arc<ReceivedRooms>>>,
+    /// Takes the signed states of other clusters, which can name new servers. They are verified.
+    pub notices: mpsc::Sender<Arc<SignedOperatorState>>,
 }
 
 /// The agent's connection to the federation.
@@ -92,6 +100,7 @@ pub struct AgentClient {
     reporter: Reporter,
     renewer: Renewer,
     measurer: Option<Measurer>,
+    notices: NoticeFollower,
     rooms: watch::Sender<Option<Arc<ReceivedRooms>>>,
     counts: Option<CountExchange>,
     saver: Option<Saver>,
@@ -155,6 +164,7 @@ impl AgentClient {
         let (lease_sender, lease) = watch::channel(LeaseStatus::default());
         let (renewed_sender, renewed) = watch::channel(None);
         let (rooms_sender, rooms) = watch::channel(None);
+        let (notices, received_notices) = mpsc::channel(MAX_WAITING_NOTICES);
 
         let client = Self {
             publisher: Publisher {
@@ -185,6 +195,13 @@ impl AgentClient {
                 view: view_sender,
                 status: watch_sender,
             },
+            notices: NoticeFollower {
+                connector: connector.clone(),
+                bundles: bundles.clone(),
+                clusterset: clusterset.clone(),
+                view: view.clone(),
+                notices: received_notices,
+            },
             renewer: Renewer {
                 connector,
                 identity,
@@ -208,6 +225,7 @@ impl AgentClient {
                 lease,
                 renewed,
                 rooms,
+                notices,
             },
         )
     }
@@ -289,6 +307,7 @@ impl AgentClient {
         );
 
         tasks.spawn(self.watcher.run());
+        tasks.spawn(self.notices.run());
         spawn_for_leader!(
             reporter,
             reporter.status.send_replace(LeaseStatus::default())

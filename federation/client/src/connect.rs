@@ -190,6 +190,7 @@ impl Connector {
             backoff: Backoff::new(min, max),
             position,
             first: true,
+            attempts: 0,
         }
     }
 }
@@ -202,6 +203,8 @@ pub(crate) struct Connections {
     backoff: Backoff,
     position: usize,
     first: bool,
+    /// Connections since the last usable one.
+    attempts: usize,
 }
 
 impl Connections {
@@ -210,21 +213,14 @@ impl Connections {
     pub(crate) async fn next(&mut self, succeeded: bool) -> Connection {
         if succeeded {
             self.backoff.reset();
+            self.attempts = 0;
         }
 
         if !std::mem::take(&mut self.first) {
             self.backoff.wait().await;
         }
 
-        let servers = self.connector.servers.get();
-
-        // `Servers` is never empty.
-        let server = servers
-            .get(self.position % servers.len().max(1))
-            .cloned()
-            .unwrap_or_default();
-        self.position = self.position.wrapping_add(1);
-
+        let server = self.next_address();
         let (channel, activity) = self
             .connector
             .channels
@@ -235,6 +231,21 @@ impl Connections {
             stub: federation_stub(channel),
             activity,
         }
+    }
+
+    /// Each round tries all listed servers, and then the fallbacks.
+    fn next_address(&mut self) -> String {
+        let listed = self.connector.servers.get().len().max(1);
+        let all = self.connector.servers.with_fallbacks();
+        let mut index = self.attempts % all.len().max(1);
+        self.attempts = self.attempts.wrapping_add(1);
+
+        if index < listed {
+            index = self.position % listed;
+            self.position = self.position.wrapping_add(1);
+        }
+        // `Servers` is never empty.
+        all.get(index).cloned().unwrap_or_default()
     }
 }
 

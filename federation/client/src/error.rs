@@ -3,8 +3,8 @@
 use std::error::Error;
 use std::time::Duration;
 
-use federation_api::REASON;
 use federation_api::convert::ConvertError;
+use federation_api::{NEEDS_SAVED_STATE, REASON};
 use federation_trust::TrustError;
 use federation_trust::peer_error::explain_tls;
 use tonic::{Code, Status};
@@ -60,6 +60,12 @@ pub enum ClientError {
         server: String,
         /// The timeout.
         limit: Duration,
+    },
+    /// The view has moved to another incarnation, which lacks what this stream has sent.
+    #[error("the catalog of {server} has a new incarnation")]
+    NewIncarnation {
+        /// Address of the server.
+        server: String,
     },
     /// The server rejected the cluster's registration, and would reject everything that follows.
     #[error("{server} rejected the registration: {message}")]
@@ -151,6 +157,17 @@ impl ClientError {
     /// would interrupt it.
     pub(crate) fn is_displaced(&self) -> bool {
         matches!(self.reason(), Some("fenced" | "held_by_another"))
+    }
+
+    /// Whether the server accepts a watch only with the agent's saved state.
+    pub(crate) fn needs_saved_state(&self) -> bool {
+        let Self::Unavailable { status, .. } = self else {
+            return false;
+        };
+        status
+            .metadata()
+            .get(REASON)
+            .is_some_and(|reason| reason == NEEDS_SAVED_STATE)
     }
 
     /// The server's reason code for a rejection.

@@ -87,7 +87,7 @@ pub async fn join_as_owner(
     }
 
     let request = &request;
-    first_response(&servers.get(), |server| async move {
+    first_response(&servers.with_fallbacks(), |server| async move {
         let (channel, activity) = channel(timing, &server, servers.proxy(), tls);
         let mut stub = federation_stub(channel);
         let response = call(

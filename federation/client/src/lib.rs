@@ -23,6 +23,7 @@ pub mod error;
 pub mod join;
 pub mod last_known_good;
 mod measure;
+mod notices;
 pub mod publish;
 pub mod renew;
 pub mod report;

@@ -104,28 +104,31 @@ impl Renewer {
         let key = &key;
         let timing = &self.connector.timing;
 
-        let mut renewed = first_response(&self.connector.servers.get(), |server| async move {
-            let (channel, activity) = self.connector.channels.connect(timing, &server);
-            let mut stub = federation_stub(channel);
-            let request = wire::RenewRequest { csr: csr.clone() };
+        let mut renewed = first_response(
+            &self.connector.servers.with_fallbacks(),
+            |server| async move {
+                let (channel, activity) = self.connector.channels.connect(timing, &server);
+                let mut stub = federation_stub(channel);
+                let request = wire::RenewRequest { csr: csr.clone() };
 
-            let response = call(
-                &server,
-                &activity,
-                timing.response_timeout,
-                stub.renew(request),
-            )
-            .await?;
+                let response = call(
+                    &server,
+                    &activity,
+                    timing.response_timeout,
+                    stub.renew(request),
+                )
+                .await?;
 
-            let bundle = check_bundle(&server, response.bundle, &self.clusterset)?;
-            let identity = check_certificate(&server, response.chain, key, old.id(), &bundle)?;
+                let bundle = check_bundle(&server, response.bundle, &self.clusterset)?;
+                let identity = check_certificate(&server, response.chain, key, old.id(), &bundle)?;
 
-            Ok(RenewedIdentity {
-                identity,
-                bundle,
-                servers: response.servers,
-            })
-        })
+                Ok(RenewedIdentity {
+                    identity,
+                    bundle,
+                    servers: response.servers,
+                })
+            },
+        )
         .await?;
 
         renewed.servers = servers.unwrap_or(renewed.servers);

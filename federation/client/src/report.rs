@@ -254,6 +254,7 @@ impl Reporter {
             version: self.version.clone(),
             trusted_revision: self.applied.trust.borrow().0,
             outlook: None,
+            incarnation: self.view.borrow().incarnation.0,
         }
     }
 }

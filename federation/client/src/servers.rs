@@ -16,6 +16,9 @@ pub const MAX_SERVERS: usize = 64;
 #[derive(Debug, Clone)]
 pub struct Servers {
     list: Arc<ArcSwap<Vec<String>>>,
+    /// The configured addresses, and those of servers that replace the listed ones. They are dialed
+    /// when no listed server answers.
+    fallbacks: Arc<ArcSwap<Vec<String>>>,
     /// The address to dial instead of each of these advertised addresses.
     overrides: Arc<BTreeMap<String, String>>,
     proxy: Option<HttpProxy>,
@@ -38,9 +41,10 @@ pub enum InvalidServers {
 impl Servers {
     /// Validates a list. Spaces around addresses and empty entries are ignored.
     pub fn new(addresses: Vec<String>) -> Result<Self, InvalidServers> {
-        let list = Arc::new(ArcSwap::from_pointee(validate(&addresses)?));
+        let addresses = validate(&addresses)?;
         Ok(Self {
-            list,
+            list: Arc::new(ArcSwap::from_pointee(addresses.clone())),
+            fallbacks: Arc::new(ArcSwap::from_pointee(addresses)),
             overrides: Arc::default(),
             proxy: None,
         })
@@ -88,6 +92,27 @@ impl Servers {
         self.list
             .store(Arc::new(self.apply_overrides(&validate(&addresses)?)));
         Ok(())
+    }
+
+    /// Adds addresses to dial when no listed server answers, before the earlier such addresses.
+    pub(crate) fn add_fallbacks(&self, addresses: &[String]) -> Result<(), InvalidServers> {
+        let mut fallbacks = validate(addresses)?;
+        let earlier = self.fallbacks.load();
+        fallbacks.extend(earlier.iter().filter(|it| !addresses.contains(it)).cloned());
+        fallbacks.truncate(MAX_SERVERS);
+        self.fallbacks.store(Arc::new(fallbacks));
+        Ok(())
+    }
+
+    /// The current list, and then the fallbacks.
+    pub(crate) fn with_fallbacks(&self) -> Vec<String> {
+        let mut all = self.get().to_vec();
+        for address in self.apply_overrides(&self.fallbacks.load()) {
+            if !all.contains(&address) {
+                all.push(address);
+            }
+        }
+        all
     }
 
     /// The current list.

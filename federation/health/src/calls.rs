@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use federation_model::ActiveCluster;
 use federation_model::capacity::NO_LOADS;
 use federation_model::cluster::Cluster;
 use federation_model::drain::Traffic;
@@ -285,7 +286,19 @@ impl CallerView<'_> {
         let mut weak = Vec::new();
         let mut usable = 0_usize;
 
-        for export in exports {
+        let mut exports = Vec::from_iter(exports);
+        if let Some(active) = ActiveCluster::among(exports.iter().copied()) {
+            exports.retain(|export| export.cluster == active.cluster);
+            if exports.is_empty() {
+                unusable.push(Obstacle {
+                    cause: Cause::NoReadyEndpoints,
+                    cluster: &active.cluster,
+                    since: None,
+                });
+            }
+        }
+
+        for export in exports.iter().copied() {
             let path_problem = self.path_problem(&export.cluster, Some(service));
             match self.obstacle(service, export, path_problem) {
                 Some(obstacle) => unusable.push(obstacle),
@@ -316,7 +329,13 @@ impl CallerView<'_> {
         }
 
         if usable == 0 {
-            return Some(CallHealth::from_obstacles(HealthState::Down, &unusable));
+            let has_last_resort = exports.iter().any(|export| self.is_last_resort(export));
+            let state = if has_last_resort {
+                HealthState::Degraded
+            } else {
+                HealthState::Down
+            };
+            return Some(CallHealth::from_obstacles(state, &unusable));
         }
 
         if self.own.gateways_stopped {
@@ -382,8 +401,24 @@ impl CallerView<'_> {
         let cluster = self.clusters.get(&export.cluster);
         export.ready() > 0
             && self.weakness(export).is_none()
+            && export.active.is_none()
             && cluster.is_none_or(|cluster| cluster.traffic_of(&export.service) != Traffic::NONE)
             && signals.is_none_or(|signals| !signals.gateways_stopped)
+    }
+
+    /// Whether an export is drained without a fence, and could serve the calls.
+    fn is_last_resort(&self, export: &Export) -> bool {
+        let service = &export.service;
+        let is_reserve = self.clusters.get(&export.cluster).is_some_and(|cluster| {
+            cluster.traffic_of(service) == Traffic::NONE && !cluster.is_fenced(service)
+        });
+        let path_problem = self.path_problem(&export.cluster, Some(service));
+
+        is_reserve
+            && export.ready() > 0
+            && self
+                .connection_obstacle(service, export, path_problem)
+                .is_none()
     }
 
     /// Why no call can reach the endpoints of an export.
@@ -414,6 +449,24 @@ impl CallerView<'_> {
             return obstacle(Cause::Drained, None);
         }
 
+        self.connection_obstacle(service, export, path_problem)
+    }
+
+    /// Why the cluster cannot connect to ready endpoints of an export.
+    fn connection_obstacle<'e>(
+        &self,
+        service: &ServiceId,
+        export: &'e Export,
+        path_problem: Option<Cause>,
+    ) -> Option<Obstacle<'e>> {
+        let obstacle = |cause, since| {
+            Some(Obstacle {
+                cause,
+                cluster: &export.cluster,
+                since,
+            })
+        };
+
         let failing = || {
             let since = self
                 .own
@@ -435,7 +488,7 @@ impl CallerView<'_> {
             loads: &NO_LOADS,
             now: self.now,
         };
-        if !inputs.policies.is_empty() && !caller.may_call(service, &export.cluster) {
+        if !inputs.policies.is_empty() && !caller.policy_allows(service, &export.cluster) {
             return obstacle(Cause::NotAllowed, None);
         }
 

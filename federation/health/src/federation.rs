@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::call_problem::CallProblem;
+use super::history::HistoryHealth;
 use super::local_failure::{LocalFailure, LocalFailures};
 use super::problem::Problem;
 
@@ -42,6 +43,8 @@ pub struct FederationHealth {
     pub conflicts: u32,
     /// Clusters whose Envoys or sidecars need attention.
     pub proxies: Vec<ProxyProblems>,
+    /// Whether the agents follow this catalog.
+    pub history: HistoryHealth,
 }
 
 /// What needs attention in a cluster: its proxies, and the failures that its agent reports.
@@ -122,6 +125,7 @@ impl FederationHealth {
         let mut problems = self.server_problems();
         problems.extend(self.mixed_versions());
         problems.extend(self.cluster_problems());
+        problems.extend(self.history.problems());
 
         let quorum = self.quorum_problem();
         // Servers without a quorum refuse the agents, which is no second problem.
@@ -161,6 +165,15 @@ impl FederationHealth {
         }
 
         let majority = voters / 2 + 1;
+        let acknowledging =
+            self.count_servers(|server| server.votes && !self.stalled_servers.contains(&server.id));
+        // A follower does not know since when its leader lacks the majority.
+        if acknowledging < majority {
+            return Some(Problem::NoQuorum {
+                millis: self.quorum_millis.unwrap_or(QUORUM_MILLIS),
+            });
+        }
+
         let reachable = self.count_servers(|server| {
             server.votes && !server.is_unreachable() && !self.stalled_servers.contains(&server.id)
         });

@@ -5,12 +5,14 @@
 //!
 //! Reading order: [`measurements`] (the report of an agent) → [`calls`] (calls from one cluster to
 //! one service) → [`call_problem`] (unhealthy calls with the same cause) → [`federation`] (servers,
-//! clusters and certificates) and [`local_failure`] (what only agents see) → [`problem`] (texts,
+//! clusters and certificates), [`history`] (lost or restored servers) and
+//! [`local_failure`] (what only agents see) → [`problem`] (texts,
 //! severities and next steps). [`paths`] has the causes that concern NAT and relays.
 
 pub mod call_problem;
 pub mod calls;
 pub mod federation;
+pub mod history;
 pub mod local_failure;
 pub mod measurements;
 pub mod paths;
@@ -21,5 +23,6 @@ pub use calls::{CallHealth, CallerView, Cause, HealthState};
 pub use federation::{
     ExpiredCluster, FederationHealth, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
 };
+pub use history::HistoryHealth;
 pub use local_failure::{FailureKind, LocalFailure, LocalFailures};
 pub use problem::{Finding, Problem, Severity};

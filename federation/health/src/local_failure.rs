@@ -33,11 +33,17 @@ pub enum FailureKind {
     RelayUnusable,
     /// Proxies run another minor release of Envoy than the tested one.
     EnvoyUntested,
+    /// A TrafficOverride replaces the drains of the catalog for the clients of the cluster.
+    TrafficOverridden,
+    /// Endpoints of exports fail their HTTP health check, or cannot be checked.
+    HealthCheckFailing,
+    /// Links to other clusters keep losing packets.
+    LinkLossy,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -47,6 +53,9 @@ impl FailureKind {
         Self::CaUnmanaged,
         Self::RelayUnusable,
         Self::EnvoyUntested,
+        Self::TrafficOverridden,
+        Self::HealthCheckFailing,
+        Self::LinkLossy,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -61,6 +70,9 @@ impl FailureKind {
             Self::CaUnmanaged => "ca_unmanaged",
             Self::RelayUnusable => "relay_unusable",
             Self::EnvoyUntested => "envoy_untested",
+            Self::TrafficOverridden => "traffic_overridden",
+            Self::HealthCheckFailing => "health_check_failing",
+            Self::LinkLossy => "link_lossy",
         }
     }
 
@@ -88,6 +100,9 @@ impl FailureKind {
             Self::CaUnmanaged => format!("the agent of {cluster} cannot rotate or store its CA"),
             Self::RelayUnusable => format!("{cluster} cannot use a relay that it names"),
             Self::EnvoyUntested => format!("{cluster} runs an untested release of Envoy"),
+            Self::TrafficOverridden => format!("{cluster} overrides the drains of the catalog"),
+            Self::HealthCheckFailing => format!("health checks fail in {cluster}"),
+            Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }
     }
 }

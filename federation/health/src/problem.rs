@@ -73,6 +73,28 @@ pub enum Problem {
         /// For how many milliseconds.
         millis: u64,
     },
+    /// The servers have started without the catalog of these clusters, whose agents keep their
+    /// views.
+    DataLost { clusters: Vec<String> },
+    /// The servers have started from an old copy of their data.
+    RolledBack {
+        /// The cluster whose agent had a later revision.
+        reporter: String,
+        /// Milliseconds since the servers noticed it.
+        millis: u64,
+    },
+    /// A restore or rollback has ended a drain.
+    DrainLost {
+        cluster: String,
+        /// `*`, `namespace/service` or `zone=NAME`.
+        scope: String,
+    },
+    /// The agent of a cluster renews its lease, but applies no recent revision.
+    AgentOutdated {
+        cluster: String,
+        /// For how many milliseconds.
+        millis: u64,
+    },
     /// The loss of one more server would stop all changes.
     #[serde(rename = "no_spare")]
     NoFaultTolerance {
@@ -177,6 +199,10 @@ impl Problem {
         let critical = match self {
             Self::NoLeader { .. }
             | Self::NoQuorum { .. }
+            | Self::DataLost { .. }
+            | Self::RolledBack { .. }
+            | Self::DrainLost { .. }
+            | Self::AgentOutdated { .. }
             | Self::SharedCa { .. }
             | Self::DiskFull { .. }
             | Self::ClusterExpired { .. } => true,
@@ -208,6 +234,10 @@ impl Problem {
         match self {
             Self::NoLeader { .. } => "no_leader",
             Self::NoQuorum { .. } => "no_quorum",
+            Self::DataLost { .. } => "data_lost",
+            Self::RolledBack { .. } => "rolled_back",
+            Self::DrainLost { .. } => "drain_lost",
+            Self::AgentOutdated { .. } => "agent_outdated",
             Self::NoFaultTolerance { .. } => "no_spare",
             Self::ServerUnreachable { .. } => "server_silent",
             Self::ServerStalled { .. } => "server_stalled",
@@ -243,6 +273,7 @@ impl Problem {
             | Self::DiskFull { server } => format!("server {server}"),
             Self::CertificateExpiring { what, .. } => what.clone(),
             Self::AgentRefused(agent) => format!("{} {}", agent.cluster, agent.instance),
+            Self::DrainLost { cluster, scope } => format!("{cluster} {scope}"),
             _ => self.clusters().join(" "),
         }
     }
@@ -257,6 +288,8 @@ impl Problem {
             Self::AgentRefused(RefusedAgent { cluster, .. })
             | Self::Local(LocalFailure { cluster, .. })
             | Self::ClusterExpired { cluster, .. }
+            | Self::DrainLost { cluster, .. }
+            | Self::AgentOutdated { cluster, .. }
             | Self::AgentDisconnected { cluster, .. }
             | Self::PodsWithoutSidecar { cluster, .. }
             | Self::PolicyNotEnforced { cluster, .. }
@@ -270,6 +303,8 @@ impl Problem {
             | Self::DiskFull { .. }
             | Self::ConflictingExports { .. }
             | Self::CertificateExpiring { .. }
+            | Self::DataLost { .. }
+            | Self::RolledBack { .. }
             | Self::MixedVersions { .. } => Vec::new(),
         };
 

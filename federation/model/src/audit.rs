@@ -200,6 +200,8 @@ pub enum Operation {
         /// The revision of the backup.
         taken_at: Revision,
     },
+    /// The servers started from an old copy of their data.
+    RolledBack,
     /// A server joined as a learner.
     MemberAdded(ServerId),
     /// A learner became a voter.
@@ -256,6 +258,7 @@ impl Change {
             Self::ClusterRemoved { .. } => "cluster_removed",
             Self::ServerOperation(Operation::BackupSaved) => "backup_saved",
             Self::ServerOperation(Operation::Restored { .. }) => "restored",
+            Self::ServerOperation(Operation::RolledBack) => "rolled_back",
             Self::ServerOperation(Operation::MemberAdded(_)) => "member_added",
             Self::ServerOperation(Operation::MemberPromoted(_)) => "member_promoted",
             Self::ServerOperation(Operation::MemberRemoved(_)) => "member_removed",
@@ -343,7 +346,9 @@ impl Change {
             | Self::OwnerReplaced
             | Self::OwnerRecorded
             | Self::VipsConfigured
-            | Self::ServerOperation(Operation::BackupSaved) => String::new(),
+            | Self::ServerOperation(Operation::BackupSaved | Operation::RolledBack) => {
+                String::new()
+            }
         }
     }
 }

@@ -24,7 +24,7 @@ pub const MAX_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 /// The file in a server's data directory from which it restores the state at first start.
 pub const RESTORE_FILE: &str = "restore.backup";
 /// Added to the revision on restore. The result is higher than any revision after the backup, so
-/// that agents load the state again and never confuse two changes with the same revision.
+/// that revisions in certificates and audit records stay unique.
 const REVISION_GAP: u64 = 1_000_000_000_000;
 const MAGIC: &[u8] = b"isthmus backup ";
 /// Length of the checksum line: SHA-256 in hexadecimal between two line breaks.

@@ -1,12 +1,14 @@
 //! Clusters, their gateways and leases.
 
+mod drains;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 use crate::connectivity::Connectivity;
-use crate::drain::{DrainScope, Traffic};
+use crate::drain::{Drain, DrainScope, Traffic};
 use crate::global_host::{GlobalHost, HostGrant, IngressHosts};
 use crate::ids::{ClusterId, InstanceId, NetworkId, Region, ServiceId, UnixMillis, Zone};
 use crate::named_gateway::NamedGateway;
@@ -54,12 +56,18 @@ pub struct Cluster {
     /// The drains whose remaining connections its gateways close. Set by the servers.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub closing: BTreeSet<DrainScope>,
+    /// The drains from which `traffic`, `partial_traffic` and `closing` follow. Set by the servers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub drains: BTreeMap<DrainScope, Drain>,
     /// The global hosts of its ingress gateways.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ingress_hosts: IngressHosts,
     /// The global hosts that it may serve. Set by operators.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub host_grants: BTreeMap<GlobalHost, HostGrant>,
+    /// Whether the catalog was restored, and its agent has not published since. Set by the servers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_agent: bool,
 }
 
 /// An east-west gateway.
@@ -107,6 +115,17 @@ impl Cluster {
         }
         self.traffic
             .min(self.traffic_in(&DrainScope::Service(service.clone())))
+    }
+
+    /// Takes the fields that an agent registers from `other`, except for the trust domain.
+    pub fn copy_registration(&mut self, other: &Self) {
+        self.network.clone_from(&other.network);
+        self.region.clone_from(&other.region);
+        self.zone.clone_from(&other.zone);
+        self.gateways.clone_from(&other.gateways);
+        self.named_gateways.clone_from(&other.named_gateways);
+        self.connectivity.clone_from(&other.connectivity);
+        self.ingress_hosts.clone_from(&other.ingress_hosts);
     }
 
     /// Its public and its private gateways.

@@ -16,16 +16,17 @@ use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
 use crate::global_host::{GlobalHost, HostGrant, IngressHosts};
 use crate::ids::{
-    ClusterId, Generation, InstanceId, NetworkId, Region, Revision, ServiceId, SessionNumber,
-    StreamId, UnixMillis, Zone,
+    ClusterId, Generation, Incarnation, InstanceId, NetworkId, Region, Revision, ServiceId,
+    SessionNumber, StreamId, UnixMillis, Zone,
 };
 use crate::named_gateway::NamedGateway;
+use crate::operator_state::Decisions;
 use crate::owner::Owner;
 use crate::relationship::Relationship;
 use crate::revocation::Revoked;
 use crate::token::{Join, KeyHash, TokenHash};
 use crate::trust_domain::TrustDomain;
-use crate::vip::VipRanges;
+use crate::vip::{Vip, VipRanges};
 
 /// The commands of one Raft log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -316,6 +317,31 @@ pub enum Command {
         /// The set.
         to: u32,
     },
+    /// Starts an incarnation, because an agent has seen changes that the catalog lacks. Since
+    /// [`RECOVERY_COMMAND_SET`].
+    RecordRollback {
+        /// The cluster of that agent.
+        cluster: ClusterId,
+        /// The incarnation to leave. The command has no effect in another incarnation.
+        from: Incarnation,
+        /// The incarnation of the agent's view.
+        seen: Incarnation,
+    },
+    /// Adds what an agent has stored of an earlier incarnation. Since [`RECOVERY_COMMAND_SET`].
+    MergeSavedState {
+        /// The cluster of that agent.
+        cluster: ClusterId,
+        /// The proposing server has verified their signature.
+        decisions: Decisions,
+        /// Services that have no VIP get these VIPs, if they are free.
+        vips: Vec<(ServiceId, Vip)>,
+    },
+    /// Confirms that an agent has published all of its data. Since [`RECOVERY_COMMAND_SET`].
+    ConfirmPublished {
+        cluster: ClusterId,
+        /// The session of the agent.
+        session: SessionNumber,
+    },
     /// Records an operation on the servers in the audit log.
     #[serde(rename = "Operated")]
     RecordOperation {
@@ -327,7 +353,7 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all
 /// members know it, because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 7;
+pub const COMMAND_SET: u32 = 8;
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
 /// catalog.
 pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
@@ -345,6 +371,10 @@ pub const OWNERS_COMMAND_SET: u32 = 7;
 /// The first set whose servers apply patches to the addresses of headless exports.
 pub const ADDRESS_PATCHES_COMMAND_SET: u32 = 7;
 
+/// The first set whose servers store timelines, the decisions of operators, the schedules of drains
+/// and the active clusters of services.
+pub const RECOVERY_COMMAND_SET: u32 = 8;
+
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a
     /// server sends it.
@@ -360,6 +390,9 @@ impl Command {
             | Self::RemoveExport { cluster, .. }
             | Self::PutBundle { cluster, .. }
             | Self::ConfirmTrust { cluster, .. }
+            | Self::RecordRollback { cluster, .. }
+            | Self::MergeSavedState { cluster, .. }
+            | Self::ConfirmPublished { cluster, .. }
             | Self::PutFailoverInputs { cluster, .. } => Some(cluster),
             _ => None,
         }

@@ -19,6 +19,9 @@ pub const MAX_PARTIAL_DRAINS: usize = 256;
 /// Smallest change of traffic, in percentage points. Each change is sent to all clusters.
 const STEP: u64 = 5;
 
+/// Minimum time between two steps that an agent takes by itself, in milliseconds.
+const MIN_STEP_MILLIS: u64 = 250;
+
 /// Traffic of a cluster or gateway, in percent of its normal traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "u8")]
@@ -91,6 +94,11 @@ pub struct DrainOptions {
     pub max_error_increase: Option<u32>,
     /// The east-west gateways close the remaining connections this long after the last step.
     pub close_after_ms: Option<u64>,
+    /// Whether the drained exports get the traffic of clients that have no healthy exporter.
+    /// Otherwise, the drain is a fence. Since
+    /// [`RECOVERY_COMMAND_SET`](crate::command::RECOVERY_COMMAND_SET).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_last_resort: bool,
 }
 
 impl DrainOptions {
@@ -110,6 +118,28 @@ impl Drain {
             to,
             options: DrainOptions::default(),
         }
+    }
+
+    /// A drain that has always had this traffic.
+    pub fn constant(traffic: Traffic) -> Self {
+        Self::new(UnixMillis(0), 0, traffic, traffic)
+    }
+
+    /// Whether it must be kept. It is removed once the traffic is back to normal.
+    pub fn is_active(&self, now: UnixMillis) -> bool {
+        self.traffic(now) != Traffic::ALL || self.to != Traffic::ALL
+    }
+
+    /// When to evaluate it again after `now`.
+    pub fn next_change_at(&self, now: UnixMillis) -> Option<UnixMillis> {
+        let end = self.at.plus(self.duration_ms);
+        if now < end {
+            let step_ms = (self.duration_ms * STEP / 100).max(MIN_STEP_MILLIS);
+            return Some(end.min(now.plus(step_ms)));
+        }
+
+        let events = self.expires_at().into_iter().chain(self.closes_at());
+        events.filter(|at| *at > now).min()
     }
 
     /// When the traffic begins to return.

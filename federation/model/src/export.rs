@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::active_cluster::ActiveCluster;
 use crate::capacity::Rate;
 use crate::endpoint::{Endpoint, MAX_ENDPOINTS};
 use crate::endpoint_list::{EndpointList, MAX_LISTED_ENDPOINTS};
@@ -91,6 +92,10 @@ pub struct Export {
     /// [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Rate>,
+    /// Set if only an operator moves the service's traffic. Since
+    /// [`RECOVERY_COMMAND_SET`](crate::command::RECOVERY_COMMAND_SET).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active: Option<ActiveCluster>,
 }
 
 /// An AuthorizationPolicy that holds in all clusters, for the pods of an exported service.
@@ -371,6 +376,7 @@ impl Export {
             recovery: _,
             policies,
             capacity,
+            active,
         } = self;
 
         cluster == &other.cluster
@@ -387,10 +393,11 @@ impl Export {
             && mtls == &other.mtls
             && policies == &other.policies
             && capacity == &other.capacity
+            && active == &other.active
     }
 
     /// Rejects lists that exceed their limits.
-    pub(crate) fn check_bounds(&self) -> Result<(), Rejection> {
+    pub fn check_bounds(&self) -> Result<(), Rejection> {
         let scope = match &self.scope {
             ExportScope::All => 0,
             ExportScope::Clusters(named) => named.len(),

@@ -16,14 +16,15 @@ mod spill;
 
 use std::num::NonZeroU16;
 
-use self::candidate::{Candidate, Evaluator, assign_tiers};
+use self::candidate::{Candidate, Evaluator, assign_tiers, use_last_resort};
 pub use self::guard::Stranded;
-pub use self::hosts::{HostState, HostTarget, global_hosts};
+pub use self::hosts::{HostEvidence, HostState, HostTarget, global_hosts};
 pub use self::reason::RankReason;
 pub use self::routing::Routing;
 pub use self::share::TOTAL_SHARE;
 use self::share::{Offer, Rules, shares};
 use self::spill::Limit;
+use crate::active_cluster::ActiveCluster;
 use crate::capacity::{ClientLoads, Utilization};
 use crate::cluster::Cluster;
 use crate::connectivity::Path;
@@ -225,12 +226,18 @@ impl Caller<'_> {
         port: &ImportPort,
     ) -> Evaluation<'e> {
         let (scope, policy) = self.inputs.policy(service).unzip();
-        let evaluator = Evaluator::new(self, policy);
-        let exports = exports
-            .into_iter()
-            .filter(|export| port.clusters.contains(&export.cluster));
+        let exports = Vec::from_iter(exports);
+        let active = ActiveCluster::among(exports.iter().copied()).map(|active| &active.cluster);
+        let evaluator = Evaluator::new(self, policy).with_active(active);
 
-        let candidates = assign_tiers(exports.map(|export| evaluator.evaluate(export)).collect());
+        let mut candidates: Vec<_> = exports
+            .iter()
+            .filter(|export| port.clusters.contains(&export.cluster))
+            .map(|export| evaluator.evaluate(export))
+            .collect();
+        use_last_resort(&mut candidates);
+        let candidates = assign_tiers(candidates);
+
         let healthy = candidates
             .iter()
             .filter(|(_, candidate)| candidate.is_healthy())
@@ -260,9 +267,15 @@ impl Caller<'_> {
     pub fn may_call(&self, service: &ServiceId, exporter: &ClusterId) -> bool {
         let cluster = self.clusters.get(exporter);
         let drained = cluster.is_some_and(|cluster| cluster.traffic_of(service) == Traffic::NONE);
+        !drained && self.policy_allows(service, exporter)
+    }
+
+    /// Whether the policy of `service` allows the region of `exporter`.
+    pub fn policy_allows(&self, service: &ServiceId, exporter: &ClusterId) -> bool {
+        let cluster = self.clusters.get(exporter);
         let policy = self.inputs.policy(service).map(|(_, policy)| policy);
         let region = cluster.and_then(|cluster| cluster.region.as_ref());
-        !drained && (exporter == self.cluster || Evaluator::new(self, policy).allows(region))
+        exporter == self.cluster || Evaluator::new(self, policy).allows(region)
     }
 }
 

@@ -4,11 +4,14 @@
 //! The cluster's agent maintains them and works without the servers. The servers store them for
 //! `isthmus explain` and `isthmus failover simulate`, and do not forward them to other clusters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::RECOVERY_COMMAND_SET;
 use crate::connectivity::MAX_RELAYS;
+use crate::endpoint_list::MAX_ENDPOINT_LABELS;
+use crate::export::{MAX_LABEL_VALUE, MAX_QUALIFIED_NAME};
 use crate::ids::{ClusterId, ServiceId};
 use crate::link::Link;
 use crate::policy::{FailoverPolicy, MAX_NAMED, Order, Scope};
@@ -19,6 +22,12 @@ pub const MAX_LINKS: usize = 1_024;
 /// Maximum number of policies of a cluster.
 pub const MAX_POLICIES: usize = 256;
 
+/// The label of a subset that selects the endpoints of one cluster.
+pub const CLUSTER_LABEL: &str = "topology.istio.io/cluster";
+
+/// Maximum number of routed subsets of a cluster.
+pub const MAX_SUBSETS: usize = 256;
+
 /// Links and policies of one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailoverInputs {
@@ -26,6 +35,27 @@ pub struct FailoverInputs {
     pub links: BTreeMap<ClusterId, Link>,
     /// Failover policies by the services that they apply to.
     pub policies: BTreeMap<Scope, FailoverPolicy>,
+    /// The subsets of imports that its routes select. Only the check of a drain uses them. Since
+    /// [`RECOVERY_COMMAND_SET`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub subsets: BTreeSet<RoutedSubset>,
+}
+
+/// The endpoints of a service that have these labels.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RoutedSubset {
+    pub service: ServiceId,
+    pub labels: BTreeMap<String, String>,
+}
+
+impl RoutedSubset {
+    /// Whether an exported endpoint can have its labels.
+    pub fn is_within_limits(&self) -> bool {
+        self.labels.len() <= MAX_ENDPOINT_LABELS
+            && self.labels.iter().all(|(key, value)| {
+                key.len() <= MAX_QUALIFIED_NAME && value.len() <= MAX_LABEL_VALUE
+            })
+    }
 }
 
 impl FailoverInputs {
@@ -57,6 +87,16 @@ impl FailoverInputs {
         })
     }
 
+    /// Removes the fields that servers with this command set do not store.
+    pub fn restrict_to(&mut self, command_set: u32) {
+        if command_set < RECOVERY_COMMAND_SET {
+            self.subsets.clear();
+            for link in self.links.values_mut() {
+                link.is_lossy = false;
+            }
+        }
+    }
+
     /// Rejects lists that exceed their limits.
     pub(crate) fn check_bounds(&self) -> Result<(), Rejection> {
         let names = |policy: &FailoverPolicy| {
@@ -86,6 +126,7 @@ impl FailoverInputs {
             ("relays of a link", most_relays, MAX_RELAYS),
             ("measured clusters", self.links.len(), MAX_LINKS),
             ("failover policies", self.policies.len(), MAX_POLICIES),
+            ("routed subsets", self.subsets.len(), MAX_SUBSETS),
             ("names in a failover policy", most_names, MAX_NAMED),
         ])
     }

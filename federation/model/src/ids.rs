@@ -321,10 +321,13 @@ number_id!(
     Revision
 );
 number_id!(
-    /// Identifies a history of revisions. It increases when a federation is bootstrapped again and
-    /// revisions restart, so that (incarnation, revision) always increases. Zero in data from
-    /// before incarnations existed.
+    /// Identifies a history of revisions. It increases when servers start empty, from a backup or
+    /// from an old copy of their data. Zero in data from before incarnations existed.
     Incarnation
+);
+number_id!(
+    /// Identifies the log entries of one Raft leader. Zero if unknown.
+    TimelineId
 );
 number_id!(
     /// An exporter's version counter of an export. A lower generation never replaces a higher one.

@@ -7,22 +7,22 @@
 //! | topic | modules |
 //! |---|---|
 //! | names and addresses | [`ids`], [`trust_domain`], [`spiffe_id`], [`ip_family`], [`vip`] |
-//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`] |
-//! | trust | [`bundle`], [`rotation`], [`revocation`], [`relationship`] (SPIFFE Federation) |
-//! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
-//! | what one cluster sees | [`item`], [`view`] |
-//! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`], and by [`capacity`] |
-//! | public names for several clusters | [`global_host`] |
-//! | limits for several clusters | [`request_counts`] |
-//! | service graph | [`edge`] → [`graph`] |
-//! | measured traffic | [`traffic`], [`link_traffic`] |
-//! | texts for operators | [`reported_status`] |
-//! | collections | [`shared_map`], [`sorted_lookup`], [`turns`] |
-//! | sample values for tests | [`testing`] |
+//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`],
+//! [`endpoint`], [`endpoint_list`], [`drain`], [`token`] | | trust | [`bundle`], [`rotation`],
+//! [`revocation`], [`relationship`] (SPIFFE Federation) | | replicated state | [`command`] →
+//! [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] | | lost or restored servers |
+//! [`history`], [`operator_state`] | | what one cluster sees | [`item`], [`view`] | | importing
+//! services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]:
+//! [`link`], [`round_trip`], [`recovery`], [`policy`], [`capacity`] and [`active_cluster`] | |
+//! public names for several clusters | [`global_host`] | | limits for several clusters |
+//! [`request_counts`] | | service graph | [`edge`] → [`graph`] | | measured traffic | [`traffic`],
+//! [`link_traffic`] | | texts for operators | [`reported_status`] | | collections | [`shared_map`],
+//! [`sorted_lookup`], [`turns`] | | sample values for tests | [`testing`] |
 //!
 //! Unit tests are beside each module. `tests/it` checks [`state::invariants`] after random
 //! sequences of commands.
 
+pub mod active_cluster;
 mod app_protocol;
 pub mod audit;
 pub mod backup;
@@ -40,6 +40,7 @@ pub mod failover;
 pub mod failover_inputs;
 pub mod global_host;
 pub mod graph;
+pub mod history;
 pub mod ids;
 pub mod import;
 pub mod ip_family;
@@ -47,6 +48,7 @@ pub mod item;
 pub mod link;
 pub mod link_traffic;
 pub mod named_gateway;
+pub mod operator_state;
 pub mod owner;
 pub mod policy;
 pub mod recovery;
@@ -65,11 +67,13 @@ pub mod state;
 pub mod testing;
 pub mod token;
 pub mod traffic;
+pub mod traffic_override;
 pub mod trust_domain;
 pub mod turns;
 pub mod view;
 pub mod vip;
 
+pub use active_cluster::ActiveCluster;
 pub use app_protocol::AppProtocol;
 pub use audit::{Audit, Operator};
 pub use backup::Backup;
@@ -84,15 +88,18 @@ pub use endpoint_list::{EndpointId, EndpointList, ExportPatch, PatchSupport};
 pub use export::{Export, ExportKind, ExportScope, MtlsMode, ServicePort};
 pub use failover_inputs::FailoverInputs;
 pub use global_host::GlobalHost;
+pub use history::HistoryPosition;
 pub use ids::{
     ClusterId, Generation, Incarnation, InstanceId, Namespace, NetworkId, PortName, Region,
-    Revision, ServerId, ServiceId, ServiceName, SessionNumber, StreamId, UnixMillis, Zone,
+    Revision, ServerId, ServiceId, ServiceName, SessionNumber, StreamId, TimelineId, UnixMillis,
+    Zone,
 };
 pub use import::{Import, ImportPort};
 pub use ip_family::IpFamily;
 pub use item::{Item, ItemKey};
 pub use link::Link;
 pub use named_gateway::NamedGateway;
+pub use operator_state::{OperatorState, SignedOperatorState};
 pub use owner::Owner;
 pub use policy::FailoverPolicy;
 pub use recovery::Recovery;

@@ -31,6 +31,10 @@ pub struct Link {
     /// that of the nearest one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub relays: Vec<ClusterId>,
+    /// Whether the link keeps losing packets. Since
+    /// [`RECOVERY_COMMAND_SET`](crate::command::RECOVERY_COMMAND_SET).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lossy: bool,
 }
 
 /// Percentiles of round-trip times.
@@ -55,6 +59,8 @@ pub struct LinkMeasurement {
     pub loss_percent: u8,
     /// The median round trip through each working relay, if no other path works.
     pub relays: BTreeMap<ClusterId, Duration>,
+    /// Whether many recent messages needed a retransmission.
+    pub is_lossy: bool,
 }
 
 impl Link {
@@ -66,6 +72,7 @@ impl Link {
             round_trip,
             loss_percent,
             relays,
+            is_lossy,
         } = measured;
 
         let known = previous.and_then(|previous| previous.round_trip);
@@ -108,6 +115,7 @@ impl Link {
             loss_percent: reported.unwrap_or(*loss_percent).min(100),
             recovery,
             relays,
+            is_lossy: *is_lossy,
         }
     }
 

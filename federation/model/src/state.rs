@@ -5,14 +5,18 @@ mod assigned_domains;
 mod audit_record;
 mod bundles;
 pub mod changes;
+mod decisions;
 mod drains;
 mod exports;
 mod gateway_drains;
 mod host_grants;
+mod incarnations;
 pub mod invariants;
 mod leases;
+mod merge;
 mod owners;
 mod query;
+mod rebuild;
 mod registration;
 mod trust;
 mod vips;
@@ -25,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use apply::{Applied, Outcome};
 pub use changes::{Change, ChangeLog, ChangeLogTail, Position};
+pub use rebuild::Remains;
 pub use trust::RemovedCluster;
 
 use crate::audit::Audit;
@@ -33,7 +38,9 @@ use crate::cluster::Cluster;
 use crate::drain::{Drain, DrainScope};
 use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
+use crate::history::History;
 use crate::ids::{ClusterId, Incarnation, Revision, ServiceId, UnixMillis};
+use crate::operator_state::Decisions;
 use crate::owner::Owner;
 use crate::relationship::Relationship;
 use crate::revocation::Revoked;
@@ -113,6 +120,14 @@ pub struct State {
     tokens: BTreeMap<TokenHash, JoinToken>,
     #[serde(default)]
     audit: Audit,
+    #[serde(default, skip_serializing_if = "History::is_default")]
+    history: History,
+    /// When operators last changed each member, revocation, drain and grant.
+    #[serde(default, skip_serializing_if = "Decisions::is_empty")]
+    decisions: Arc<Decisions>,
+    /// The default of new drains. It is true for installations that began with this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    drains_are_last_resort: bool,
 }
 
 impl State {

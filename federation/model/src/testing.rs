@@ -54,6 +54,8 @@ pub fn cluster(id: &str) -> Cluster {
         gateway_traffic: BTreeMap::new(),
         partial_traffic: BTreeMap::new(),
         closing: BTreeSet::new(),
+        drains: BTreeMap::new(),
+        awaits_agent: false,
         ingress_hosts: BTreeMap::new(),
         host_grants: BTreeMap::new(),
     }
@@ -137,6 +139,7 @@ pub fn export(cluster: &str, service: &str) -> Export {
         recovery: Recovery::Stable,
         policies: Vec::new(),
         capacity: None,
+        active: None,
     }
 }
 

@@ -1,6 +1,9 @@
 //! The catalog as visible to one cluster. Agents build it from a watch and store it as last known
 //! good.
 
+mod unpublished;
+mod without_servers;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -10,11 +13,15 @@ use crate::bundle::Bundle;
 use crate::cluster::Cluster;
 use crate::endpoint_list::ExportPatch;
 use crate::export::Export;
-use crate::ids::{ClusterId, Incarnation, Revision, ServiceId};
+use crate::history::HistoryPosition;
+use crate::ids::{ClusterId, Incarnation, Revision, ServiceId, TimelineId};
 use crate::item::{Item, ItemKey};
+use crate::operator_state::SignedOperatorState;
 use crate::shared_map::SharedMap;
 use crate::trust_domain::TrustDomain;
 use crate::vip::Vip;
+
+pub use self::without_servers::{AgentView, ClusterRecord};
 
 /// All items that one cluster may see at one revision. Consecutive views share unchanged items.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,10 +31,16 @@ pub struct FederationView {
     /// The incarnation of the federation.
     #[serde(default)]
     pub incarnation: Incarnation,
+    /// The timeline of `revision`.
+    #[serde(default)]
+    pub timeline: TimelineId,
+    /// What new servers need if these are lost. Absent until all servers support it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator_state: Option<Arc<SignedOperatorState>>,
     /// Whether an earlier release has saved the view, without fields that it did not know. The
     /// stored key names the newest field of the catalog, so that the views of all earlier releases
     /// lack the key.
-    #[serde(rename = "lacks_connectivity", default = "lacks_fields")]
+    #[serde(rename = "lacks_active_clusters", default = "lacks_fields")]
     pub lacks_fields: bool,
     pub clusters: SharedMap<ClusterId, Cluster>,
     /// Bundles by trust domain.
@@ -45,6 +58,33 @@ fn lacks_fields() -> bool {
 pub type Exporters = BTreeMap<ClusterId, Arc<Export>>;
 
 impl FederationView {
+    pub fn position(&self) -> HistoryPosition {
+        HistoryPosition {
+            incarnation: self.incarnation,
+            timeline: self.timeline,
+            revision: self.revision,
+        }
+    }
+
+    /// All exports, by service and exporter.
+    pub fn all_exports(&self) -> impl Iterator<Item = &Arc<Export>> {
+        self.exports
+            .values()
+            .flat_map(|exporters| exporters.values())
+    }
+
+    /// Removes the exports that match `condition`. Their VIPs stay.
+    pub fn remove_exports(&mut self, condition: impl Fn(&Export) -> bool) {
+        let keys: Vec<ItemKey> = self
+            .all_exports()
+            .filter(|export| condition(export))
+            .map(|export| ItemKey::Export(export.service.clone(), export.cluster.clone()))
+            .collect();
+        for key in &keys {
+            self.remove(key);
+        }
+    }
+
     /// Adds or replaces an item.
     pub fn upsert(&mut self, item: Item) {
         match item {

@@ -59,6 +59,14 @@ impl VipRanges {
         u32::try_from(v4.min(v6)).unwrap_or(u32::MAX)
     }
 
+    /// The number of `vip`; `None` if it is not in the ranges.
+    pub fn index_of(&self, vip: Vip) -> Option<u32> {
+        let offset = u32::from(vip.v4).checked_sub(self.v4.network().into())?;
+        offset
+            .checked_sub(1)
+            .filter(|index| self.nth(*index) == Some(vip))
+    }
+
     /// The VIP number `index`, from 0; `None` if the ranges are too small.
     pub fn nth(&self, index: u32) -> Option<Vip> {
         if index >= self.capacity() {

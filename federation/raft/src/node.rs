@@ -36,6 +36,7 @@ use federation_model::{Command, Revision, ServerId, State, UnixMillis};
 use futures::future::join_all;
 use openraft::RaftMetrics;
 use tokio::sync::{broadcast, watch};
+use tokio::time::Instant;
 
 pub use self::clock::Clock;
 pub use self::config::{NodeConfig, RaftFailure, StartError};
@@ -81,6 +82,7 @@ struct Inner {
     network: Network,
     manager: MembershipManager,
     leadership: watch::Receiver<Leadership>,
+    leader_deadline: watch::Receiver<Instant>,
     join_state: watch::Receiver<JoinState>,
     disk_status: watch::Receiver<DiskStatus>,
     followers: watch::Receiver<FollowerHealth>,
@@ -200,7 +202,11 @@ impl Node {
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let metrics = self.inner.raft.metrics().borrow().clone();
-        let leadership = self.inner.leadership.borrow().clone();
+        let mut leadership = self.inner.leadership.borrow().clone();
+        if !leadership.is_leader() && *self.inner.leader_deadline.borrow() < Instant::now() {
+            leadership.leader = None;
+        }
+
         let membership = Arc::clone(&metrics.membership_config);
         let voters: Vec<u64> = membership.voter_ids().collect();
 

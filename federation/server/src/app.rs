@@ -3,6 +3,8 @@
 
 mod api_port;
 mod gate;
+mod readiness;
+mod restore;
 mod status;
 
 use std::net::SocketAddr;
@@ -17,11 +19,11 @@ use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::expiry::ExpiryMetrics;
 use federation_kit::grpc::TlsIncoming;
-use federation_kit::readiness::{Readiness, ReadinessGate};
+
 use federation_model::Command;
 use federation_raft::{
-    Clock, DiskSpace, JoinState, Leadership, ListenError, Node, NodeConfig, PeerListener,
-    StartError, StoreError,
+    Clock, DiskSpace, Leadership, ListenError, Node, NodeConfig, PeerListener, StartError,
+    StoreError,
 };
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
@@ -35,12 +37,10 @@ use crate::federated_bundles::Fetcher;
 use crate::health::metrics::HealthCollector;
 use crate::metrics::{ClusterCollector, Metrics, NodeCollector, WatchCollector};
 use crate::revocation;
-use crate::services::{Context, DashboardAddresses};
+use crate::services::{Context, DashboardAddresses, Replacement};
 use crate::trust::Trust;
 use crate::{command_set, unused_vips};
 
-/// What `/readyz` names while no leader is known.
-const LEADER_KNOWN: &str = "a leader";
 /// How long a stopping leader waits for another server to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before the VIP ranges are proposed again.
@@ -180,6 +180,10 @@ impl App {
             dashboard: dashboard_port,
         } = listeners;
 
+        if config.await_restore {
+            restore::wait_for_data(&config.data_dir, &process.drain).await?;
+        }
+
         let raft_metrics =
             federation_raft::Metrics::register(registry.sub_registry_with_prefix("isthmus"));
         let node = Node::start(NodeConfig {
@@ -205,7 +209,9 @@ impl App {
         let drain = process.drain.clone().into_observer();
         let advertised = config.advertise_servers.clone();
         let fetcher = Fetcher::new(config.web_roots.as_deref())?;
-        let context = Context::new(node, trust, metrics, advertised, config.limits, drain);
+        let mut context = Context::new(node, trust, metrics, advertised, config.limits, drain);
+        context.replacement = Replacement::load(&config.data_dir);
+        context.drains_are_last_resort = config.drains_are_last_resort;
 
         // This port has neither TLS nor a login, so it serves the dashboard on a loopback address
         // only.
@@ -281,11 +287,8 @@ impl App {
 
         // Registered before the HTTP port is served, so that `/readyz` does not report ready too
         // early.
-        let gate = process.readiness.register(LEADER_KNOWN);
-        tasks.spawn(
-            "readiness",
-            track_readiness(context.node.clone(), process.readiness.clone(), gate),
-        );
+        let track = readiness::track(Arc::clone(&context), process.readiness.clone());
+        spawn_until_drained(process, "readiness", track);
         tasks.spawn("http", http.run(process.drain.clone()));
         start_maintenance(&context, vips, history, fetcher, process);
 
@@ -426,45 +429,6 @@ fn spawn_until_drained(
             () = drain.wait() => {}
         }
     });
-}
-
-/// Keeps the server unready until it is a member and knows a leader: before that, writes would only
-/// wait.
-async fn track_readiness(node: Node, readiness: Readiness, mut gate: ReadinessGate) {
-    let mut join_state = node.join_state();
-    let mut leadership = node.leadership();
-
-    loop {
-        let now = join_state.borrow_and_update().clone();
-        if now == JoinState::Member {
-            break;
-        }
-        gate = readiness.register(now.to_string());
-        if join_state.changed().await.is_err() {
-            return;
-        }
-    }
-
-    loop {
-        if leadership
-            .wait_for(|seen| seen.leader.is_some())
-            .await
-            .is_err()
-        {
-            return;
-        }
-
-        drop(gate);
-        if leadership
-            .wait_for(|seen| seen.leader.is_none())
-            .await
-            .is_err()
-        {
-            return;
-        }
-
-        gate = readiness.register(LEADER_KNOWN);
-    }
 }
 
 /// Each new leader replicates the configured VIP ranges, unless VIPs are allocated from others

@@ -53,6 +53,13 @@ pub struct Config {
     /// Whether this server waits to be added to an existing group. It never founds one.
     #[serde(default)]
     pub join: bool,
+    /// Whether this server waits for `isthmus recover` or `isthmus snapshot restore` while its data
+    /// directory is empty, instead of starting with an empty catalog.
+    #[serde(default)]
+    pub await_restore: bool,
+    /// Whether a drain without `--fence` or `--no-fence` leaves its cluster as the last resort.
+    /// Absent: true, except in clustersets that were created by release 0.3 or earlier.
+    pub drains_are_last_resort: Option<bool>,
     /// Ranges of the VIPs. Ignored once a VIP is allocated.
     #[serde(default)]
     pub vips: VipConfig,

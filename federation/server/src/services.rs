@@ -1,12 +1,14 @@
 //! The gRPC services, one file per method or group of methods. [`Context`] holds what they share.
 
 mod admin;
+mod agent_statuses;
 mod agent_stream;
 mod audit;
 mod backup;
 mod count;
 mod dashboard;
 pub(crate) mod drain;
+mod history;
 mod host_grants;
 mod join;
 mod measure;
@@ -15,6 +17,7 @@ mod ownership;
 mod publish;
 mod relationships;
 mod renew;
+mod replacement;
 mod report;
 mod revocable;
 mod server_status;
@@ -30,6 +33,7 @@ use std::time::{Duration, Instant};
 
 use federation_api::federation as wire;
 use federation_api::federation::federation_server::Federation;
+use federation_health::HistoryHealth;
 use federation_kit::drain::DrainObserver;
 use federation_kit::grpc::TlsPeer;
 use federation_model::{Command, Rejection, Revision};
@@ -48,10 +52,11 @@ use crate::revocation::RevokedIdentities;
 use crate::trust::Trust;
 
 pub use self::admin::AdminService;
+pub use self::agent_statuses::{AgentStatus, AgentStatuses};
 use self::agent_stream::AgentStream;
 pub use self::dashboard::DashboardAddresses;
 use self::ownership::RefusedAgents;
-pub use self::report::{AgentStatus, AgentStatuses};
+pub use self::replacement::Replacement;
 pub use self::watch::{Lag, WatchLags};
 
 /// How long a response may wait until this server has applied the change.
@@ -99,6 +104,10 @@ pub struct Context {
     pub dashboard: DashboardAddresses,
     /// Measurements and health of the clusterset.
     pub health: HealthMonitor,
+    /// Whether other servers have replaced this one.
+    pub replacement: Replacement,
+    /// Replaces the default of new drains in the catalog, if it is configured.
+    pub drains_are_last_resort: Option<bool>,
     joins: join::JoinLimits,
     started: Instant,
 }
@@ -142,6 +151,8 @@ impl Context {
             sessions: Sessions::default(),
             dashboard: DashboardAddresses::default(),
             health: HealthMonitor::default(),
+            replacement: Replacement::default(),
+            drains_are_last_resort: None,
             joins,
             started,
         }
@@ -179,6 +190,40 @@ impl Context {
         }
 
         Ok(servers)
+    }
+
+    /// Whether the agents follow this catalog, as far as this server knows.
+    pub(crate) fn history_health(&self) -> HistoryHealth {
+        let now = self.node.now();
+        let (rollback, lost_drains) = self
+            .node
+            .read(|state, _| (state.last_rollback().cloned(), state.lost_drains().clone()));
+
+        HistoryHealth {
+            foreign_agents: self.reports.foreign(),
+            outdated_agents: self.reports.outdated(),
+            rollback: rollback
+                .map(|rollback| (rollback.reporter.to_string(), now.since(rollback.at)))
+                .filter(|(_, age)| *age < history::ROLLBACK_REPORTED_MILLIS),
+            lost_drains: lost_drains
+                .iter()
+                .map(|(cluster, scope)| (cluster.to_string(), scope.to_string()))
+                .collect(),
+        }
+    }
+
+    /// Milliseconds since the last change of the catalog. Agents renew their leases every few
+    /// seconds.
+    pub(crate) fn catalog_age_millis(&self) -> u64 {
+        self.node.now().since(self.node.last_batch_at())
+    }
+
+    /// Whether a new drain leaves its cluster as the last resort, unless the operator chooses.
+    pub(crate) fn drains_are_last_resort(&self) -> bool {
+        self.node.read(|state, _| {
+            let stored = state.drains_are_last_resort();
+            state.supports_recovery() && self.drains_are_last_resort.unwrap_or(stored)
+        })
     }
 
     /// Whether all servers know the commands of `set`.
@@ -318,6 +363,7 @@ impl Federation for FederationService {
         &self,
         request: Request<wire::JoinRequest>,
     ) -> Result<Response<wire::JoinResponse>, Status> {
+        self.0.check_not_replaced()?;
         let peer = request.extensions().get::<TlsPeer>();
         let _joining = peer.map(|peer| peer.authentication.begin());
         let source = peer.map(|peer| peer.address.into());
@@ -374,7 +420,7 @@ impl Federation for FederationService {
             .0
             .open_agent_stream(request.extensions(), StreamKind::Watch)?;
 
-        let responses = watch::watch(Arc::clone(&self.0), cluster, slot, request.get_ref());
+        let responses = watch::watch(Arc::clone(&self.0), cluster, slot, request.get_ref()).await?;
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
 

@@ -59,20 +59,33 @@ pub fn verify_endorsement(
     new_key: KeyHash,
     bundles: &BundleSet,
 ) -> Result<VerifiedPeer, PeerError> {
+    verify_past_signature(
+        std::slice::from_ref(leaf),
+        &endorsed_bytes(new_key),
+        signature,
+        bundles,
+    )
+}
+
+/// Verifies a signature by the key of `chain`, which `bundles` trusted at the end of its lifetime.
+pub(crate) fn verify_past_signature(
+    chain: &[CertificateDer<'_>],
+    message: &[u8],
+    signature: &[u8],
+    bundles: &BundleSet,
+) -> Result<VerifiedPeer, PeerError> {
+    let leaf = chain.first().ok_or(PeerError::Malformed)?;
     let not_after = u64::try_from(lifetime_of(leaf)?.not_after).unwrap_or_default();
     let peer = verify_peer(
-        std::slice::from_ref(leaf),
+        chain,
         bundles,
         UnixTime::since_unix_epoch(Duration::from_secs(not_after)),
     )?;
 
     let leaf = EndEntityCert::try_from(leaf).map_err(|_| PeerError::Malformed)?;
-    let message = endorsed_bytes(new_key);
+
     for algorithm in [ECDSA_P256_SHA256, ECDSA_P384_SHA384] {
-        if leaf
-            .verify_signature(algorithm, &message, signature)
-            .is_ok()
-        {
+        if leaf.verify_signature(algorithm, message, signature).is_ok() {
             return Ok(peer);
         }
     }

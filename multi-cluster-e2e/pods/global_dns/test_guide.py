@@ -112,7 +112,7 @@ def test_public_name_follows_a_drain_and_a_dead_ingress(tmp_path: Path) -> None:
 
     with ExitStack() as stack:
         stack.callback(run, "isthmus", "dns", "revoke", HOST, check=False)
-        stack.callback(run, "isthmus", "undrain", "east", "--over=0s", check=False)
+        stack.callback(run, "isthmus", "undrain", "east", "--over=1s", check=False)
         for cluster in CLUSTERS:
             stack.callback(kubectl, "delete", "--ignore-not-found", f"--filename={tmp_path}/gateway.yaml", cluster=cluster)
             stack.callback(kubectl, "-n", DEMO, "annotate", "serviceexport/whoami", "isthmus.dev/capacity-", cluster=cluster)

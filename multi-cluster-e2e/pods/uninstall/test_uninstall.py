@@ -32,7 +32,7 @@ def test_uninstall_keeps_the_crds_and_objects_of_users() -> None:
     report("upgrade", EAST, "--set=nodeNamespace=isthmus-node")
     assert "isthmus-node" in kubectl("-n", "isthmus-node", "get", "daemonsets", cluster="east")
     result = report("uninstall", WEST)
-    assert (len(result["kept_crds"]), result["kept_objects"]) == (17, ["ConfigMap/own"])
+    assert (len(result["kept_crds"]), result["kept_objects"]) == (18, ["ConfigMap/own"])
     assert [cluster["id"] for cluster in report("clusters")["clusters"]] == ["east"]
     assert [member["id"] for member in report("members")["members"]] == [1]
     assert report("check", "--wait=1m", "--critical-only")["healthy"]

@@ -4,6 +4,7 @@
 pub mod acknowledged;
 pub mod catalog;
 pub mod fencing;
+pub mod one_history;
 pub mod one_log;
 pub mod revisions;
 pub mod scope;
@@ -34,6 +35,8 @@ pub enum Property {
     Scope,
     /// A view matches the log at its revision.
     Views,
+    /// After the servers have lost data, no agent mixes two histories or loses an export.
+    OneHistory,
     /// A crashed server can start again with the data on its disk.
     Restarts,
     /// All servers and agents agree soon after all faults have ended.
@@ -76,6 +79,7 @@ impl Property {
             Self::Fencing => "fencing",
             Self::Scope => "scope",
             Self::Views => "views",
+            Self::OneHistory => "one-history",
             Self::Restarts => "restarts",
             Self::Converges => "converges",
             Self::Stable => "stable",

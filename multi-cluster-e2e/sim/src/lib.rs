@@ -11,6 +11,7 @@
 //! - [`plan`] derives a run from a seed, and [`run`] executes it on a [`simulation`].
 //! - [`faults`], [`members`] and [`workload`] act on the simulation; [`oracle`] checks the
 //!   [`invariants`].
+//! - [`disaster`] ends some runs with a loss of the servers' data.
 //! - [`environment`] has the disks, the network and the servers, [`agent`] and [`certificates`] the
 //!   clients.
 //! - [`determinism`] and [`random`] make a run repeatable.
@@ -23,6 +24,7 @@ pub mod agent;
 pub mod certificates;
 pub mod defects;
 pub mod determinism;
+pub mod disaster;
 pub mod environment;
 pub mod faults;
 pub mod invariants;

@@ -14,7 +14,8 @@ use tokio::sync::watch;
 
 use crate::defects::Defect;
 use crate::invariants::{
-    Violation, acknowledged, catalog, fencing, one_log, revisions, scope, views, vips,
+    Property, Violation, acknowledged, catalog, fencing, one_history, one_log, revisions, scope,
+    views, vips,
 };
 use crate::trace::Trace;
 
@@ -51,6 +52,8 @@ pub struct History {
     pub acknowledged: BTreeMap<u64, String>,
     /// Number of views that agents received.
     pub views: u64,
+    /// Set once the servers have lost data.
+    pub fork: Option<one_history::Fork>,
     /// All events in order.
     pub trace: Trace,
 }
@@ -75,6 +78,7 @@ impl Oracle {
             scopes: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
             views: 0,
+            fork: None,
             trace,
         };
 
@@ -116,7 +120,9 @@ impl Oracle {
     }
 
     fn check(&self, result: Result<(), Violation>) {
-        if let Err(violation) = result {
+        if let Err(violation) = result
+            && (violation.property == Property::OneHistory || self.history().fork.is_none())
+        {
             self.report(violation);
         }
     }
@@ -180,9 +186,12 @@ impl Oracle {
             history
                 .trace
                 .note(format!("{agent} sees revision {}", view.revision));
-            revisions::view(&mut history, agent, view)
-                .and_then(|()| scope::view(&history, agent, cluster, view))
-                .and_then(|()| views::view(&history, agent, cluster, view))
+            match &history.fork {
+                Some(fork) => one_history::view(fork, agent, view),
+                None => revisions::view(&mut history, agent, view)
+                    .and_then(|()| scope::view(&history, agent, cluster, view))
+                    .and_then(|()| views::view(&history, agent, cluster, view)),
+            }
         };
 
         self.check(result);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::disaster::Disaster;
 use crate::environment::network::Distance;
 use crate::members::{Change, SPARES};
 use crate::random::Random;
@@ -136,6 +137,8 @@ pub struct Plan {
     pub distance: Option<Distance>,
     /// Whether the links become long only after the first election.
     pub delay_jumps: bool,
+    /// The end of the run, in one of four seeds.
+    pub disaster: Option<Disaster>,
 }
 
 /// Longest time from the end of all faults until all servers and agents agree, if all clocks agree.
@@ -171,6 +174,11 @@ impl Plan {
             ends,
             distance: (seed % 8 == 2).then(|| distance(&random, servers)),
             delay_jumps: random.permille(500),
+            disaster: match seed % 16 {
+                1 | 7 | 13 => Some(Disaster::RolledBack),
+                5 => Some(Disaster::DataLost),
+                _ => None,
+            },
         }
     }
 

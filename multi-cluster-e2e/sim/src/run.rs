@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::certificates::Certificates;
 use crate::defects::Defect;
 use crate::determinism;
+use crate::disaster::Disaster;
 use crate::faults;
 use crate::invariants::{Property, Violation, stable};
 use crate::members::{self, SPARES};
@@ -153,7 +154,12 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
         simulation.heal().await?;
         converge(&simulation, plan.bound()).await?;
         healed = faults_ended.elapsed();
-        simulation.check_acknowledged()
+        simulation.check_acknowledged()?;
+
+        match plan.disaster {
+            Some(disaster) => disaster.strike(&simulation, &plan).await,
+            None => Ok(()),
+        }
     };
 
     let mut panicked = first_panic();
@@ -186,8 +192,10 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
         faults: plan
             .faults
             .iter()
-            .fold(BTreeMap::new(), |mut counts, (_, fault)| {
-                *counts.entry(fault.name().to_owned()).or_default() += 1;
+            .map(|(_, fault)| fault.name())
+            .chain(plan.disaster.map(Disaster::name))
+            .fold(BTreeMap::new(), |mut counts, name| {
+                *counts.entry(name.to_owned()).or_default() += 1;
                 counts
             }),
         last: violation
@@ -214,7 +222,7 @@ async fn first_commit(simulation: &Simulation, bound: Duration) -> Result<(), Vi
 }
 
 /// Waits until all servers and agents agree, for at most `bound`.
-async fn converge(simulation: &Simulation, bound: Duration) -> Result<(), Violation> {
+pub(crate) async fn converge(simulation: &Simulation, bound: Duration) -> Result<(), Violation> {
     let mut difference = String::new();
     let converged = tokio::time::timeout(bound, async {
         while let Some(found) = simulation.difference() {

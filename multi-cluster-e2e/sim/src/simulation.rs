@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use federation_client::Publication;
-use federation_model::{ClusterId, InstanceId, Revision, ServerId};
+use federation_model::{ClusterId, FederationView, InstanceId, Revision, ServerId};
 use federation_raft::{Member, MemberRole, Node};
 use tokio::sync::watch;
 
 use crate::agent::{self, Agent, AgentIdentity, Listener, Listeners, version};
 use crate::certificates::Certificates;
 use crate::defects::Defect;
-use crate::environment::disk::{SimulatedDisk, Speed};
+use crate::environment::disk::{DiskImage, SimulatedDisk, Speed};
 use crate::environment::network::Network;
 use crate::environment::server::{Server, Settings};
 use crate::invariants::{Property, Violation, acknowledged, views};
@@ -240,6 +240,29 @@ impl Simulation {
                 .note(format!("server {} gets an empty disk", server.id));
             server.replace_disk();
         }
+    }
+
+    /// The content of all disks. The servers must be down.
+    #[must_use]
+    pub fn copy_disks(&self) -> Vec<DiskImage> {
+        self.disks.iter().map(SimulatedDisk::copy).collect()
+    }
+
+    /// Goes back to the result of [`Self::copy_disks`]. The servers must be down.
+    pub fn restore_disks(&self, images: Vec<DiskImage>) {
+        for (disk, image) in self.disks.iter().zip(images) {
+            disk.restore(image);
+        }
+    }
+
+    /// The view of each agent, by its name.
+    #[must_use]
+    pub fn views(&self) -> BTreeMap<String, Arc<FederationView>> {
+        let agents = self.agents();
+        let all = agents.by_cluster.iter().flatten();
+
+        all.map(|agent| (agent.name.clone(), Arc::clone(&agent.handle.view.borrow())))
+            .collect()
     }
 
     /// Changes a server's clock by `millis`.

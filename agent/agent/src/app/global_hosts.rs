@@ -25,6 +25,7 @@ use tokio::sync::watch;
 
 use self::answers::AnswerTask;
 use self::prober::Prober;
+use super::http_prober::HttpProber;
 use super::mesh::Translations;
 use crate::config::Config;
 use crate::status::StatusPage;
@@ -110,6 +111,7 @@ impl GlobalHosts {
                 local: local_seen,
                 client: Arc::clone(&status.client),
                 table,
+                records: status.records.clone(),
             };
             tasks.spawn("global DNS answers", answers.run(drain.clone()));
             tasks.spawn_fallible("global DNS", server.run(drain.signaled()));
@@ -151,6 +153,7 @@ async fn follow(
     drain: DrainWatcher,
 ) {
     let mut prober = Prober::default();
+    let mut checks = HttpProber::default();
     loop {
         let translation = translations.borrow_and_update().clone();
         let (view, inputs) = federation.current();
@@ -159,6 +162,7 @@ async fn follow(
         let hosts = match translation {
             Some(translation) => {
                 prober.follow(&health::probe_addresses(&translation));
+                checks.follow(&health::check_targets(&translation));
 
                 let probes = prober.results();
                 let registered = view.clusters.get(&federation.cluster);
@@ -166,6 +170,7 @@ async fn follow(
                     &translation,
                     Observations {
                         probes,
+                        checks: checks.verdicts(),
                         links: &inputs.links,
                         registered,
                         previous: &previous,
@@ -189,6 +194,7 @@ async fn follow(
             Ok(()) = translations.changed() => {}
             () = federation.changed() => {}
             () = prober.changed() => {}
+            () = checks.changed() => {}
             () = drain.wait() => return,
         }
     }

@@ -5,20 +5,26 @@
 //! them to explain the routing of this cluster.
 
 mod links;
+mod returning;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use agent_imports::policy::Policies;
 use agent_imports::{FailoverContext, policy};
+use agent_objects::{LocalObjects, Table};
+use agent_policy::{DestinationRule, RuleHost};
 use federation_client::AgentHandle;
 use federation_kit::channel::wait_until;
 use federation_model::capacity::ClientLoads;
-use federation_model::{FailoverInputs, UnixMillis};
+use federation_model::failover_inputs::{MAX_SUBSETS, RoutedSubset};
+use federation_model::{FailoverInputs, FederationView, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::links::LinkDebouncer;
+use self::returning::ReturningAgents;
 use crate::control::probes::{
     ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways,
 };
@@ -26,26 +32,21 @@ use crate::load::{LoadState, Loads};
 
 /// Time without a message from a server after which the view counts as outdated. Servers send one
 /// each second, and an election is shorter.
-const DISCONNECTED_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const DISCONNECTED_AFTER: Duration = Duration::from_secs(5);
+/// The same after a start. The stored view lacks what other clusters have sent directly.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a disconnected agent checks whether it is connected again.
 const RECONNECT_CHECK: Duration = Duration::from_secs(1);
 
 /// The time of the clusterset: the last time received from the leader plus the time since then. The
 /// local time before the first message from a server.
 #[derive(Debug, Clone)]
-pub(super) struct ClustersetClock(pub(super) Arc<OnceLock<AgentHandle>>);
+pub(crate) struct ClustersetClock(pub(crate) Arc<OnceLock<AgentHandle>>);
 
 impl ClustersetClock {
-    pub(super) fn now(&self) -> UnixMillis {
+    pub(crate) fn now(&self) -> UnixMillis {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let leader_time = self.0.get().and_then(|client| {
-            let watch = client.watch.borrow();
-            Some(
-                watch
-                    .leader_time
-                    .plus(millis(watch.last_message_at?.elapsed())),
-            )
-        });
+        let leader_time = self.0.get().and_then(|client| client.watch.borrow().now());
 
         let local_time = || {
             UnixMillis(
@@ -64,7 +65,9 @@ pub(super) struct PeerHealthTracker {
     reports: watch::Receiver<ProbeReports>,
     clock: ClustersetClock,
     links: LinkDebouncer,
+    returning: ReturningAgents,
     policies: Policies,
+    destination_rules: Table<DestinationRule>,
     inputs: Arc<FailoverInputs>,
     /// The same with as many policies as the servers accept.
     reported: watch::Sender<Arc<FailoverInputs>>,
@@ -85,7 +88,9 @@ impl PeerHealthTracker {
             reports: probes.subscribe(),
             clock,
             links: LinkDebouncer::default(),
+            returning: ReturningAgents::default(),
             policies: Policies::default(),
+            destination_rules: Table::default(),
             inputs: Arc::default(),
             reported,
             load_state: loads.subscribe(),
@@ -101,31 +106,43 @@ impl PeerHealthTracker {
 
     /// The context for the next plan. Returns the previous inputs by pointer if they did not
     /// change; jitter of a link is not a change.
-    pub(super) fn update(&mut self, policies: &Policies) -> FailoverContext {
+    pub(super) fn update(
+        &mut self,
+        objects: &LocalObjects,
+        view: &FederationView,
+    ) -> FailoverContext {
+        let policies = &objects.policies;
         let now = self.clock.now();
         let measurements = best_measurements(&self.reports.borrow_and_update(), Instant::now());
         let last = Arc::clone(&self.inputs);
-        let links = self
+        let mut links = self
             .links
             .update(&last.links, &measurements, Instant::now(), now);
+        self.returning.update(&mut links, view, now);
+
         let same_policies = *policies == self.policies;
 
-        if links != last.links || !same_policies {
+        let same_rules = objects.destination_rules == self.destination_rules;
+        if links != last.links || !same_policies || !same_rules {
             let effective = if same_policies {
                 last.policies.clone()
             } else {
                 policy::effective_policies(policies)
             };
             self.policies.clone_from(policies);
+            self.destination_rules
+                .clone_from(&objects.destination_rules);
 
             let reported = FailoverInputs {
                 links: links.clone(),
                 policies: policy::reported(&effective),
+                subsets: routed_subsets(&self.destination_rules),
             };
             self.reported.send_replace(reported.into());
             self.inputs = Arc::new(FailoverInputs {
                 links,
                 policies: effective,
+                subsets: BTreeSet::new(),
             });
         }
 
@@ -142,14 +159,15 @@ impl PeerHealthTracker {
         }
     }
 
-    /// When the agent counts as disconnected, unless a server sends a message before.
+    /// When the agent counts as disconnected, unless a server with a quorum sends a message before.
     fn disconnected_at(&self) -> Instant {
-        let last_message_at = self
-            .clock
-            .0
-            .get()
-            .and_then(|client| client.watch.borrow().last_message_at);
-        last_message_at.unwrap_or(self.started) + DISCONNECTED_AFTER
+        let watch = self.clock.0.get().map(|client| client.watch.borrow());
+
+        match watch.and_then(|watch| Some((watch.last_message_at?, watch.has_quorum()))) {
+            Some((last_message_at, true)) => last_message_at + DISCONNECTED_AFTER,
+            Some((last_message_at, false)) => last_message_at,
+            None => self.started + FIRST_MESSAGE_TIMEOUT,
+        }
     }
 
     /// Waits for a new report or load, for the expiry of a report or link, until the clusterset's
@@ -173,4 +191,24 @@ impl PeerHealthTracker {
             () = async { sleep(wait.unwrap_or_default()).await }, if wait.is_some() => {}
         }
     }
+}
+
+/// The subsets of DestinationRules, so that the check of a drain can protect them.
+fn routed_subsets(rules: &Table<DestinationRule>) -> BTreeSet<RoutedSubset> {
+    let mut subsets = BTreeSet::new();
+
+    for rule in rules.values() {
+        if let RuleHost::Service(host) = &rule.host {
+            subsets.extend(rule.subsets.values().map(|subset| RoutedSubset {
+                service: host.id.clone(),
+                labels: subset.labels.clone(),
+            }));
+        }
+    }
+
+    subsets
+        .into_iter()
+        .filter(RoutedSubset::is_within_limits)
+        .take(MAX_SUBSETS)
+        .collect()
 }

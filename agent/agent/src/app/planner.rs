@@ -4,6 +4,7 @@
 //! Changes that arrive during planning are part of the next plan. Changed exports are published
 //! before the local plan is computed, because they take longer to reach other clusters.
 
+mod effective_view;
 mod kubernetes;
 mod local_paths;
 mod local_view;
@@ -31,7 +32,9 @@ use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
+use self::effective_view::Conditions;
 use super::gateway_hosts::{GatewayHosts, resolve_view};
+use super::health_checks::HealthCheckResults;
 use super::import_budget::ImportBudget;
 use super::leadership::Leadership;
 use super::peer_health::PeerHealthTracker;
@@ -43,6 +46,7 @@ use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::source::SourceState;
 
+pub(super) use effective_view::EffectiveView;
 pub(super) use kubernetes::{KubernetesOutputs, KubernetesPlanner};
 pub(super) use local_paths::saved_local_paths;
 pub(super) use local_view::LocalViewCache;
@@ -59,6 +63,8 @@ pub(super) struct Planner {
     pub(super) planner: agent_imports::ImportPlanner,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) view: watch::Receiver<Arc<FederationView>>,
+    pub(super) effective_view: EffectiveView,
+    pub(super) health_checks: watch::Receiver<Arc<HealthCheckResults>>,
     pub(super) local_views: LocalViewCache,
     /// Set if Envoys follow routes and policies.
     pub(super) mesh: Option<MeshPlanner>,
@@ -166,13 +172,14 @@ impl Planner {
                 .kubernetes
                 .as_mut()
                 .is_some_and(KubernetesPlanner::is_view_confirmed);
-            let view = Arc::clone(&self.view.borrow_and_update());
+            let catalog = Arc::clone(&self.view.borrow_and_update());
+            let failover = self.peer_health.update(&source.objects, &catalog);
+            let view = self.view_with_peers(&catalog, &source, &failover);
             let local = self.local_view(&source, &view);
 
             // After the shared policies are read: they also apply if their export is left out.
             let view = budget.admit(&view, &self.plan_config.cluster);
             let trust = self.apply_trust();
-            let failover = self.peer_health.update(&source.objects.policies);
 
             let has_new_publication = self.publish(&view, &local);
             let has_new_role = send_if_changed(&self.leadership.publishes, publishes);
@@ -180,6 +187,11 @@ impl Planner {
                 // Lets the publisher, which was woken on this thread, run before planning.
                 yield_now().await;
             }
+
+            let publication = Arc::clone(&self.publication.borrow());
+            let view = self
+                .effective_view
+                .with_own(&view, &publication, failover.now);
 
             self.metrics.source_changed(&source);
 
@@ -233,12 +245,19 @@ impl Planner {
 
     /// Waits for a change of an input other than the leadership, or until `replan_at`.
     async fn input_changed(&mut self, replan_at: Option<UnixMillis>) {
+        let deadline = replan_at
+            .into_iter()
+            .chain(self.effective_view.next_change_at)
+            .min();
+
         tokio::select! {
             Ok(()) = self.source.changed() => {}
             Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
             Ok(()) = self.view.changed() => {}
             Ok(()) = self.trust.changed() => {}
-            () = self.peer_health.changed(replan_at) => {}
+            () = self.peer_health.changed(deadline) => {}
+            () = self.effective_view.changed() => {}
+            Ok(()) = self.health_checks.changed() => {}
             Ok(()) = self.gateway_hosts.changed() => {}
             Ok(()) = self.ingress_hosts.changed() => {}
             Ok(()) = self.lists_endpoints.changed() => {}
@@ -249,7 +268,24 @@ impl Planner {
         }
     }
 
+    fn view_with_peers(
+        &mut self,
+        catalog: &Arc<FederationView>,
+        source: &SourceState,
+        failover: &FailoverContext,
+    ) -> Arc<FederationView> {
+        let conditions = Conditions {
+            overrides: &source.objects.overrides(),
+            is_disconnected: failover.is_disconnected,
+            now: failover.now,
+        };
+
+        self.effective_view.with_peers(catalog, &conditions)
+    }
+
     fn local_view(&mut self, source: &Arc<SourceState>, view: &FederationView) -> Arc<LocalView> {
+        self.local_views
+            .set_failing(&self.health_checks.borrow_and_update().failing);
         self.local_views
             .set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
         self.local_views

@@ -30,6 +30,7 @@ use super::probes::Probes;
 use super::service::{GatewayControlService, GatewayReports};
 use super::tls::{Tls, TlsListenError, TlsListener};
 use super::tls_server::{PodReports, serve_tls};
+use crate::peer_records::PeerRecords;
 
 /// The local listener failed.
 #[derive(Debug, thiserror::Error)]
@@ -170,6 +171,11 @@ impl LocalApi {
         self.reports.probes.clone()
     }
 
+    /// The records that the gateways carry between clusters.
+    pub fn peer_records(&self) -> PeerRecords {
+        self.reports.records.clone()
+    }
+
     /// The request statistics that gateways and Envoys report.
     pub fn traffic(&self) -> TrafficCollector {
         self.reports.traffic.clone()
@@ -239,6 +245,7 @@ impl LocalApi {
                 MetricsServiceServer::new(envoy_stats)
                     .max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
             )
+            .add_service(control.peer_records().into_server())
             .add_service(AccessLogServiceServer::new(plaintext))
             .add_service(
                 GatewayControlServer::new(control.clone())

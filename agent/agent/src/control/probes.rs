@@ -282,6 +282,7 @@ fn to_measurement(probed: wire::ProbedCluster) -> Result<(ClusterId, LinkMeasure
             round_trip,
             loss_percent,
             relays,
+            is_lossy: probed.is_lossy,
         },
     ))
 }

@@ -22,7 +22,9 @@ use super::authorizer::AuthorizedCall;
 use super::config_encoder::ConfigEncoder;
 use super::gateways::{GatewayWatch, Gateways, MAX_NAME_BYTES};
 use super::local_addresses::LocalAddressService;
+use super::peer_records::PeerRecordService;
 use super::probes::Probes;
+use crate::peer_records::PeerRecords;
 
 /// Serves all east-west gateways of the cluster.
 #[derive(Debug, Clone)]
@@ -46,6 +48,8 @@ pub struct GatewayReports {
     pub probes: Probes,
     /// The request statistics of their clients.
     pub traffic: TrafficCollector,
+    /// The records that they have fetched from other clusters.
+    pub records: PeerRecords,
 }
 
 impl GatewayControlService {
@@ -63,6 +67,13 @@ impl GatewayControlService {
             stop,
             has_assigned_ports: false,
             local_addresses: None,
+        }
+    }
+
+    pub(super) fn peer_records(&self) -> PeerRecordService {
+        PeerRecordService {
+            records: self.reports.records.clone(),
+            stop: self.stop.clone(),
         }
     }
 }

@@ -88,6 +88,7 @@ pub(super) async fn serve_tls(
         .clone()
         .map(LocalAddressesServer::new);
 
+    let records = control.peer_records().into_server();
     let control = GatewayControlServer::new(control)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
@@ -97,6 +98,7 @@ pub(super) async fn serve_tls(
     let for_pods = server()
         .add_optional_service(authorized(directory, &authorizer))
         .add_optional_service(authorized(addresses, &authorizer))
+        .add_service(AuthorizedService::new(records, authorizer.clone()))
         .add_service(AuthorizedService::new(control, authorizer.clone()))
         .add_optional_service(authorized(sidecars, &all_accounts))
         .add_optional_service(authorized(nodes.clone().map(node_control), &all_accounts))

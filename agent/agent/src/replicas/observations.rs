@@ -1,5 +1,5 @@
-//! What every replica needs from the others: probes, so that all fail over alike, the load, and the
-//! clusters that workloads use.
+//! What every replica needs from the others: probes, so that all fail over alike, the load, the
+//! records of other clusters, and the clusters that workloads use.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::DataPlane;
 use super::load_exchange::LoadExchange;
+use super::record_exchange::RecordExchange;
 use crate::control::probes::ProbeReports;
 use crate::load::PeerRole;
 
@@ -28,6 +29,7 @@ pub(super) struct Exchange {
     /// The last change of the used clusters that was sent.
     used_until: u64,
     pub(super) load: LoadExchange,
+    records: RecordExchange,
 }
 
 impl Exchange {
@@ -37,6 +39,7 @@ impl Exchange {
         probes.mark_changed();
 
         Self {
+            records: RecordExchange::new(plane.records.clone(), peer.clone()),
             plane,
             peer,
             probes,
@@ -61,6 +64,9 @@ impl Exchange {
                     return wire::Observations { used_clusters: used.collect(), ..wire::Observations::default() };
                 }
                 load = self.load.next() => return load,
+                record = self.records.next() => {
+                    return wire::Observations { record: Some(record), ..Default::default() };
+                }
             }
         }
     }
@@ -89,6 +95,10 @@ impl Exchange {
     pub(super) fn receive(&mut self, observations: wire::Observations) {
         if let Err(error) = self.load.receive(observations.demand, observations.rooms) {
             tracing::warn!(%error, replica = self.peer, "ignoring an invalid load");
+        }
+
+        if let Some(record) = observations.record {
+            self.records.receive(record);
         }
 
         for ProbedRequest { gateway, clusters } in observations.probes {

@@ -67,6 +67,17 @@ impl StatusPage {
             ),
             (FailureKind::ImportsIncomplete, self.missing_imports()),
             (FailureKind::ExportsUnavailable, self.missing_exports()),
+            (FailureKind::TrafficOverridden, self.active_overrides()),
+            (
+                FailureKind::HealthCheckFailing,
+                self.health_checks
+                    .borrow()
+                    .problems
+                    .values()
+                    .cloned()
+                    .collect(),
+            ),
+            (FailureKind::LinkLossy, self.lossy_links()),
             (
                 FailureKind::CaUnmanaged,
                 self.trust_problem
@@ -77,6 +88,38 @@ impl StatusPage {
                     .collect(),
             ),
         ])
+    }
+
+    fn active_overrides(&self) -> Vec<String> {
+        let now = self.now();
+        let source = self.source.borrow();
+        let active = source
+            .objects
+            .traffic_overrides
+            .iter()
+            .filter(|(_, it)| it.is_active(now));
+
+        active
+            .map(|(key, it)| {
+                format!(
+                    "TrafficOverride {key} sets {} to {}",
+                    it.scope.describe(&it.cluster),
+                    it.traffic
+                )
+            })
+            .collect()
+    }
+
+    fn lossy_links(&self) -> Vec<String> {
+        let inputs = self.failover_inputs.borrow();
+        let lossy = inputs
+            .links
+            .iter()
+            .filter(|(_, link)| link.is_lossy && link.is_reachable());
+
+        lossy
+            .map(|(cluster, _)| format!("many packets to or from {cluster} are lost"))
+            .collect()
     }
 
     fn failed_reads(&self) -> Vec<String> {
@@ -114,7 +157,7 @@ impl StatusPage {
     }
 
     fn missing_imports(&self) -> Vec<String> {
-        let view = Arc::clone(&self.view.borrow());
+        let view = Arc::clone(&self.stored_view.borrow());
         let ports = self
             .kubernetes
             .as_ref()

@@ -59,6 +59,9 @@ pub struct Observations {
     /// Only from the leader. Absent if there are no new ones.
     #[prost(message, optional, tag = "4")]
     pub rooms: ::core::option::Option<Rooms>,
+    /// The answer of another cluster to a gateway of the sender.
+    #[prost(message, optional, tag = "5")]
+    pub record: ::core::option::Option<crate::gateway::PeerRecord>,
 }
 /// The calls to each service with a capacity. A follower sends those of its own proxies, and the leader those of the cluster.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -7,12 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::ServiceExport;
-use federation_model::export::MAX_NAMES;
-use federation_model::{ClusterId, Export, ExportKind, ExportScope, MtlsMode, Rate, SpiffeId};
+use agent_policy::health_check::HealthCheck;
+use federation_model::export::{MAX_NAMES, Protocol};
+use federation_model::{
+    ClusterId, Export, ExportKind, ExportScope, MtlsMode, Rate, ServicePort, SpiffeId,
+};
 use k8s_openapi::api::core::v1::Service;
 
 use super::{ClusterFacts, invalid_field, shorten};
-use crate::local::InvalidExport;
+use crate::local::{EndpointCheck, InvalidExport};
 
 const PREFIX: &str = "isthmus.dev/";
 /// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each
@@ -32,7 +35,25 @@ const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
 /// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills
 /// over to other clusters.
 const CAPACITY: &str = "isthmus.dev/capacity";
-const KNOWN: [&str; 5] = [MTLS, SCOPE, IDENTITIES, PROXY_PROTOCOL, ENDPOINT_LABELS];
+/// `Manual`: one cluster receives all traffic, until `isthmus promote` selects another. Default:
+/// `Automatic`.
+const FAILOVER: &str = "isthmus.dev/failover";
+/// With `Manual`, the exporter with the highest term is active. `isthmus promote` sets it.
+const TERM: &str = "isthmus.dev/term";
+/// A path such as `/healthz`, or `8080/healthz` with a port of the Service. Endpoints that respond
+/// with a status of 500 or more, or not in time, are not ready.
+const HEALTH_CHECK: &str = "isthmus.dev/health-check";
+
+const KNOWN: [&str; 8] = [
+    MTLS,
+    SCOPE,
+    IDENTITIES,
+    PROXY_PROTOCOL,
+    ENDPOINT_LABELS,
+    FAILOVER,
+    TERM,
+    HEALTH_CHECK,
+];
 
 /// What the annotations set.
 #[derive(Debug, Clone)]
@@ -42,12 +63,17 @@ pub(super) struct ExportOptions {
     pub(super) is_mtls_automatic: bool,
     pub(super) proxy_protocol: bool,
     pub(super) listed_labels: Option<BTreeSet<String>>,
+    /// Set if the service fails over manually.
+    pub(super) term: Option<u64>,
+    pub(super) health_check: Option<EndpointCheck>,
 }
 
 pub(super) fn parse(
     export: &ServiceExport,
     service: &Service,
     facts: &ClusterFacts,
+    kind: ExportKind,
+    ports: &[ServicePort],
 ) -> Result<ExportOptions, InvalidExport> {
     check_places(export, service)?;
     let annotations = &export.annotations;
@@ -68,6 +94,11 @@ pub(super) fn parse(
 
     Ok(ExportOptions {
         scope: scope(annotations.get(SCOPE))?,
+        term: term(annotations, kind)?,
+        health_check: annotations
+            .get(HEALTH_CHECK)
+            .map(|text| health_check(text, ports))
+            .transpose()?,
         mtls,
         // Only a gateway that terminates mTLS writes the PROXY header. Otherwise, the client could
         // write its own.
@@ -146,6 +177,50 @@ fn check_places(export: &ServiceExport, service: &Service) -> Result<(), Invalid
     }
 
     Ok(())
+}
+
+fn term(
+    annotations: &BTreeMap<String, String>,
+    kind: ExportKind,
+) -> Result<Option<u64>, InvalidExport> {
+    let mode = annotations
+        .get(FAILOVER)
+        .map(|mode| mode.trim().to_lowercase());
+
+    match mode.as_deref() {
+        None | Some("automatic") => Ok(None),
+        Some("manual") if kind == ExportKind::Headless => Err(invalid_annotation(
+            FAILOVER,
+            "requires a Service with a cluster IP, because clients of a headless one select pods",
+        )),
+        Some("manual") => {
+            let term = annotations
+                .get(TERM)
+                .map_or(Ok(0), |term| term.trim().parse());
+            term.map(Some)
+                .map_err(|_| invalid_annotation(TERM, "must be a whole number"))
+        }
+        Some(other) => Err(invalid_annotation(
+            FAILOVER,
+            format!("{:?} is neither Automatic nor Manual", shorten(other)),
+        )),
+    }
+}
+
+/// The default port is the first TCP port.
+fn health_check(text: &str, ports: &[ServicePort]) -> Result<EndpointCheck, InvalidExport> {
+    let check: HealthCheck = text
+        .parse()
+        .map_err(|error| invalid_annotation(HEALTH_CHECK, error))?;
+    let port = ports
+        .iter()
+        .find(|it| it.protocol == Protocol::Tcp && check.port.is_none_or(|port| port == it.port))
+        .ok_or_else(|| invalid_annotation(HEALTH_CHECK, "the Service has no such TCP port"))?;
+
+    Ok(EndpointCheck {
+        port: port.port,
+        path: check.path,
+    })
 }
 
 fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {

@@ -1,7 +1,8 @@
 //! [`derive_local_view`](super::derive_local_view) with a cache: an export is derived again only if
 //! one of its objects changed, which is found by comparing pointers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ServiceExport, Slices};
@@ -10,7 +11,7 @@ use k8s_openapi::api::core::v1::Service;
 
 use super::annotations::ExportOptions;
 use super::{ClusterFacts, DerivedExport, DrainedZones, derive_export};
-use crate::local::{InvalidExport, LocalExport, LocalView};
+use crate::local::{FailingEndpoints, InvalidExport, LocalExport, LocalView};
 
 /// Builds successive views. Unchanged exports keep their pointer. Exports also record when their
 /// endpoints failed and recovered.
@@ -18,6 +19,8 @@ use crate::local::{InvalidExport, LocalExport, LocalView};
 pub struct LocalViewBuilder {
     /// The zones whose endpoints count as not ready.
     pub drained: DrainedZones,
+    /// These count as not ready too.
+    pub failing: FailingEndpoints,
     facts: ClusterFacts,
     derived: BTreeMap<ServiceId, CachedExport>,
 }
@@ -45,6 +48,7 @@ pub(super) struct ExportObjects {
     pub(super) service: Option<Arc<Service>>,
     pub(super) slices: Option<Arc<Slices>>,
     pub(super) drained: DrainedZones,
+    pub(super) failing: BTreeSet<IpAddr>,
 }
 
 impl LocalViewBuilder {
@@ -52,6 +56,7 @@ impl LocalViewBuilder {
     pub fn new(facts: ClusterFacts) -> Self {
         Self {
             drained: DrainedZones::default(),
+            failing: FailingEndpoints::new(),
             facts,
             derived: BTreeMap::new(),
         }
@@ -63,7 +68,7 @@ impl LocalViewBuilder {
 
         let mut before = std::mem::take(&mut self.derived);
         for (id, export) in &objects.exports {
-            let export_objects = ExportObjects::new(id, export, objects, &self.drained);
+            let export_objects = ExportObjects::new(id, export, objects, self);
             let derived = match before.remove(id) {
                 Some(derived) if derived.objects.same_pointers(&export_objects) => derived,
                 other => self.derive(id, export_objects, other, now),
@@ -162,7 +167,7 @@ impl ExportObjects {
         id: &ServiceId,
         export: &Arc<ServiceExport>,
         objects: &LocalObjects,
-        drained: &DrainedZones,
+        builder: &LocalViewBuilder,
     ) -> Self {
         Self {
             export: Arc::clone(export),
@@ -170,7 +175,8 @@ impl ExportObjects {
                 || objects.namespaces.contains(&id.namespace),
             service: objects.services.get(id).cloned(),
             slices: objects.slices.get(id).cloned(),
-            drained: drained.clone(),
+            drained: builder.drained.clone(),
+            failing: builder.failing.get(id).cloned().unwrap_or_default(),
         }
     }
 
@@ -181,6 +187,7 @@ impl ExportObjects {
             service,
             slices,
             drained,
+            failing,
         } = self;
 
         Arc::ptr_eq(export, &other.export)
@@ -188,6 +195,7 @@ impl ExportObjects {
             && same_pointer(service.as_ref(), other.service.as_ref())
             && same_pointer(slices.as_ref(), other.slices.as_ref())
             && *drained == other.drained
+            && *failing == other.failing
     }
 }
 

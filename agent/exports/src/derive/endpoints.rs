@@ -56,6 +56,14 @@ pub(super) enum Usable {
     All,
 }
 
+/// What makes endpoints not ready, although their pods are ready.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Exclusions<'a> {
+    pub(super) drained: &'a DrainedZones,
+    /// The addresses that fail the health check.
+    pub(super) failing: &'a BTreeSet<IpAddr>,
+}
+
 /// Parses the slices in the order of their names. Slices with FQDNs are skipped, because they have
 /// no IP address. The backends are those for `protocol`.
 pub(super) fn parse(
@@ -63,7 +71,7 @@ pub(super) fn parse(
     service_ports: &[ServicePort],
     default_zone: Option<&Zone>,
     usable: Usable,
-    drained: &DrainedZones,
+    exclusions: Exclusions<'_>,
     protocol: Protocol,
 ) -> Result<ServiceEndpoints, InvalidExport> {
     let mut endpoints: BTreeMap<EndpointKey, Found> = BTreeMap::new();
@@ -94,6 +102,7 @@ pub(super) fn parse(
         for (index, given) in slice.endpoints.iter().flatten().enumerate() {
             let endpoint = parse_endpoint(name, index, given, default_zone)?;
             let state = match &given.conditions {
+                _ if exclusions.failing.contains(&endpoint.address) => EndpointState::NotReady,
                 _ if endpoint.ready || usable == Usable::All => EndpointState::Ready,
                 Some(it) if it.terminating == Some(true) && it.serving == Some(true) => {
                     EndpointState::Terminating
@@ -118,7 +127,7 @@ pub(super) fn parse(
         }
     }
 
-    let withheld = withhold(&mut endpoints, drained);
+    let withheld = withhold(&mut endpoints, exclusions.drained);
     let has_ready = endpoints
         .values()
         .any(|found| found.state == EndpointState::Ready);

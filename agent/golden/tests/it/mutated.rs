@@ -36,7 +36,8 @@ const KEPT: [&str; 9] = [
     "tagOverrides",
 ];
 /// These kinds have no effect on Envoys, or only Envoy validates them.
-const OTHER_KINDS: [&str; 7] = [
+const OTHER_KINDS: [&str; 8] = [
+    "TrafficOverride",
     "EnvoyFilter",
     "GatewayClass",
     "WorkloadGroup",

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use agent_mcs::observed::Capabilities;
 use agent_mcs::{
-    AbsentPods, Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects,
+    AbsentPods, Action, Input, Object, ObservedObjects, PrunedImports, desired_objects, diff,
+    unmanaged_objects,
 };
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::drain::DrainWatcher;
@@ -50,7 +51,8 @@ pub struct Controller {
     is_leader: watch::Receiver<bool>,
     cache: ObservedCache,
     absent_pods: AbsentPods,
-    /// The start of the times in `absent_pods`.
+    pruned_imports: PrunedImports,
+    /// The start of the times in `absent_pods` and `pruned_imports`.
     created_at: Instant,
     queue: WorkQueue,
     writes: JoinSet<FinishedWrite>,
@@ -95,6 +97,7 @@ impl Controller {
             is_leader: watch::channel(true).1,
             cache,
             absent_pods: AbsentPods::default(),
+            pruned_imports: PrunedImports::default(),
             created_at: Instant::now(),
             queue: WorkQueue::default(),
             writes: JoinSet::new(),
@@ -226,12 +229,11 @@ impl Controller {
         }
 
         let mut actions = diff(&desired, observed);
-        self.absent_pods.postpone_deletions(
-            &mut actions,
-            &desired,
-            observed,
-            start - self.created_at,
-        );
+        let now = start - self.created_at;
+        self.absent_pods
+            .postpone_deletions(&mut actions, &desired, observed, now);
+        self.pruned_imports
+            .postpone_deletions(&mut actions, &desired, observed, now);
 
         self.events
             .set_unmanaged(unmanaged_objects(&desired, observed), observed);
@@ -327,8 +329,14 @@ impl Controller {
         if self.stale {
             None
         } else {
-            self.absent_pods
-                .next_deletion()
+            let times = [
+                self.absent_pods.next_deletion(),
+                self.pruned_imports.next_deletion(),
+            ];
+            times
+                .into_iter()
+                .flatten()
+                .min()
                 .map(|time| self.created_at + time)
         }
     }

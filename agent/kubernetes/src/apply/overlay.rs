@@ -135,7 +135,8 @@ pub(super) fn apply(
                 vips,
                 ..content.clone()
             };
-            let service = written_object(written, applied, Some(&owner.uid), content);
+            let owner = owner.as_ref().map(|owner| owner.uid.as_str());
+            let service = written_object(written, applied, owner, content);
             observed.derived.insert(name.clone(), service);
         }
         Action::ApplyDerivedStatus { name, content } => {

@@ -91,6 +91,13 @@ pub const RULES: &[Rule] = &[
     ),
     rule(
         Cluster,
+        "isthmus.dev",
+        "trafficoverrides",
+        READ,
+        "reads drains that need no federation server",
+    ),
+    rule(
+        Cluster,
         SECURITY,
         "peerauthentications",
         READ,

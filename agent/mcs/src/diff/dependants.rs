@@ -161,7 +161,7 @@ fn derived_actions(
     let existing = observed.derived.get(name);
     let apply = |content| Action::ApplyDerived {
         name: name.clone(),
-        owner: owner.to_owner(),
+        owner: Some(owner.to_owner()),
         content,
     };
 

@@ -17,14 +17,17 @@ pub fn derived_hash(content: &DerivedContent) -> String {
 pub(super) fn body(
     version: McsVersion,
     name: &ObjectName,
-    owner: &Owner,
+    owner: Option<&Owner>,
     content: &DerivedContent,
 ) -> Value {
     object(
         "v1",
         "Service",
         spec(content),
-        owned_metadata(version, name, owner),
+        match owner {
+            Some(owner) => owned_metadata(version, name, owner),
+            None => name_metadata(&name.name, Some(name.namespace.as_str())),
+        },
     )
 }
 

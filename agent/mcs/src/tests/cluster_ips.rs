@@ -12,7 +12,10 @@ use super::fixture::setup;
 use crate::absent_pods::KEEP;
 use crate::egress_ports::ports_in_use;
 use crate::testing::Store;
-use crate::{AbsentPods, Action, Freshness, Input, Object, desired_objects, diff};
+use crate::{
+    AbsentPods, Action, Freshness, Input, Object, ObservedObjects, PrunedImports, desired_objects,
+    diff,
+};
 
 const READABLE: &str = "Service demo/echo-clusterset";
 const HASHED: &str = "Service demo/isthmus-2soqq2mch7";
@@ -232,6 +235,52 @@ fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
         (false, Some(start + KEEP))
     );
     assert_eq!(deletes_service(&[headless], start + KEEP), (true, None));
+}
+
+#[test]
+fn service_of_a_pruned_export_loses_its_owner_and_remains_for_five_minutes() {
+    let (input, mut store) = cluster("", AddressMode::ClusterIp { keep_vips: false });
+    store.reconcile(&input);
+    let (pruned, _) = setup("kind: Federation\n---\nkind: Namespace\nmetadata: {name: demo}");
+
+    let mut imports = PrunedImports::default();
+    let mut actions_at = |observed: &ObservedObjects, now| {
+        let desired = desired_objects(&pruned, observed);
+        let mut actions = diff(&desired, observed);
+        imports.postpone_deletions(&mut actions, &desired, observed, now);
+
+        let describe = |action: &Action| match action {
+            Action::ApplyDerived { owner: None, .. } => Some("release the Service"),
+            Action::Delete {
+                object: Object::Import(_),
+                ..
+            } => Some("delete the import"),
+            Action::Delete {
+                object: Object::Derived(_),
+                ..
+            } => Some("delete the Service"),
+            _ => None,
+        };
+        Vec::from_iter(actions.iter().filter_map(describe))
+    };
+
+    let mut observed = store.observe();
+    assert_eq!(
+        actions_at(&observed, Duration::ZERO),
+        ["release the Service"]
+    );
+
+    for service in observed.derived.values_mut() {
+        Arc::make_mut(service).owner_uid = None;
+    }
+    assert_eq!(
+        actions_at(&observed, Duration::from_secs(299)),
+        ["delete the import"]
+    );
+    assert_eq!(
+        actions_at(&observed, Duration::from_secs(300)),
+        ["delete the import", "delete the Service"]
+    );
 }
 
 #[test]

@@ -13,11 +13,12 @@ use std::net::IpAddr;
 use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Gateway, Kind, ObjectKey};
 use agent_policy::Hostname;
+use agent_policy::health_check::HealthCheck;
 use federation_model::global_host::{IngressHost, MAX_GLOBAL_HOSTS};
 use federation_model::{GlobalHost, Namespace};
 use serde_json::Value;
 
-use self::annotations::{GLOBAL, PUBLIC_ADDRESSES};
+use self::annotations::{GLOBAL, HEALTH_CHECK, PUBLIC_ADDRESSES};
 use super::listeners::{ListenerProtocol, PlannedListener};
 use super::{EnvoyState, GatewayAddress, Ingresses, hosts};
 use crate::status::conditions::{Cause, Condition};
@@ -47,6 +48,7 @@ pub struct GlobalGateway {
     /// The addresses of its Envoys, if it is from a file.
     fixed_envoys: Option<Vec<IpAddr>>,
     hosts: BTreeMap<GlobalHost, ClaimedHost>,
+    health_check: Option<HealthCheck>,
     /// Each with the name of its annotation.
     problems: Vec<(&'static str, String)>,
 }
@@ -92,6 +94,7 @@ impl GlobalGateway {
             public: IngressHost::default(),
             fixed_envoys: settings.is_from_files.then(|| requested.collect()),
             hosts: BTreeMap::new(),
+            health_check: None,
             problems: Vec::new(),
         };
 
@@ -99,6 +102,7 @@ impl GlobalGateway {
             Ok(()) => {
                 global.read_addresses(gateway);
                 global.read_hosts(listeners);
+                global.read_health_check(gateway);
             }
             Err(message) => global.problems.push((GLOBAL, message)),
         }
@@ -123,6 +127,13 @@ impl GlobalGateway {
         match annotations::public_addresses(&gateway.metadata.annotations, &own) {
             Ok(public) => self.public = public,
             Err(message) => self.problems.push((PUBLIC_ADDRESSES, message)),
+        }
+    }
+
+    fn read_health_check(&mut self, gateway: &Gateway) {
+        match annotations::health_check(&gateway.metadata.annotations) {
+            Ok(check) => self.health_check = check,
+            Err(message) => self.problems.push((HEALTH_CHECK, message)),
         }
     }
 

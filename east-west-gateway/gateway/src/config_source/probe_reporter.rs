@@ -24,9 +24,16 @@ pub(super) struct ProbeReporter {
     last_report: Option<(Instant, Reachability)>,
 }
 
-/// For each cluster, whether it is reachable, which of its gateways are not, and the number of
-/// relays that replace them.
-type Reachability = BTreeMap<String, (bool, Vec<String>, usize)>;
+/// The part of a cluster's probes whose change is reported at once.
+#[derive(Debug, PartialEq, Eq)]
+struct LinkState {
+    is_reachable: bool,
+    is_lossy: bool,
+    unreachable_gateways: Vec<String>,
+    relays: usize,
+}
+
+type Reachability = BTreeMap<String, LinkState>;
 
 impl ProbeReporter {
     /// Starts a session. The first report is sent immediately.
@@ -58,7 +65,12 @@ impl ProbeReporter {
             .map(|line| {
                 (
                     line.cluster.clone(),
-                    (line.answers, line.unreachable.clone(), line.relays.len()),
+                    LinkState {
+                        is_reachable: line.answers,
+                        is_lossy: line.is_lossy,
+                        unreachable_gateways: line.unreachable.clone(),
+                        relays: line.relays.len(),
+                    },
                 )
             })
             .collect();

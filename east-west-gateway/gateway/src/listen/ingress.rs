@@ -100,9 +100,16 @@ pub(super) async fn respond_to_probe(
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
 ) -> Result<(), RefusalReason> {
-    let (client, _) = accept(proxy, applied, RequestedAccess::Probe, inbound).await?;
+    let (client, caller) =
+        accept(proxy, Arc::clone(&applied), RequestedAccess::Probe, inbound).await?;
+    let domains = &applied.config.trust.cluster_domains;
+    let cluster = domains
+        .get(caller.id.trust_domain())
+        .ok_or(RefusalReason::UnknownCallerDomain)?
+        .clone();
+    drop(applied);
     tokio::select! {
-        () = ping::respond(client) => {}
+        () = ping::respond(client, &proxy.records, &cluster) => {}
         () = proxy.draining.cancelled() => {}
     }
     Ok(())

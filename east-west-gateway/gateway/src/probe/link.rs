@@ -32,6 +32,8 @@ pub struct Link {
     pub since: Option<Instant>,
     /// The cluster that the address belongs to, if it is a relay.
     pub relay: Option<ClusterId>,
+    /// Whether it keeps losing packets.
+    pub is_lossy: bool,
     /// Recent probes as bits, the newest in the lowest one; 1 means failed.
     failed: u32,
     probes: u32,

@@ -7,22 +7,25 @@ use std::time::{Duration, Instant};
 
 use agent_data_plane::{ClusterTag, ExpectedPeer};
 use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
-use east_west_gateway_data_path::link::{PeerPath, PeerStream};
+use east_west_gateway_data_path::link::{Loss, PeerPath, PeerStream};
 use east_west_gateway_route::PROBE_NAME;
 use east_west_gateway_route::health::Failure;
-use federation_model::TrustDomain;
+use federation_model::{ClusterId, TrustDomain};
 use federation_trust::infra::gateway_id;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::RemoteGateway;
 use super::link::ProbeResult;
+use super::records::{self, RecordSource};
 use crate::proxy_state::ProxyState;
 
 /// Number of messages. The fastest one counts, because delays have other causes than the link.
 const MESSAGES: usize = 3;
 /// Interval of the messages on a connection that is held open.
 pub(super) const HOLD_INTERVAL: Duration = Duration::from_millis(500);
+/// The same while the path may be losing packets.
+const SUSPICION_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of messages that a gateway responds to on one connection.
 const MAX_MESSAGES: usize = 256;
 /// Maximum duration of a probe on the responding side.
@@ -133,13 +136,21 @@ pub(super) async fn probe(
 
 /// Sends two messages per second until the gateway closes the connection, so that a working path is
 /// never silent.
-pub(super) async fn hold(mut stream: PeerStream, path: Arc<PeerPath>) {
+pub(super) async fn hold(mut stream: PeerStream, path: Arc<PeerPath>, on_loss: impl Fn(Loss)) {
     let _pinger = path.add_pinger();
+    let mut interval = HOLD_INTERVAL;
+
     // The gateway sends nothing by itself.
-    while timeout(HOLD_INTERVAL, stream.read_u8()).await.is_err()
+    while timeout(interval, stream.read_u8()).await.is_err()
         && let Ok(sample) = exchange(&mut stream).await
     {
-        path.record_round_trip(sample);
+        let loss = path.record_ping(sample);
+        interval = if loss == Loss::Suspected {
+            SUSPICION_INTERVAL
+        } else {
+            HOLD_INTERVAL
+        };
+        on_loss(loss);
     }
 }
 
@@ -162,15 +173,23 @@ async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Res
     Ok(started.elapsed())
 }
 
-/// Returns the messages of another gateway's probe.
-pub async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+/// Returns the messages of a probe by a gateway of `cluster`, and answers its requests for records.
+pub async fn respond(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    records: &RecordSource,
+    cluster: &ClusterId,
+) {
     let responses = async {
         let mut message = [0; 8];
         for _ in 0..MAX_MESSAGES {
             if stream.read_exact(&mut message).await.is_err() {
                 break;
             }
-            stream.write_all(&message).await?;
+            if message == records::REQUEST {
+                records.respond(&mut stream, cluster).await?;
+            } else {
+                stream.write_all(&message).await?;
+            }
             stream.flush().await?;
         }
 
@@ -190,10 +209,11 @@ mod tests {
     #[tokio::test]
     async fn gateway_returns_whole_messages_as_the_previous_release() {
         let mut response = Vec::new();
-        respond(tokio::io::join(
-            &b"message1message2message3partial"[..],
-            &mut response,
-        ))
+        respond(
+            tokio::io::join(&b"message1message2message3partial"[..], &mut response),
+            &RecordSource::default(),
+            &"west".parse().unwrap(),
+        )
         .await;
         fixtures::assert_unchanged("probe-echo.bin", response);
     }

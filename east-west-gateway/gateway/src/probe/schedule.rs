@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use east_west_gateway_data_path::dial::DialError;
 use east_west_gateway_data_path::health::HealthKey;
-use east_west_gateway_data_path::link::{PeerPath, PeerStream};
+use east_west_gateway_data_path::link::{Loss, PeerPath, PeerStream};
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
 use federation_model::TrustDomain;
@@ -56,7 +56,8 @@ pub(super) async fn probe_periodically(
                 continue;
             }
             Ok((result, stream)) => {
-                held.set(ping::hold(stream, Arc::clone(&path)).fuse());
+                let on_loss = |loss| proxy.links.set_lossy(peer, loss == Loss::Lasting);
+                held.set(ping::hold(stream, Arc::clone(&path), on_loss).fuse());
                 failures = Some(0);
                 retry.reset();
                 proxy.health.record_success(None, peer);
@@ -144,6 +145,7 @@ fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeRes
         let link = links.entry(peer.clone()).or_default();
         let answered = link.is_reachable();
         link.relay = relay_at(address).cloned();
+
         link.record(answer, Instant::now());
 
         match (answered, &link.problem) {

@@ -32,6 +32,7 @@ fn of_cluster(
         (
             link.is_down(),
             link.relay.is_some(),
+            link.is_lossy,
             link.round_trip_percentile(50).unwrap_or(Duration::MAX),
         )
     });
@@ -96,6 +97,7 @@ fn line(
         p90_micros: micros(link, 90),
         p99_micros: micros(link, 99),
         lost_percent: link.loss_percent(),
+        is_lossy: link.is_lossy,
         unreachable: Vec::new(),
         relays: Vec::new(),
         probes,

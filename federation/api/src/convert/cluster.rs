@@ -4,7 +4,7 @@ use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::drain::MAX_PARTIAL_DRAINS;
 use federation_model::{Cluster, Lease, Traffic, UnixMillis};
 
-use super::{ConvertError, connectivity, field, gateway, global_host};
+use super::{ConvertError, connectivity, drain, field, gateway, global_host};
 use crate::federation as wire;
 use wire::cluster::Lease as WireLease;
 
@@ -50,6 +50,13 @@ impl TryFrom<wire::Cluster> for Cluster {
             closing: field::texts("closing", from.closing, MAX_PARTIAL_DRAINS + 1)?,
             ingress_hosts: global_host::hosts_from_wire(from.ingress_hosts)?,
             host_grants: global_host::grants_from_wire(from.granted_hosts)?,
+            drains: field::map(
+                "drains",
+                from.drains,
+                MAX_PARTIAL_DRAINS + 1,
+                drain::scheduled_from_wire,
+            )?,
+            awaits_agent: from.awaits_agent,
         })
     }
 }
@@ -94,6 +101,8 @@ impl From<&Cluster> for wire::Cluster {
             closing: from.closing.iter().map(ToString::to_string).collect(),
             ingress_hosts: global_host::hosts_to_wire(&from.ingress_hosts),
             granted_hosts: global_host::grants_to_wire(&from.host_grants),
+            drains: from.drains.iter().map(drain::scheduled_to_wire).collect(),
+            awaits_agent: from.awaits_agent,
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Drains, as the servers list them.
+//! Drains, as the servers list them and as the record of a cluster contains them.
 
+use federation_model::drain::MAX_OVER_MILLIS;
 use federation_model::{ClusterId, Drain, DrainOptions, DrainScope, Traffic, UnixMillis};
 
 use super::{ConvertError, field};
@@ -68,6 +69,7 @@ impl From<wire::DrainOptions> for DrainOptions {
             expires_after_ms: from.expires_after_millis,
             max_error_increase: from.max_error_increase,
             close_after_ms: from.close_after_millis,
+            is_last_resort: from.fence == Some(false),
         }
     }
 }
@@ -78,6 +80,39 @@ impl From<&DrainOptions> for wire::DrainOptions {
             expires_after_millis: from.expires_after_ms,
             max_error_increase: from.max_error_increase,
             close_after_millis: from.close_after_ms,
+            fence: Some(!from.is_last_resort),
         }
+    }
+}
+
+pub(super) fn scheduled_from_wire(
+    from: wire::ScheduledDrain,
+) -> Result<(DrainScope, Drain), ConvertError> {
+    let drain = Drain {
+        at: UnixMillis(from.started_unix_millis),
+        duration_ms: from.duration_millis.min(MAX_OVER_MILLIS),
+        from: traffic("from_percent", from.from_percent)?,
+        to: traffic("to_percent", from.to_percent)?,
+        options: DrainOptions {
+            expires_after_ms: from.expires_after_millis,
+            max_error_increase: from.max_error_increase,
+            close_after_ms: from.close_after_millis,
+            is_last_resort: from.is_last_resort,
+        },
+    };
+    Ok((field::parse("scope", &from.scope)?, drain))
+}
+
+pub(super) fn scheduled_to_wire((scope, drain): (&DrainScope, &Drain)) -> wire::ScheduledDrain {
+    wire::ScheduledDrain {
+        scope: scope.to_string(),
+        started_unix_millis: drain.at.0,
+        duration_millis: drain.duration_ms,
+        from_percent: drain.from.get().into(),
+        to_percent: drain.to.get().into(),
+        expires_after_millis: drain.options.expires_after_ms,
+        max_error_increase: drain.options.max_error_increase,
+        close_after_millis: drain.options.close_after_ms,
+        is_last_resort: drain.options.is_last_resort,
     }
 }

@@ -1,7 +1,11 @@
 //! Failover inputs of a cluster: link measurements and failover policies.
 
 use federation_model::connectivity::MAX_RELAYS;
-use federation_model::failover_inputs::{FailoverInputs, MAX_LINKS, MAX_POLICIES};
+use federation_model::endpoint_list::MAX_ENDPOINT_LABELS;
+use federation_model::export::{MAX_LABEL_VALUE, MAX_QUALIFIED_NAME};
+use federation_model::failover_inputs::{
+    FailoverInputs, MAX_LINKS, MAX_POLICIES, MAX_SUBSETS, RoutedSubset,
+};
 use federation_model::link::{Link, Percentiles};
 use federation_model::{ClusterId, RoundTrip};
 
@@ -14,6 +18,7 @@ impl TryFrom<wire::Outlook> for FailoverInputs {
         Ok(Self {
             links: field::map("links", from.links, MAX_LINKS, link)?,
             policies: field::map("policies", from.policies, MAX_POLICIES, policy::from_wire)?,
+            subsets: field::list("subsets", from.subsets, MAX_SUBSETS, subset)?,
         })
     }
 }
@@ -22,6 +27,30 @@ impl TryFrom<wire::Outlook> for (ClusterId, FailoverInputs) {
     type Error = ConvertError;
     fn try_from(from: wire::Outlook) -> Result<Self, ConvertError> {
         Ok((field::parse("cluster", &from.cluster)?, from.try_into()?))
+    }
+}
+
+fn subset(from: wire::RoutedSubset) -> Result<RoutedSubset, ConvertError> {
+    let label = |(key, value)| {
+        let key = field::bounded("key", key, MAX_QUALIFIED_NAME)?;
+        Ok((key, field::bounded("value", value, MAX_LABEL_VALUE)?))
+    };
+
+    Ok(RoutedSubset {
+        service: field::nested("service", from.service)?,
+        labels: field::map(
+            "labels",
+            Vec::from_iter(from.labels),
+            MAX_ENDPOINT_LABELS,
+            label,
+        )?,
+    })
+}
+
+fn subset_to_wire(from: &RoutedSubset) -> wire::RoutedSubset {
+    wire::RoutedSubset {
+        service: Some((&from.service).into()),
+        labels: from.labels.clone().into_iter().collect(),
     }
 }
 
@@ -38,6 +67,7 @@ fn link(from: wire::Link) -> Result<(ClusterId, Link), ConvertError> {
         loss_percent: u8::try_from(loss_percent).unwrap_or(100),
         recovery: recovery::from_wire(from.recovery),
         relays: field::texts("relays", from.relays, MAX_RELAYS)?,
+        is_lossy: from.is_lossy,
     };
     Ok((field::parse("cluster", &from.cluster)?, link))
 }
@@ -64,12 +94,14 @@ impl From<&FailoverInputs> for wire::Outlook {
             lost_percent: link.loss_percent.into(),
             recovery: recovery::to_wire(link.recovery),
             relays: link.relays.iter().map(ToString::to_string).collect(),
+            is_lossy: link.is_lossy,
         };
 
         Self {
             cluster: String::new(),
             links: from.links.iter().map(link).collect(),
             policies: from.policies.iter().map(policy::to_wire).collect(),
+            subsets: from.subsets.iter().map(subset_to_wire).collect(),
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn registration(
 }
 
 impl From<&Registration> for wire::Registration {
-    /// Leaves the version empty. The agent sets it.
+    /// Leaves the version and the position empty. The agent sets them.
     fn from(from: &Registration) -> Self {
         Self {
             instance: from.instance.to_string(),
@@ -45,6 +45,7 @@ impl From<&Registration> for wire::Registration {
             connectivity: from.connectivity.as_ref().map(Into::into),
             ingress_hosts: global_host::hosts_to_wire(&from.ingress_hosts),
             version: String::new(),
+            position: None,
         }
     }
 }

@@ -69,6 +69,12 @@ pub struct Cluster {
     /// Set by operators.
     #[prost(message, repeated, tag = "16")]
     pub granted_hosts: ::prost::alloc::vec::Vec<GrantedHost>,
+    /// The drains from which the withheld traffic follows, so that agents continue them without servers. Set by the servers.
+    #[prost(message, repeated, tag = "17")]
+    pub drains: ::prost::alloc::vec::Vec<ScheduledDrain>,
+    /// The catalog was restored, and the cluster's agent has not published since. Watchers keep their own copy of its data.
+    #[prost(bool, tag = "18")]
+    pub awaits_agent: bool,
     #[prost(oneof = "cluster::Lease", tags = "7, 8")]
     pub lease: ::core::option::Option<cluster::Lease>,
 }
@@ -81,6 +87,30 @@ pub mod cluster {
         #[prost(message, tag = "8")]
         Expired(super::LeaseExpired),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduledDrain {
+    /// `*`, `namespace/service` or `zone=NAME`.
+    #[prost(string, tag = "1")]
+    pub scope: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub started_unix_millis: u64,
+    #[prost(uint64, tag = "3")]
+    pub duration_millis: u64,
+    #[prost(uint32, tag = "4")]
+    pub from_percent: u32,
+    #[prost(uint32, tag = "5")]
+    pub to_percent: u32,
+    /// These three are as in DrainOptions.
+    #[prost(uint64, optional, tag = "6")]
+    pub expires_after_millis: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "7")]
+    pub max_error_increase: ::core::option::Option<u32>,
+    #[prost(uint64, optional, tag = "8")]
+    pub close_after_millis: ::core::option::Option<u64>,
+    /// The drained exports get the traffic of clients that have no healthy exporter.
+    #[prost(bool, tag = "9")]
+    pub is_last_resort: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WithheldFromPart {
@@ -322,6 +352,9 @@ pub struct Export {
     /// can store it.
     #[prost(uint64, tag = "23")]
     pub capacity_millis: u64,
+    /// Set if only an operator moves the service's traffic. The export is rejected until all servers can store it.
+    #[prost(message, optional, tag = "24")]
+    pub active: ::core::option::Option<ActiveCluster>,
     #[prost(oneof = "export::Scope", tags = "10, 11")]
     pub scope: ::core::option::Option<export::Scope>,
     #[prost(oneof = "export::Mtls", tags = "12, 13")]
@@ -343,6 +376,14 @@ pub mod export {
         #[prost(message, tag = "13")]
         EndToEnd(super::EndToEndMtls),
     }
+}
+/// The claim with the highest term names the only cluster that receives traffic.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ActiveCluster {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(string, tag = "2")]
+    pub cluster: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointList {
@@ -437,6 +478,19 @@ pub struct Outlook {
     pub links: ::prost::alloc::vec::Vec<Link>,
     #[prost(message, repeated, tag = "3")]
     pub policies: ::prost::alloc::vec::Vec<FailoverPolicy>,
+    /// The subsets of imports that the cluster's routes select.
+    #[prost(message, repeated, tag = "4")]
+    pub subsets: ::prost::alloc::vec::Vec<RoutedSubset>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RoutedSubset {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Measurements of a cluster's gateways for the link to another cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -456,6 +510,9 @@ pub struct Link {
     /// The working relays if no other path works, the preferred one first.
     #[prost(string, repeated, tag = "5")]
     pub relays: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The link keeps losing packets.
+    #[prost(bool, tag = "6")]
+    pub is_lossy: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundTrips {
@@ -1224,6 +1281,41 @@ pub struct Registration {
     /// Ignored until all servers can store them.
     #[prost(message, repeated, tag = "10")]
     pub ingress_hosts: ::prost::alloc::vec::Vec<IngressHost>,
+    /// The position of the agent's view. The servers reject a hello until that view belongs to their history.
+    #[prost(message, optional, tag = "11")]
+    pub position: ::core::option::Option<HistoryPosition>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryPosition {
+    #[prost(uint64, tag = "1")]
+    pub incarnation: u64,
+    #[prost(uint64, tag = "2")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+}
+/// Members, revocations, drains, grants and the addresses of the servers, signed by a server.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignedOperatorState {
+    /// MessagePack with named fields, see `operator_state` in `federation-model`.
+    #[prost(bytes = "vec", tag = "1")]
+    pub payload: ::prost::alloc::vec::Vec<u8>,
+    /// The certificate of the server, leaf first, DER.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub chain: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+}
+/// What a cluster tells another cluster directly while one of them lacks the servers.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterRecord {
+    #[prost(message, optional, tag = "1")]
+    pub registration: ::core::option::Option<Registration>,
+    /// The exports whose scope includes the other cluster.
+    #[prost(message, repeated, tag = "2")]
+    pub exports: ::prost::alloc::vec::Vec<Export>,
+    #[prost(message, optional, tag = "3")]
+    pub operator_state: ::core::option::Option<SignedOperatorState>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishRequest {
@@ -1374,7 +1466,7 @@ pub struct Refused {
     #[prost(uint64, optional, tag = "6")]
     pub present: ::core::option::Option<u64>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchRequest {
     /// The last received revision, to continue after it; zero for a snapshot.
     #[prost(uint64, tag = "1")]
@@ -1386,10 +1478,24 @@ pub struct WatchRequest {
     pub accepts_patches: bool,
     #[prost(bool, tag = "4")]
     pub accepts_address_patches: bool,
+    /// The position of the agent's view, also if it asks for a snapshot. Such an agent accepts `operator_state`, and repeats a
+    /// request with `saved` after the reason `needs_saved_state`.
+    #[prost(message, optional, tag = "5")]
+    pub position: ::core::option::Option<HistoryPosition>,
+    #[prost(message, optional, tag = "6")]
+    pub saved: ::core::option::Option<SavedState>,
+}
+/// What an agent has stored of another incarnation.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SavedState {
+    #[prost(message, optional, tag = "1")]
+    pub operator_state: ::core::option::Option<SignedOperatorState>,
+    #[prost(message, repeated, tag = "2")]
+    pub vips: ::prost::alloc::vec::Vec<Vip>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
-    #[prost(oneof = "watch_response::Message", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "watch_response::Message", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub message: ::core::option::Option<watch_response::Message>,
 }
 /// Nested message and enum types in `WatchResponse`.
@@ -1411,6 +1517,9 @@ pub mod watch_response {
         /// Only for a client that accepts patches, and never part of a snapshot.
         #[prost(message, tag = "6")]
         Patch(super::ExportPatch),
+        /// At the start, and after each change. It precedes the message that completes a view.
+        #[prost(message, tag = "7")]
+        OperatorState(super::SignedOperatorState),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1423,6 +1532,9 @@ pub struct SnapshotEnd {
     /// decreases.
     #[prost(uint64, tag = "2")]
     pub incarnation: u64,
+    /// The timeline of `revision`.
+    #[prost(uint64, tag = "3")]
+    pub timeline: u64,
 }
 /// All changes up to `revision` were sent. Follows each group of changes, and otherwise every second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1431,6 +1543,12 @@ pub struct Progress {
     pub revision: u64,
     #[prost(uint64, tag = "2")]
     pub leader_unix_millis: u64,
+    /// The timeline of `revision`.
+    #[prost(uint64, tag = "3")]
+    pub timeline: u64,
+    /// The time since `leader_unix_millis`. It grows while the servers have no quorum.
+    #[prost(uint64, tag = "4")]
+    pub catalog_age_millis: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportRequest {
@@ -1447,6 +1565,9 @@ pub struct ReportRequest {
     /// The cluster's failover inputs: in the first message, and when they change.
     #[prost(message, optional, tag = "5")]
     pub outlook: ::core::option::Option<Outlook>,
+    /// The incarnation of the agent's view; zero without a view. Servers of another incarnation reject the report.
+    #[prost(uint64, tag = "6")]
+    pub incarnation: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportResponse {
@@ -2368,6 +2489,44 @@ pub struct StatusResponse {
     /// Agents that this server refused within the last minute, because their trust domain is not assigned to their cluster.
     #[prost(message, repeated, tag = "28")]
     pub refused_trust_domains: ::prost::alloc::vec::Vec<RefusedAgent>,
+    /// The clusters whose agents this server refused within the last minute, because it has lost their catalog.
+    #[prost(string, repeated, tag = "29")]
+    pub foreign_agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The agents that renew their leases at this server, but apply no recent revision.
+    #[prost(message, repeated, tag = "30")]
+    pub outdated_agents: ::prost::alloc::vec::Vec<OutdatedAgent>,
+    /// Set for ten minutes after the servers have noticed a rollback of their data.
+    #[prost(message, optional, tag = "31")]
+    pub rollback: ::core::option::Option<Rollback>,
+    #[prost(message, repeated, tag = "32")]
+    pub lost_drains: ::prost::alloc::vec::Vec<LostDrain>,
+    /// Whether a new drain leaves its cluster as the last resort, unless the operator chooses.
+    #[prost(bool, tag = "33")]
+    pub drains_are_last_resort: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OutdatedAgent {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub outdated_millis: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rollback {
+    /// The cluster whose agent had a later revision.
+    #[prost(string, tag = "1")]
+    pub reporter: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub age_millis: u64,
+}
+/// A drain that a restore or rollback has ended.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostDrain {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// As in StartDrainRequest.
+    #[prost(string, tag = "2")]
+    pub scope: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProxyProblems {
@@ -2709,6 +2868,10 @@ pub struct DrainOptions {
     /// The east-west gateways close the remaining connections this long after the last step.
     #[prost(uint64, optional, tag = "3")]
     pub close_after_millis: ::core::option::Option<u64>,
+    /// False: the drained exports get the traffic of clients that have no healthy exporter. Absent in a request: the default of
+    /// the servers. Absent in a response: true.
+    #[prost(bool, optional, tag = "4")]
+    pub fence: ::core::option::Option<bool>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainsRequest {}
@@ -3711,7 +3874,8 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Audit"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Streams a backup of the catalog. It contains all changes that were committed before the call.
+        /// Streams a backup of the catalog. It contains all changes that were committed before the call. Without a quorum, it
+        /// contains the changes that the responding server has applied.
         pub async fn backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupRequest>,
@@ -3925,7 +4089,8 @@ pub mod admin_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams a backup of the catalog. It contains all changes that were committed before the call.
+        /// Streams a backup of the catalog. It contains all changes that were committed before the call. Without a quorum, it
+        /// contains the changes that the responding server has applied.
         async fn backup(
             &self,
             request: tonic::Request<super::BackupRequest>,

@@ -12,6 +12,7 @@ Examples:
   isthmus drain west --over 5m --for 2h --abort-on-errors 1%
   isthmus drain west --service shop/web --close-after 30s
   isthmus drain west --zone us-west-1a
+  isthmus drain west --service shop/db --fence
   isthmus drain 192.0.2.7:15443                # one east-west gateway";
 
 pub(super) const UNDRAIN_EXAMPLES: &str = "\
@@ -46,6 +47,18 @@ pub struct DrainArgs {
     /// an abort.
     #[arg(long, value_name = "PERCENT", value_parser = parse_thousandths)]
     pub abort_on_errors: Option<u32>,
+    /// Accept that --abort-on-errors sees only the failed connections of HTTP clients without a
+    /// proxy, and not their failed requests.
+    #[arg(long, requires = "abort_on_errors")]
+    pub connection_errors_only: bool,
+    /// Send no traffic there even if no other exporter remains. The default in clustersets that
+    /// were created by release 0.3 or earlier.
+    #[arg(long, conflicts_with = "no_fence")]
+    pub fence: bool,
+    /// Keep it as the last resort of clients that have no healthy exporter. The default in new
+    /// clustersets.
+    #[arg(long)]
+    pub no_fence: bool,
     /// Close the remaining connections through the cluster's east-west gateways this long after the
     /// last step, and wait until they are closed.
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
@@ -88,6 +101,17 @@ pub struct ScopeArgs {
     /// Only the cluster's exported endpoints in this zone.
     #[arg(long)]
     pub zone: Option<Zone>,
+}
+
+impl DrainArgs {
+    /// Whether the drain is a fence; `None` for the default of the clusterset.
+    pub fn is_fence(&self) -> Option<bool> {
+        if self.fence || self.no_fence {
+            Some(self.fence)
+        } else {
+            None
+        }
+    }
 }
 
 impl ScopeArgs {

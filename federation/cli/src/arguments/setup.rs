@@ -22,6 +22,7 @@ Examples:
 const JOIN_EXAMPLES: &str = "\
 Examples:
   isthmus join --context west
+  isthmus join --context green --drained
   isthmus join --context south --with-server --set region=eu-2
   isthmus join --context north --ca-secret istio-system/cacerts
   isthmus join --context shop --no-inbound --relays east,south
@@ -142,6 +143,10 @@ pub struct JoinArgs {
     /// Also run a federation server in this cluster. Three servers tolerate the failure of one.
     #[arg(long)]
     pub with_server: bool,
+    /// Drain the cluster before it registers, so that it gets traffic only after `isthmus undrain`,
+    /// or as the last resort.
+    #[arg(long)]
+    pub drained: bool,
     /// Other clusters cannot connect to this one, as behind NAT. It only dials out, gets no load
     /// balancer, and still exports. Default: detected; --set connectivity.inbound=true prevents
     /// that.

@@ -146,11 +146,15 @@ pub enum ClustersCommand {
     /// Remove a cluster, connected or not.
     ///
     /// Its exports are withdrawn, its certificates are no longer trusted and its connections are
-    /// closed. It can join again with a new token.
+    /// closed. It can join again with a new token, and then has its drains and grants.
     #[command(after_help = REMOVE_EXAMPLE)]
     Remove {
         /// Cluster to remove.
         cluster: ClusterId,
+        /// Remove it even if it is connected, and the clients in a cluster lose their last target
+        /// for a service.
+        #[arg(long)]
+        force: bool,
     },
 }
 

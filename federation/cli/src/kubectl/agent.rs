@@ -3,12 +3,22 @@
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 
-use super::{Pages, forward, run};
+use super::{Cluster, Pages, forward, run};
 use crate::arguments::KubectlArgs;
 use crate::failure::{Failure, Kind};
 
 /// The port of the agent's pages.
 pub(crate) const AGENT_PORT: u16 = 15_014;
+
+/// Prints the name and the readiness of each pod of the agent.
+const LIST_PODS: &[&str] = &[
+    "get",
+    "pods",
+    "-l",
+    "app.kubernetes.io/name=isthmus-agent",
+    "-o",
+    r#"jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#,
+];
 
 /// The agent of a cluster. The first request finds its replicas. Each replica gets one forwarded
 /// port, when it is first needed.
@@ -81,31 +91,37 @@ impl<'a> Agent<'a> {
 async fn pods(cluster: &KubectlArgs) -> Result<Vec<String>, Failure> {
     let context = cluster.context.as_deref();
     let namespace = cluster.system_namespace.as_str();
-    let selector = "app.kubernetes.io/name=isthmus-agent";
-    let columns = r#"jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
+    let found = run(context, &[&["--namespace", namespace], LIST_PODS].concat()).await?;
 
-    let found = run(
-        context,
-        &[
-            "--namespace",
-            namespace,
-            "get",
-            "pods",
-            "-l",
-            selector,
-            "-o",
-            columns,
-        ],
-    )
-    .await?;
+    Ok(usable_pods(&found))
+}
 
+impl Cluster {
+    /// Requests a page of one replica of its agent.
+    pub(crate) async fn agent_page(&self, path: &str) -> Result<String, Failure> {
+        let pods = usable_pods(&self.run(LIST_PODS).await?);
+        let pod = pods.first().ok_or_else(|| {
+            Failure::new(
+                Kind::NotFound,
+                format!("no agent runs in the namespace {}", self.namespace),
+            )
+        })?;
+
+        Pages::open(pod, self.forward(pod, AGENT_PORT))
+            .await?
+            .get(path)
+            .await
+    }
+}
+
+fn usable_pods(found: &str) -> Vec<String> {
     let has_ready = found.lines().any(|line| line.ends_with(" True"));
     let usable = found
         .lines()
         .filter(|line| !has_ready || line.ends_with(" True"));
-    Ok(usable
+    usable
         .filter_map(|line| Some(line.split_whitespace().next()?.to_owned()))
-        .collect())
+        .collect()
 }
 
 fn no_agent(cluster: &KubectlArgs) -> Failure {

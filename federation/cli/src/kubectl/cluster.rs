@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::process::Command;
+use zeroize::Zeroizing;
 
 use super::{ForwardedPort, command, execute, forward_with, run};
 use crate::failure::{Failure, Kind};
@@ -74,7 +75,7 @@ impl Cluster {
     pub(crate) async fn run_with(
         &self,
         arguments: &[&str],
-        input: &str,
+        input: impl AsRef<[u8]>,
     ) -> Result<String, Failure> {
         let mut kubectl = self.configure(command(Some(&self.context)));
 
@@ -129,7 +130,7 @@ impl Cluster {
             &self
                 .run_with(
                     &["create", "--validate=false", "-o", "json", "-f", "-"],
-                    &list(items),
+                    list(items),
                 )
                 .await?,
         )
@@ -147,7 +148,7 @@ impl Cluster {
             "-",
         ];
 
-        self.run_with(&apply, &list(items)).await.map(drop)
+        self.run_with(&apply, list(items)).await.map(drop)
     }
 
     /// Creates or updates a Secret in the system namespace.
@@ -157,6 +158,21 @@ impl Cluster {
             json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": files}),
         ])
         .await
+    }
+
+    /// A text file of a Secret in the system namespace, if the Secret exists.
+    pub(crate) async fn secret_file(
+        &self,
+        name: &str,
+        file: &str,
+    ) -> Result<Option<Zeroizing<String>>, Failure> {
+        let template = format!("go-template={{{{index .data {file:?} | base64decode}}}}");
+        let text = Zeroizing::new(
+            self.run(&["get", "--ignore-not-found", "secret", name, "-o", &template])
+                .await?,
+        );
+
+        Ok(Some(text).filter(|text| !text.is_empty()))
     }
 
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<ForwardedPort, Failure> {

@@ -2,7 +2,7 @@
 //! to reach them.
 
 use federation_client::TokenOptions;
-use federation_model::TrustDomain;
+use federation_model::{Traffic, TrustDomain};
 use serde_json::{Value, json};
 
 use super::checks::warn;
@@ -17,6 +17,7 @@ use crate::json::{merged, without};
 use crate::kubectl::Cluster;
 use crate::kubernetes::{ConfigMap, Secret};
 use crate::values::Values;
+use crate::verbs::drain::{self, Request};
 use crate::verbs::trust::assign::assign;
 
 /// On a namespace that the CLI has created for the DaemonSets. Its value is the system namespace.
@@ -85,6 +86,18 @@ pub(crate) async fn install(
     if let Some(token) = progress.retry(create_token).await? {
         cluster
             .apply_secret(&all.agent.join.secret, json!({"token": token}))
+            .await?;
+    }
+
+    if target.starts_drained && registered.is_none() {
+        // As the last resort, it still serves the requests that test the installation.
+        let request = Request {
+            is_fence: Some(false),
+            force: true,
+            ..Request::new(name.clone(), Traffic::NONE, 0)
+        };
+        progress
+            .retry(async || drain::start(&Client::connect(connection).await?, &request).await)
             .await?;
     }
 

@@ -52,7 +52,7 @@ pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
 }
 
 /// The server of a release with these values, if it has an address.
-pub(super) fn own_member(values: &Value) -> Result<Option<Member>, Failure> {
+pub(crate) fn own_member(values: &Value) -> Result<Option<Member>, Failure> {
     let server = with_defaults(values)?.server;
     let own = server
         .members
@@ -190,6 +190,20 @@ impl Server<'_> {
     /// Installs the release. The first server is ready afterwards; another one runs, and waits for
     /// [`Self::add`].
     pub(crate) async fn start(&self) -> Result<Member, Failure> {
+        let own = self.install().await?;
+
+        let until = if self.group.is_empty() {
+            Until::Ready
+        } else {
+            Until::Started
+        };
+        rollout::wait(&self.target.cluster, SERVER, until, &self.target.progress).await?;
+
+        Ok(own)
+    }
+
+    /// Installs the release, and does not wait for the pod.
+    pub(crate) async fn install(&self) -> Result<Member, Failure> {
         let TargetCluster {
             helm,
             cluster,
@@ -244,13 +258,7 @@ impl Server<'_> {
         }
 
         home.update(|saved| save(saved, own.clone())).await?;
-        let until = if self.group.is_empty() {
-            Until::Ready
-        } else {
-            Until::Started
-        };
 
-        rollout::wait(cluster, SERVER, until, progress).await?;
         Ok(own)
     }
 

@@ -66,6 +66,8 @@ pub(crate) struct TargetCluster<'a> {
     pub(crate) installed_server: Option<Member>,
     /// Whether it has or gets a federation server.
     pub(crate) with_server: bool,
+    /// Whether it is drained before it registers.
+    pub(crate) starts_drained: bool,
     release_values: ReleaseValues,
 }
 
@@ -114,6 +116,17 @@ impl<'a> TargetCluster<'a> {
         adds_server: bool,
         flags: &Value,
     ) -> Result<Self, Failure> {
+        Self::read_with(home, arguments, adds_server, flags, &Value::Null).await
+    }
+
+    /// The same with values that take precedence over those which clusters inherit.
+    pub(crate) async fn read_with(
+        home: Home,
+        arguments: &'a NewClusterArgs,
+        adds_server: bool,
+        flags: &Value,
+        inherited: &Value,
+    ) -> Result<Self, Failure> {
         let progress = Progress::new(arguments.chart.timeout);
         let saved = home.load()?;
         let cluster = saved
@@ -154,7 +167,7 @@ impl<'a> TargetCluster<'a> {
         let layers = Layers {
             facts: &facts,
             platform: &platform,
-            inherited: &saved.values,
+            inherited: &merged([&saved.values, inherited]),
             agent: &agent,
             server: &server,
             given: &given_json,
@@ -179,6 +192,7 @@ impl<'a> TargetCluster<'a> {
             given,
             given_json,
             with_server,
+            starts_drained: false,
             release_values,
         })
     }

@@ -10,7 +10,9 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::connectivity::{self, Experiment, Outcome, Path, Results};
+use super::risks::{self, Risk};
 use super::status;
+
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
@@ -46,6 +48,9 @@ pub struct Check {
     /// Clusters that have a join token or have redeemed one, and that no agent has registered.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub not_joined: BTreeSet<String>,
+    /// What the loss of a region would do. No problems, because nothing has failed yet.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<Risk>,
     /// The requests between clusters, with `--connectivity`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub connectivity: Vec<Path>,
@@ -71,6 +76,7 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
             ..
         } = client.catalog(None).await?;
         check.unreachable_headless = unreachable_headless(&view);
+        check.risks = risks::of_each_region(&view, &risks::locate_servers(client, &view).await?);
 
         // Servers of earlier releases do not list tokens.
         let tokens = client
@@ -226,6 +232,7 @@ impl Report for Check {
         }
 
         text.extend(self.too_few_servers.map(too_few_servers));
+        text.extend(self.risks.iter().map(Risk::to_text));
         for service in &self.unreachable_headless {
             text.push_str(&format!(
                 "Note: clusters in other networks cannot reach the pods of the headless service {service}\n    next: for a StatefulSet, \

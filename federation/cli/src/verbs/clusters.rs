@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use federation_api::federation::RemoveClusterRequest;
-use federation_model::{Cluster, ClusterId, Lease};
+use federation_model::{Cluster, ClusterId, DrainScope, Lease};
 use serde::Serialize;
 
+use crate::arguments::ConnectionArgs;
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::home::Home;
 use crate::output::{Report, Table, format_age};
 
 /// The clusters of the clusterset.
@@ -88,6 +90,57 @@ pub struct Removed {
 /// Reads the clusters.
 pub async fn fetch(client: &Client) -> Result<ClusterList, Failure> {
     Ok(report(&client.catalog(None).await?))
+}
+
+/// Runs `clusters remove`, which also removes the cluster from `--home`.
+pub(super) async fn remove_and_forget(
+    connection: &ConnectionArgs,
+    cluster: &ClusterId,
+    force: bool,
+) -> Result<Removed, Failure> {
+    let client = Client::connect(connection).await?;
+    if !force {
+        let drains = client.drains().await?;
+        check_removal(
+            &CatalogView {
+                drains,
+                ..client.catalog(None).await?
+            },
+            cluster,
+        )?;
+    }
+    let removed = remove(&client, cluster).await?;
+
+    // `uninstall` needs the entry of a cluster with a server.
+    let home = Home::new(connection);
+    let is_saved = connection.servers.is_empty()
+        && home
+            .load()?
+            .clusters
+            .get(cluster)
+            .is_some_and(|it| it.server.is_none());
+    if is_saved {
+        home.update(|saved| saved.clusters.remove(cluster)).await?;
+    }
+
+    Ok(removed)
+}
+
+/// Fails if the cluster is connected, and the last target of a client.
+pub fn check_removal(catalog: &CatalogView, cluster: &ClusterId) -> Result<(), Failure> {
+    if !catalog
+        .view
+        .clusters
+        .get(cluster)
+        .is_some_and(|it| it.lease.is_held())
+    {
+        return Ok(());
+    }
+
+    let mut stranded = catalog.stranded_by(cluster, &DrainScope::Cluster);
+    stranded.retain(|it| it.client != *cluster);
+
+    super::drain::refuse_stranded(&stranded, &format!("the removal of {cluster}"))
 }
 
 /// Removes a cluster and everything that it published.

@@ -1,31 +1,36 @@
 //! `drain` and `undrain`: moves traffic away from a cluster, a part of it or a gateway, and back.
 //!
 //! Reading order: `request` → `progress` (when the command ends) → `status` → `preview`
-//! (`--dry-run`).
+//! (`--dry-run`) → `unseen_requests` → `overrides` (without servers).
 
+mod overrides;
 mod preview;
 mod progress;
 mod request;
 mod status;
+mod unseen_requests;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use federation_api::federation::{DrainRequest, StartDrainRequest};
+use federation_api::federation::{self as wire, DrainRequest, StartDrainRequest};
+use federation_model::failover::Stranded;
 use federation_model::{
     Cluster, ClusterId, DrainOptions, DrainScope, FederationView, Gateway, Traffic,
 };
 use tokio::time::{Instant, sleep};
 
+pub(crate) use self::overrides::delete as delete_overrides;
 pub use self::preview::Preview;
 pub use self::progress::{Progress, Step};
 pub use self::request::Request;
 pub use self::status::{DrainStatus, Drained};
 use super::{audit, simulate};
-use crate::arguments::{DrainArgs, DrainTarget, Format, UndrainArgs};
+use crate::arguments::{ConnectionArgs, DrainArgs, DrainTarget, Format, UndrainArgs};
 use crate::client::{Client, outdated_servers};
 use crate::failure::{Failure, Kind};
 use crate::output::{note, print};
+use crate::setup::abbreviate;
 
 /// How often the progress is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,38 +47,48 @@ pub enum Wait {
 }
 
 /// Runs `drain`.
-pub async fn drain(client: &Client, arguments: &DrainArgs, format: Format) -> Result<(), Failure> {
+pub async fn drain(
+    connection: &ConnectionArgs,
+    arguments: &DrainArgs,
+    format: Format,
+) -> Result<(), Failure> {
     let options = options(arguments)?;
-    let (cluster, gateway) = resolve(client, &arguments.target).await?;
-    let scope = arguments.scope.to_scope();
-    let request = Request::new(cluster, Traffic::NONE, arguments.over);
-
     let request = Request {
-        gateway,
-        scope,
+        scope: arguments.scope.to_scope(),
         options,
+        is_fence: arguments.is_fence(),
         force: arguments.force,
-        ..request
+        ..resolve(connection, &arguments.target, Traffic::NONE, arguments.over).await?
     };
 
-    if !arguments.dry_run {
-        return run(client, &request, arguments.detach, format).await;
+    if arguments.dry_run {
+        return preview(&Client::connect(connection).await?, &request, format).await;
     }
 
+    let checks_requests = options.max_error_increase.is_some() && !arguments.connection_errors_only;
+    if checks_requests {
+        unseen_requests::check(&Client::connect(connection).await?, &request).await?;
+    }
+
+    run(connection, &request, arguments.detach, format).await
+}
+
+async fn preview(client: &Client, request: &Request, format: Format) -> Result<(), Failure> {
     let catalog = simulate::inputs(client, None).await?;
     if catalog.drains.is_none() && request.needs_start_drain() {
         return Err(outdated_servers());
     }
 
-    let preview = Preview::new(&catalog, &request)?;
+    let preview = Preview::new(&catalog, request)?;
     request.warning(&catalog.view).into_iter().for_each(note);
     print(&preview, format)?;
+
     preview.to_result()
 }
 
 /// Runs `undrain`.
 pub async fn undrain(
-    client: &Client,
+    connection: &ConnectionArgs,
     arguments: &UndrainArgs,
     format: Format,
 ) -> Result<(), Failure> {
@@ -82,28 +97,57 @@ pub async fn undrain(
         require_cluster(&arguments.target, "--service and --zone")?;
     }
 
-    let (cluster, gateway) = resolve(client, &arguments.target).await?;
     let request = Request {
-        gateway,
         scope,
-        ..Request::new(cluster, Traffic::ALL, arguments.over)
+        ..resolve(connection, &arguments.target, Traffic::ALL, arguments.over).await?
     };
-    run(client, &request, arguments.detach, format).await
+
+    run(connection, &request, arguments.detach, format).await
 }
 
 async fn run(
-    client: &Client,
+    connection: &ConnectionArgs,
     request: &Request,
     detach: bool,
     format: Format,
 ) -> Result<(), Failure> {
-    let revision = start(client, request).await?;
+    let started = async {
+        let client = Client::connect(connection).await?;
+        let revision = start(&client, request).await?;
+        Ok((client, revision))
+    };
+    let (client, revision) = match started.await {
+        Ok(started) => started,
+        Err(failure) => return overrides::write(connection, request, failure, format).await,
+    };
+    overrides::remove(connection, &client, request).await;
+
     let until = if detach {
         Wait::Accepted
     } else {
         Wait::Settled
     };
-    print(&wait(client, request, revision, until).await?, format)
+
+    print(&wait(&client, request, revision, until).await?, format)
+}
+
+/// Fails if `action` would leave clients without a target.
+pub(super) fn refuse_stranded(stranded: &[Stranded], action: &str) -> Result<(), Failure> {
+    if stranded.is_empty() {
+        return Ok(());
+    }
+
+    let routes: Vec<String> = stranded
+        .iter()
+        .map(|it| format!("{} from {}", it.service, it.client))
+        .collect();
+    let cause = format!(
+        "{action} would leave clients without a target: {}",
+        abbreviate(&routes)
+    );
+
+    Err(Failure::new(Kind::Refused, cause)
+        .hint("export these services from another cluster, or use --force"))
 }
 
 /// Checks that the arguments fit together, and returns the options of the drain.
@@ -113,13 +157,16 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
         expires_after_ms: arguments.expires_after.map(millis),
         max_error_increase: arguments.abort_on_errors,
         close_after_ms: arguments.close_after.map(millis),
+        is_last_resort: false,
     };
 
     if !options.is_default()
+        || arguments.is_fence().is_some()
         || arguments.dry_run
         || arguments.scope.to_scope() != DrainScope::Cluster
     {
-        let flags = "--service, --zone, --for, --abort-on-errors, --close-after and --dry-run";
+        let flags =
+            "--service, --zone, --for, --abort-on-errors, --close-after, --fence and --dry-run";
         require_cluster(&arguments.target, flags)?;
     }
 
@@ -151,19 +198,26 @@ fn require_cluster(target: &DrainTarget, flags: &str) -> Result<(), Failure> {
     }
 }
 
-/// Finds the cluster of a drain target, and the gateway if the target is one.
+/// A request for the whole target. Only a gateway without its cluster needs the servers.
 async fn resolve(
-    client: &Client,
+    connection: &ConnectionArgs,
     target: &DrainTarget,
-) -> Result<(ClusterId, Option<SocketAddr>), Failure> {
-    match target {
-        DrainTarget::Cluster(cluster) => Ok((cluster.clone(), None)),
-        DrainTarget::ClusterGateway(cluster, address) => Ok((cluster.clone(), Some(*address))),
-        DrainTarget::Gateway(address) => Ok((
-            owner(&client.catalog(None).await?.view, *address)?,
-            Some(*address),
-        )),
-    }
+    traffic: Traffic,
+    over_seconds: u64,
+) -> Result<Request, Failure> {
+    let (cluster, gateway) = match target {
+        DrainTarget::Cluster(cluster) => (cluster.clone(), None),
+        DrainTarget::ClusterGateway(cluster, address) => (cluster.clone(), Some(*address)),
+        DrainTarget::Gateway(address) => {
+            let catalog = Client::connect(connection).await?.catalog(None).await?;
+            (owner(&catalog.view, *address)?, Some(*address))
+        }
+    };
+
+    Ok(Request {
+        gateway,
+        ..Request::new(cluster, traffic, over_seconds)
+    })
 }
 
 /// The cluster with a gateway at `address`.
@@ -214,7 +268,10 @@ pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
 
     let response = if request.needs_start_drain() {
         let scope = request.scope.to_string();
-        let options = Some((&request.options).into());
+        let options = Some(wire::DrainOptions {
+            fence: request.is_fence,
+            ..(&request.options).into()
+        });
         let request = StartDrainRequest {
             cluster,
             scope,

@@ -18,7 +18,7 @@ use crate::output::{Report, print};
 use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::server::Server;
 use crate::setup::target::TargetCluster;
-use crate::setup::{Manifests, agent, problem, report_all};
+use crate::setup::{Manifests, agent, problem, report_all, sealed_ca};
 
 const DEFAULT_NAME: &str = "mesh";
 const CA_DAYS: u64 = 3_650;
@@ -87,6 +87,11 @@ pub(super) async fn run(
     save_inherited(&target, root_ca).await?;
 
     target.create_namespace().await?;
+    if !sealed_ca::exists_in(&target.cluster).await? {
+        sealed_ca::save_key(&target.home, None).await?;
+    }
+    sealed_ca::store(&target.home, &target.cluster).await?;
+
     let (own, ()) = tokio::try_join!(server.start(), cluster_ca.store(&target))?;
     let values = agent_values(&server, &own, &cluster_ca.values())?;
     let results = install_agent(&target, &values).await?;
@@ -158,6 +163,7 @@ async fn install_agent(target: &TargetCluster<'_>, values: &Value) -> Result<Res
     let connection = ConnectionArgs {
         servers: Vec::new(),
         identity: None,
+        agents: Vec::new(),
         home: Some(target.home.0.clone()),
     };
     agent::install(target, &connection, values).await?;
@@ -277,6 +283,7 @@ impl Report for Installed {
         format!(
             "{}{cluster} is the first cluster of the clusterset {clusterset}, with a federation server at {server}\n\
              Back up {} and keep it secret: its CA gives full control over the clusterset\n\
+             Give the file recovery-key in it to those on call: `isthmus recover` needs nothing else\n\
              To add a cluster: isthmus join --context CONTEXT\n",
             results.describe(),
             home.display()

@@ -20,7 +20,7 @@ use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::probes::{self, Probe};
 use crate::setup::server::{self, Server};
 use crate::setup::target::TargetCluster;
-use crate::setup::{Manifests, agent, facts, inbound, problem, report_all};
+use crate::setup::{Manifests, agent, facts, inbound, problem, report_all, sealed_ca};
 use crate::values::Values;
 
 /// A cluster that has joined.
@@ -84,7 +84,7 @@ pub(super) async fn run(
     output: Format,
 ) -> Result<(), Failure> {
     let flags = flag_values(arguments);
-    let (target, federation) = tokio::try_join!(
+    let (mut target, federation) = tokio::try_join!(
         TargetCluster::read(
             Home::new(connection),
             &arguments.target,
@@ -94,6 +94,7 @@ pub(super) async fn run(
         Federation::read(connection)
     )?;
 
+    target.starts_drained = arguments.drained;
     let join = Join::plan(connection, &target, &federation).await?;
     let manifests = target.manifests(join.server.as_ref(), &join.values).await?;
     target.verify(&manifests).await?;
@@ -219,6 +220,13 @@ impl<'a> Join<'a> {
         .await?;
         target.save(&self.federation.name).await?;
         self.cluster_ca.store(target).await?;
+        if !sealed_ca::store(&target.home, &target.cluster).await? {
+            note(format_args!(
+                "warning: {} lacks the CA or the recovery key, so `isthmus recover` in {} will need the original directory",
+                target.home.0.display(),
+                target.name
+            ));
+        }
 
         let (started, ()) = tokio::try_join!(
             install(target, self.server, self.connection, &self.values),

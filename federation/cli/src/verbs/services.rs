@@ -53,10 +53,16 @@ pub struct Exporter {
 
 /// Reads the services; with `all`, also those that no cluster exports any more.
 pub async fn fetch(client: &Client, all: bool) -> Result<ServiceList, Failure> {
-    let mut list = report(&client.catalog(None).await?);
+    Ok(listed(&client.catalog(None).await?, all))
+}
+
+/// The exported services; with `all`, also former ones.
+pub fn listed(catalog: &CatalogView, all: bool) -> ServiceList {
+    let mut list = report(catalog);
     list.services
         .retain(|service| all || service.kind.is_some());
-    Ok(list)
+
+    list
 }
 
 /// Creates the report from the whole catalog.

@@ -12,6 +12,7 @@ use serde::Serialize;
 pub use self::load::{CapacityChange, Load, LoadChange};
 use self::routes::Route;
 pub use self::routes::{ActivePath, RouteChange};
+use super::risks::{self, Risk};
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
@@ -32,6 +33,9 @@ pub struct Simulation {
     /// The clients that the drains of the scenario would leave without a target, for any port and
     /// also of headless services. The servers reject such a drain.
     pub stranded: Vec<StrandedClient>,
+    /// What else the loss of the clusters that are down would do.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<Risk>,
     /// Whether all events are drains. The check of the servers then decides the result alone.
     #[serde(skip)]
     has_only_drains: bool,
@@ -51,7 +55,21 @@ pub async fn fetch(
     scenario: &Scenario,
     service: Option<&ServiceId>,
 ) -> Result<Simulation, Failure> {
-    report(&inputs(client, service).await?, scenario, service)
+    let catalog = inputs(client, service).await?;
+    let simulation = report(&catalog, scenario, service)?;
+
+    let mut lost = BTreeSet::new();
+    for event in scenario.events() {
+        if let Event::Down(cluster) = event {
+            lost.insert(cluster.clone());
+        }
+    }
+    let servers = risks::locate_servers(client, &catalog.view).await?;
+
+    Ok(Simulation {
+        risks: risks::of_loss(&catalog.view, &servers, &lost),
+        ..simulation
+    })
 }
 
 /// Reads the whole catalog with everything that a simulation of one service or of all uses.
@@ -153,6 +171,7 @@ pub fn report(
             .collect(),
         load: Load::new(&before, &after, &services, &routes),
         stranded: stranded.into_iter().collect(),
+        risks: Vec::new(),
         has_only_drains: others.is_empty(),
     })
 }
@@ -205,6 +224,11 @@ impl Report for Simulation {
             let names: Vec<&str> = clients.iter().map(|client| client.from.as_str()).collect();
             text.push_str(&format!("  {} from {}\n", first.service, names.join(", ")));
         }
+
+        if !self.risks.is_empty() {
+            text.push('\n');
+        }
+        text.extend(self.risks.iter().map(Risk::to_text));
 
         text
     }

@@ -16,6 +16,8 @@ use crate::client::{Client, error_chain};
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, format_unix_millis};
 
+const PARTIAL_FILE: &str = "restore.part";
+
 /// Content of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct BackupSummary {
@@ -62,6 +64,19 @@ pub struct Restored {
 
 /// Saves a backup to a new file. An interrupted save leaves no file.
 pub async fn save(client: &Client, file: &Path) -> Result<BackupSummary, Failure> {
+    write_new(file, async |write| {
+        client.stream(client.admin.backup(write)).await
+    })
+    .await
+}
+
+/// The same for the pieces that `produce` writes.
+pub(super) async fn write_new(
+    file: &Path,
+    produce: impl AsyncFnOnce(
+        &mut (dyn FnMut(&[u8]) -> Result<(), Failure> + Send),
+    ) -> Result<(), Failure>,
+) -> Result<BackupSummary, Failure> {
     if file.exists() {
         return Err(already_exists(file));
     }
@@ -71,14 +86,14 @@ pub async fn save(client: &Client, file: &Path) -> Result<BackupSummary, Failure
 
     let mut temporary = TemporaryFile::create(temporary_path.into())?;
     let path = &temporary.path;
-    let write = |piece: &[u8]| {
+    let mut write = |piece: &[u8]| {
         temporary
             .file
             .write_all(piece)
             .map_err(|error| io_failure("write", path, &error))
     };
 
-    client.stream(client.admin.backup(write)).await?;
+    produce(&mut write).await?;
     temporary
         .file
         .sync_all()
@@ -113,7 +128,8 @@ pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
 
     let mut entries =
         fs::read_dir(data_dir).map_err(|error| io_failure("read", data_dir, &error))?;
-    if entries.next().is_some() {
+    // An interrupted restore can leave its temporary file.
+    if entries.any(|entry| !entry.is_ok_and(|it| it.file_name() == PARTIAL_FILE)) {
         return Err(Failure::new(
             Kind::Refused,
             format!("data directory {} is not empty", data_dir.display()),
@@ -122,7 +138,7 @@ pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
     }
 
     let target = data_dir.join(RESTORE_FILE);
-    let mut temporary = TemporaryFile::create(data_dir.join("restore.part"))?;
+    let mut temporary = TemporaryFile::create(data_dir.join(PARTIAL_FILE))?;
     let written = temporary
         .file
         .write_all(&bytes)
@@ -139,7 +155,7 @@ pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
     })
 }
 
-fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
+pub(super) fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
     let mut bytes = Vec::new();
     let opened = File::open(file).map_err(|error| io_failure("read", file, &error))?;
     opened
@@ -263,8 +279,8 @@ impl Report for Restored {
         format!(
             "backup of clusterset {} (revision {}) copied to {}\n\
              Repeat this on the other new servers, then start all of them.\n\
-             Warning: the restore undoes all later revocations, and removals and replacements of clusters. Repeat them.\n\
-             The logs of the old servers list them, in the lines with \"target\":\"audit\".\n",
+             The agents return later removals, revocations, grants and fences. Other later drains end.\n\
+             Agents of release 0.3 return nothing: with only these, repeat all later changes.\n",
             self.contents.clusterset,
             self.contents.revision,
             self.data_dir.display(),

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use federation_api::federation::{DisconnectedAgent, StatusResponse};
 use federation_health::{
-    ExpiredCluster, FederationHealth, Finding, RefusedAgent, ServerAnswer, ServerHealth,
+    ExpiredCluster, FederationHealth, Finding, HistoryHealth, RefusedAgent, ServerAnswer,
+    ServerHealth,
 };
 use futures::future::join_all;
 use serde::Serialize;
@@ -98,6 +99,9 @@ pub struct ServerStats {
     /// The members that do not acknowledge log entries, according to the leader.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stalled_servers: Vec<u64>,
+    /// What it knows about lost or old data. It becomes a part of the problems.
+    #[serde(skip)]
+    pub history: Box<HistoryHealth>,
 }
 
 /// Reads the status from one server, and then each server's own.
@@ -197,7 +201,13 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
         _ => &[],
     });
 
+    let mut history = HistoryHealth::default();
+    stats
+        .clone()
+        .for_each(|stats| history.merge(&stats.history));
+
     let health = FederationHealth {
+        history,
         has_leader: first.leader_id.is_some(),
         quorum_millis: first.quorum_millis,
         servers: servers.iter().map(server).collect(),
@@ -244,7 +254,23 @@ pub(super) fn describe(problems: &[Finding]) -> String {
 
 impl From<StatusResponse> for ServerStats {
     fn from(status: StatusResponse) -> Self {
+        let history = HistoryHealth {
+            foreign_agents: status.foreign_agents.into_iter().collect(),
+            outdated_agents: status
+                .outdated_agents
+                .into_iter()
+                .map(|it| (it.cluster, it.outdated_millis))
+                .collect(),
+            rollback: status.rollback.map(|it| (it.reporter, it.age_millis)),
+            lost_drains: status
+                .lost_drains
+                .into_iter()
+                .map(|it| (it.cluster, it.scope))
+                .collect(),
+        };
+
         Self {
+            history: history.into(),
             version: status.version,
             revision: status.revision,
             not_applied: status.last_log_index.saturating_sub(status.revision),

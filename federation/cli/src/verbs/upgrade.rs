@@ -32,6 +32,7 @@ use crate::setup::checks::Check;
 use crate::setup::facts::Facts;
 use crate::setup::helm::{Helm, Release, with_defaults};
 use crate::setup::rollout::{self, Until};
+use crate::setup::sealed_ca::{self, ClustersetCa};
 use crate::setup::{AGENT, GATEWAY, Progress, SERVER, agent, crds, problem, report_all};
 
 /// The result of an upgrade.
@@ -110,6 +111,7 @@ pub(super) async fn run(
     }
 
     save_image(&home, &given).await?;
+    seal_ca(&home, &clusters).await?;
     print(&upgraded, output)
 }
 
@@ -124,6 +126,35 @@ fn stop_for_resources(mut upgraded: Upgraded, output: Format) -> Result<(), Fail
         "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
         "correct them and run this command again, or add --force to upgrade anyway",
     ))
+}
+
+/// Gives the clusters of an earlier release their encrypted copy of the CA.
+async fn seal_ca(home: &Home, selected: &[Cluster]) -> Result<(), Failure> {
+    let saved = home.load()?;
+    let is_saved = |cluster: &&Cluster| {
+        saved
+            .clusters
+            .values()
+            .any(|it| it.access.context == cluster.context)
+    };
+
+    for cluster in selected.iter().filter(is_saved) {
+        let lacks_key =
+            !sealed_ca::key_file(home).exists() && ClustersetCa::in_home(home).is_some();
+        if lacks_key && !sealed_ca::exists_in(cluster).await? {
+            sealed_ca::save_key(home, None).await?;
+            note(format_args!(
+                "give {} to those on call: `isthmus recover` needs nothing else",
+                sealed_ca::key_file(home).display()
+            ));
+            note(
+                "drains remain fences, unless they have --no-fence; to change that default, set the chart value server.drainsAreLastResort=true",
+            );
+        }
+        sealed_ca::store(home, cluster).await?;
+    }
+
+    Ok(())
 }
 
 /// Saves the `given` image for the clusters that join later.

@@ -69,6 +69,7 @@ fn with_options(
             expires_after_ms,
             max_error_increase,
             close_after_ms,
+            is_last_resort: false,
         },
         ..request("*")
     }

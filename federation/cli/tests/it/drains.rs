@@ -59,7 +59,8 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
         Ok(DrainOptions {
             expires_after_ms: Some(7_200_000),
             max_error_increase: Some(10),
-            close_after_ms: Some(30_000)
+            close_after_ms: Some(30_000),
+            is_last_resort: false,
         })
     );
 
@@ -266,6 +267,7 @@ fn drains_and_clusters_list_each_kind_of_drain() {
         expires_after_ms: Some(3_605_000),
         max_error_increase: Some(5),
         close_after_ms: Some(30_000),
+        is_last_resort: false,
     };
 
     let parts = [

@@ -86,7 +86,7 @@ async fn start_name_server(catalog: Option<&CatalogView>, name_servers: &[&str])
         table.set(
             global_hosts(&view.clusters)
                 .into_iter()
-                .map(|it| (it.clone(), caller.rank_host(it, true)))
+                .map(|it| (it.clone(), caller.rank_host(it, &Default::default())))
                 .collect(),
         );
     }

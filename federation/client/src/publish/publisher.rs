@@ -4,10 +4,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::{PublishRequest, PublishResponse};
 use federation_kit::backoff::Backoff;
 use federation_kit::long_link::{MAX_ROUND_TRIP, transfer_time};
-use federation_model::{FederationView, Generation, ServiceId, UnixMillis};
+use federation_model::{FederationView, Generation, Incarnation, ServiceId, UnixMillis};
 use prost::Message;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
@@ -99,6 +100,7 @@ impl Publisher {
             server: server.to_owned(),
         };
         tracker.start_stream();
+        let mut incarnation = self.view.borrow_and_update().incarnation;
         let (sender, requests) = mpsc::channel(MAX_IN_FLIGHT);
 
         // The server may wait for the hello before it accepts the call.
@@ -154,6 +156,13 @@ impl Publisher {
                     // The last publication stays in place.
                     Err(_) => publication_closed = true,
                 },
+                Ok(()) = self.view.changed() => {
+                    let present = self.view.borrow_and_update().incarnation;
+                    if incarnation != present && incarnation != Incarnation(0) {
+                        return Err(ClientError::NewIncarnation { server: server.to_owned() });
+                    }
+                    incarnation = present;
+                }
                 permit = sender.reserve(), if tracker.has_queued() => {
                     let permit = permit.map_err(|_| ended())?;
                     if let Some(request) = self.next_request(tracker) {
@@ -187,7 +196,11 @@ impl Publisher {
                 .and_then(|exporters| exporters.get(cluster))
                 .map(|export| export.generation)
         };
-        tracker.next_request(now(), on_servers)
+        let mut request = tracker.next_request(now(), on_servers)?;
+        if let Some(Request::Hello(hello)) = &mut request.message {
+            hello.position = Some(view.position().into());
+        }
+        Some(request)
     }
 }
 

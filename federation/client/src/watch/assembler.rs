@@ -7,7 +7,9 @@ use std::sync::Arc;
 use federation_api::convert::ConvertError;
 use federation_api::convert::item::decoded;
 use federation_api::federation as wire;
-use federation_model::{FederationView, Incarnation, ItemKey, Revision, UnixMillis};
+use federation_model::{
+    FederationView, HistoryPosition, Incarnation, ItemKey, Revision, TimelineId, UnixMillis,
+};
 use wire::watch_response::Message;
 
 /// Maximum number of items in a snapshot.
@@ -49,6 +51,9 @@ pub(super) struct Assembler {
     /// Revision up to which `published` is complete. May be above the view's own, which is that of
     /// its last change.
     revision: Revision,
+    /// The timeline of `revision`.
+    timeline: TimelineId,
+    /// The catalog as the servers have it. `published` differs from it after a restore.
     next: FederationView,
     changed: bool,
     mode: Mode,
@@ -61,8 +66,8 @@ impl Assembler {
         let revision = last_known_good.revision;
         let next = (*last_known_good).clone();
         let needs_snapshot = next.lacks_fields;
-
         Self {
+            timeline: next.timeline,
             published: last_known_good,
             revision,
             next,
@@ -74,6 +79,9 @@ impl Assembler {
 
     /// Starts a new stream: discards incomplete changes and returns the position to resume from.
     pub(super) fn start_stream(&mut self) -> (Incarnation, Revision) {
+        // Changes do not apply to the data that such a view has kept.
+        self.needs_snapshot |= self.published.awaits_agents();
+
         if self.changed || !matches!(self.mode, Mode::Changes) {
             self.next = (*self.published).clone();
             self.changed = false;
@@ -88,6 +96,15 @@ impl Assembler {
         (self.published.incarnation, revision)
     }
 
+    /// Up to where the published view is complete.
+    pub(super) fn position(&self) -> HistoryPosition {
+        HistoryPosition {
+            incarnation: self.published.incarnation,
+            timeline: self.timeline,
+            revision: self.revision,
+        }
+    }
+
     pub(super) fn apply(&mut self, message: wire::WatchResponse) -> Result<Step, AssemblerError> {
         // Ignores message types of later versions.
         let Some(message) = message.message else {
@@ -96,7 +113,10 @@ impl Assembler {
 
         match message {
             Message::SnapshotBegin(_) => {
-                self.next = FederationView::default();
+                self.next = FederationView {
+                    operator_state: self.next.operator_state.take(),
+                    ..FederationView::default()
+                };
                 self.mode = Mode::Snapshot { items: 0 };
                 Ok(Step::Incomplete)
             }
@@ -125,6 +145,15 @@ impl Assembler {
                 }
 
                 self.changed = true;
+                Ok(Step::Incomplete)
+            }
+            Message::OperatorState(state) => {
+                // Each server has its own signature for the same content.
+                let known = self.next.operator_state.as_ref();
+                if known.is_none_or(|known| known.payload != state.payload) {
+                    self.next.operator_state = Some(Arc::new(state.into()));
+                    self.changed = true;
+                }
                 Ok(Step::Incomplete)
             }
             Message::Remove(key) => {
@@ -159,6 +188,7 @@ impl Assembler {
                 self.needs_snapshot = false;
                 self.next.incarnation = incarnation;
                 self.revision = revision;
+                self.timeline = TimelineId(end.timeline);
                 self.changed = true;
                 Ok(self.complete(None))
             }
@@ -166,7 +196,10 @@ impl Assembler {
                 if matches!(self.mode, Mode::Snapshot { .. }) {
                     return Err(AssemblerError::Protocol("progress inside a snapshot"));
                 }
-                self.revision = self.revision.max(Revision(progress.revision));
+                if Revision(progress.revision) >= self.revision {
+                    self.revision = Revision(progress.revision);
+                    self.timeline = TimelineId(progress.timeline);
+                }
                 Ok(self.complete(Some(UnixMillis(progress.leader_unix_millis))))
             }
         }
@@ -187,7 +220,11 @@ impl Assembler {
         if self.changed {
             self.changed = false;
             self.next.revision = self.revision;
-            self.published = Arc::new(self.next.clone());
+            self.next.timeline = self.timeline;
+
+            let mut complete = self.next.clone();
+            complete.keep_unpublished(&self.published);
+            self.published = Arc::new(complete);
             view = Some(Arc::clone(&self.published));
         }
 

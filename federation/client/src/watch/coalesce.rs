@@ -92,6 +92,8 @@ mod tests {
         response(Message::Progress(wire::Progress {
             revision,
             leader_unix_millis: 1,
+            catalog_age_millis: 0,
+            timeline: 0,
         }))
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_api::federation as wire;
+use federation_api::federation::watch_response::Message;
 use federation_model::{FederationView, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -18,6 +19,9 @@ use crate::error::ClientError;
 
 /// Maximum number of warnings about failed attempts between two established streams.
 const MAX_WARNINGS: usize = 16;
+
+/// Maximum number of VIPs in the saved state, so that it fits into one message.
+const MAX_SAVED_VIPS: usize = 10_000;
 
 #[derive(Debug)]
 pub(crate) struct Watcher {
@@ -81,21 +85,30 @@ impl Watcher {
 
         let timing = &self.connector.timing;
         let (incarnation, revision) = assembler.start_stream();
-        let request = wire::WatchRequest {
+        let mut request = wire::WatchRequest {
             resume_revision: revision.0,
             resume_incarnation: incarnation.0,
             accepts_patches: true,
             accepts_address_patches: true,
+            position: Some(assembler.position().into()),
+            saved: None,
         };
 
-        let messages = call(
-            &server,
-            &activity,
-            timing.response_timeout,
-            stub.watch(request),
-        )
-        .await?;
-
+        let messages = loop {
+            match call(
+                &server,
+                &activity,
+                timing.response_timeout,
+                stub.watch(request.clone()),
+            )
+            .await
+            {
+                Err(error) if error.needs_saved_state() && request.saved.is_none() => {
+                    request.saved = Some(saved_state(&self.view.borrow()));
+                }
+                response => break response?,
+            }
+        };
         let mut messages = Coalesced::new(messages);
         let mut leader_clock = LeaderClock {
             time: UnixMillis(0),
@@ -115,6 +128,12 @@ impl Watcher {
                     server: server.clone(),
                 })?;
 
+            let catalog_age = match &message.message {
+                Some(Message::Progress(progress)) => {
+                    Duration::from_millis(progress.catalog_age_millis)
+                }
+                _ => Duration::ZERO,
+            };
             let step = assembler
                 .apply(message)
                 .map_err(|error| invalid_message(&server, error))?;
@@ -138,6 +157,7 @@ impl Watcher {
                 status.revision = revision;
                 status.last_message_at = Some(Instant::now());
                 status.leader_time = leader_time.unwrap_or(status.leader_time);
+                status.catalog_age = catalog_age;
             });
 
             let limit = timing.leader_stall_timeout;
@@ -145,6 +165,18 @@ impl Watcher {
                 return Err(ClientError::LeaderStalled { server, limit });
             }
         }
+    }
+}
+
+fn saved_state(view: &FederationView) -> wire::SavedState {
+    wire::SavedState {
+        operator_state: view.operator_state.as_deref().map(Into::into),
+        vips: view
+            .vips
+            .iter()
+            .take(MAX_SAVED_VIPS)
+            .map(Into::into)
+            .collect(),
     }
 }
 

@@ -124,6 +124,7 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
         loss_percent: 100,
         recovery: Recovery::Down { since: now },
         relays: Vec::new(),
+        is_lossy: false,
     };
 
     let restricted = FailoverPolicy {

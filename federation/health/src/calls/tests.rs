@@ -44,6 +44,7 @@ impl Setup {
             loss_percent: 100,
             recovery,
             relays: Vec::new(),
+            is_lossy: false,
         };
 
         let inputs = Arc::make_mut(&mut self.signals(from).inputs);

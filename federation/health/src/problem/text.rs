@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use federation_model::DrainScope;
 use federation_model::reported_status::format_age;
 
 use super::Problem;
@@ -19,6 +20,20 @@ impl Problem {
             | Self::ServerLagging { .. }
             | Self::DiskFull { .. }
             | Self::MixedVersions { .. } => "isthmus members".to_owned(),
+            Self::DataLost { .. } => "isthmus recover --context CONTEXT".to_owned(),
+            Self::RolledBack { .. } => "isthmus audit".to_owned(),
+            Self::DrainLost { cluster, scope } => {
+                let option = match scope.parse() {
+                    Ok(DrainScope::Service(service)) => format!(" --service {service}"),
+                    Ok(DrainScope::Zone(zone)) => format!(" --zone {zone}"),
+                    Ok(DrainScope::Cluster) | Err(_) => String::new(),
+                };
+                format!("isthmus drain {cluster}{option}")
+            }
+            Self::Local(LocalFailure {
+                kind: FailureKind::TrafficOverridden,
+                ..
+            }) => "kubectl -n isthmus-system get trafficoverrides".to_owned(),
             Self::Calls(calls) => match (calls.services.first(), calls.worst_caller()) {
                 (Some(service), Some(caller)) => {
                     format!("isthmus explain {service} --from {caller}")
@@ -43,7 +58,7 @@ impl Problem {
             Self::SharedCa { .. } | Self::CertificateExpiring { .. } => {
                 "isthmus trust status".to_owned()
             }
-            Self::Local(_) => {
+            Self::Local(_) | Self::AgentOutdated { .. } => {
                 "kubectl -n isthmus-system logs -l app.kubernetes.io/name=isthmus-agent".to_owned()
             }
         }
@@ -64,6 +79,28 @@ impl fmt::Display for Problem {
             Self::NoQuorum { millis } => write!(
                 f,
                 "the leader has had no answer from a majority for {}: changes fail",
+                format_age(*millis)
+            ),
+            Self::DataLost { clusters } => write!(
+                f,
+                "the servers have lost their data: the agents of {} belong to an earlier catalog, keep \
+                 their last state and receive no changes",
+                some_of(clusters)
+            ),
+            Self::RolledBack { reporter, millis } => write!(
+                f,
+                "the servers have started from an old copy of their data: {} ago, the agent of {reporter} \
+                 had a later revision; the agents have returned what they had stored",
+                format_age(*millis)
+            ),
+            Self::DrainLost { cluster, scope } => write!(
+                f,
+                "a restore has ended the drain of {cluster} (scope {scope}), which now gets traffic; \
+                 repeat the drain, or confirm its end with isthmus undrain"
+            ),
+            Self::AgentOutdated { cluster, millis } => write!(
+                f,
+                "the agent of {cluster} has applied no recent revision for {}: changes do not reach {cluster}",
                 format_age(*millis)
             ),
             Self::NoFaultTolerance { voters, reachable } => {

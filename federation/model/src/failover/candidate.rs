@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Lease};
 use crate::connectivity::Path;
 use crate::drain::Traffic;
 use crate::export::Export;
-use crate::ids::{Region, UnixMillis};
+use crate::ids::{ClusterId, Region, UnixMillis};
 use crate::link::Link;
 use crate::policy::{FailoverPolicy, Order};
 use crate::recovery::Recovery;
@@ -24,6 +24,8 @@ pub(super) struct Evaluator<'a> {
     caller: &'a Caller<'a>,
     region: Option<&'a Region>,
     policy: Cow<'a, FailoverPolicy>,
+    /// Set if the service fails over manually.
+    active: Option<&'a ClusterId>,
 }
 
 /// An evaluated exporter.
@@ -37,6 +39,8 @@ pub(super) struct Candidate<'e> {
     /// Traffic allowed by the ramp-up, and when it changes.
     pub(super) ramp_up: Traffic,
     pub(super) next_change_at: Option<UnixMillis>,
+    /// Whether it is drained, but could serve if no other exporter can.
+    is_reserve: bool,
     /// Traffic set by an operator.
     traffic: Traffic,
     weight: Option<u32>,
@@ -55,7 +59,13 @@ impl<'a> Evaluator<'a> {
             caller,
             region,
             policy,
+            active: None,
         }
+    }
+
+    /// Makes all exporters except `active` standbys.
+    pub(super) fn with_active(self, active: Option<&'a ClusterId>) -> Self {
+        Self { active, ..self }
     }
 
     pub(super) fn policy(&self) -> &FailoverPolicy {
@@ -88,9 +98,26 @@ impl<'a> Evaluator<'a> {
             _ => Vec::new(),
         };
 
+        let traffic = cluster
+            .map(|cluster| cluster.traffic_of(&export.service))
+            .unwrap_or_default();
+        let mut reason = self.reason(export, cluster, link, &paths, ramp_up);
+        let mut is_reserve = false;
+
+        let has_no_endpoints = matches!(
+            reason,
+            RankReason::NotReady { .. } | RankReason::Standby { .. }
+        );
+        if traffic == Traffic::NONE && !has_no_endpoints {
+            let is_fenced = cluster.is_some_and(|cluster| cluster.is_fenced(&export.service));
+            is_reserve = !is_fenced && reason.can_serve();
+            reason = RankReason::Drained;
+        }
+
         Candidate {
             export,
-            reason: self.reason(export, cluster, link, &paths, ramp_up),
+            reason,
+            is_reserve,
             paths,
             round_trip: link
                 .and_then(|link| link.round_trip)
@@ -101,9 +128,7 @@ impl<'a> Evaluator<'a> {
             },
             ramp_up,
             next_change_at,
-            traffic: cluster
-                .map(|cluster| cluster.traffic_of(&export.service))
-                .unwrap_or_default(),
+            traffic,
             weight: match &self.policy.order {
                 Order::Weights(weights) => weights.get(id).copied(),
                 Order::Region | Order::Latency | Order::Clusters(_) => None,
@@ -152,6 +177,7 @@ impl<'a> Evaluator<'a> {
         (traffic, allowed.iter().filter_map(|(_, next)| *next).min())
     }
 
+    /// The reason for its tier, apart from drains.
     fn reason(
         &self,
         export: &Export,
@@ -162,14 +188,18 @@ impl<'a> Evaluator<'a> {
     ) -> RankReason {
         let id = &export.cluster;
         let ready = export.ready();
+
+        if let Some(active) = self.active
+            && active != id
+        {
+            return RankReason::Standby {
+                active: active.clone(),
+            };
+        }
         if ready == 0 {
             return RankReason::NotReady {
                 total: export.total(),
             };
-        }
-
-        if cluster.is_some_and(|cluster| cluster.traffic_of(&export.service) == Traffic::NONE) {
-            return RankReason::Drained;
         }
 
         let local = id == self.caller.cluster;
@@ -204,6 +234,10 @@ impl<'a> Evaluator<'a> {
 
         if ramp_up == Traffic::NONE {
             return RankReason::Recovering { ready };
+        }
+
+        if link.is_some_and(|link| link.is_lossy) {
+            return RankReason::Lossy { ready };
         }
 
         match &self.policy.order {
@@ -292,6 +326,24 @@ impl Candidate<'_> {
     }
 }
 
+/// Ends the drains without a fence if no other exporter can serve. Until then, proxies do not know
+/// the drained exporters, so that a single failed connection does not reach them.
+pub(super) fn use_last_resort(candidates: &mut [Candidate<'_>]) {
+    if candidates
+        .iter()
+        .any(|candidate| candidate.reason.can_serve())
+    {
+        return;
+    }
+
+    for candidate in candidates.iter_mut().filter(|it| it.is_reserve) {
+        candidate.reason = RankReason::DrainedLastResort {
+            ready: candidate.export.ready(),
+        };
+        candidate.traffic = Traffic::ALL;
+    }
+}
+
 /// Assigns tiers, sorted by tier and cluster. Exporters of the same rank share a tier if their
 /// round trips are similar; those without a measurement come last.
 pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candidate<'_>)> {
@@ -312,6 +364,8 @@ pub(super) fn assign_tiers(mut candidates: Vec<Candidate<'_>>) -> Vec<(u8, Candi
             RankReason::Nearest { .. }
                 | RankReason::SameRegion { .. }
                 | RankReason::OtherRegion { .. }
+                | RankReason::Lossy { .. }
+                | RankReason::DrainedLastResort { .. }
                 | RankReason::Recovering { .. }
         );
 

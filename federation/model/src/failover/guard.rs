@@ -1,7 +1,12 @@
 //! The check of a drain: which clients would it leave without a target?
 //!
-//! It knows scopes, ports, policies, links, paths, gateways, revocations and other drains. It does
-//! not know the subsets that routes select.
+//! It knows scopes, policies, links, paths, gateways, revocations and other drains. For exports
+//! that list their endpoints, it also knows the readiness of each port, and the subsets that routes
+//! select.
+
+use std::collections::BTreeMap;
+
+use crate::failover_inputs::CLUSTER_LABEL;
 
 use super::scenario::drain;
 use super::{RankReason, RankedExporter, Routing};
@@ -87,7 +92,8 @@ impl Routing {
         stranded
     }
 
-    /// The best target of `client` for each port of `service`. A headless service has one entry.
+    /// The best target of `client` for each port of `service`, and for each subset that it routes
+    /// to. A headless service has one entry.
     fn targets(&self, service: &ServiceId, client: &Cluster) -> Vec<Target> {
         let Some(import) = self.import(service, &client.id) else {
             return Vec::new();
@@ -115,25 +121,42 @@ impl Routing {
             return vec![best.unwrap_or(Target::None)];
         }
 
-        let best = |port: &ImportPort| {
-            let ranking = caller.rank_port(service, self.exports(service), port);
-            let usable = ranking
-                .exporters
-                .iter()
-                .filter(|it| self.is_usable(service, client, it, port.port.protocol));
+        let all_endpoints = BTreeMap::new();
+        let subsets = caller
+            .inputs
+            .subsets
+            .iter()
+            .filter(|subset| subset.service == *service);
+        let selectors: Vec<_> = subsets
+            .map(|subset| &subset.labels)
+            .chain([&all_endpoints])
+            .collect();
 
-            usable
-                .map(|exporter| target(&exporter.cluster))
-                .max()
-                .unwrap_or(Target::None)
-        };
-
-        import
+        let mut targets = Vec::new();
+        for port in import
             .ports
             .iter()
-            .filter(|port| port.port.protocol != Protocol::Sctp)
-            .map(best)
-            .collect()
+            .filter(|it| it.port.protocol != Protocol::Sctp)
+        {
+            let ranking = caller.rank_port(service, self.exports(service), port);
+            let is_usable = |export: &&Export| {
+                let ranked = ranking
+                    .exporters
+                    .iter()
+                    .find(|it| it.cluster == export.cluster);
+                ranked.is_some_and(|it| self.is_usable(service, client, it, port.port.protocol))
+            };
+            let usable: Vec<&Export> = self.exports(service).filter(is_usable).collect();
+
+            for labels in &selectors {
+                let serving = usable
+                    .iter()
+                    .filter(|export| has_endpoint(export, port, labels));
+                let best = serving.map(|export| target(&export.cluster)).max();
+                targets.push(best.unwrap_or(Target::None));
+            }
+        }
+        targets
     }
 
     fn is_usable(
@@ -143,11 +166,14 @@ impl Routing {
         ranked: &RankedExporter,
         protocol: Protocol,
     ) -> bool {
-        let is_cut = matches!(
+        // An operator has drained a last resort for a reason, so another drain must not rely on it.
+        let is_excluded = matches!(
             ranked.reason,
-            RankReason::Unreachable { .. } | RankReason::NoPath { .. }
+            RankReason::Unreachable { .. }
+                | RankReason::NoPath { .. }
+                | RankReason::DrainedLastResort { .. }
         );
-        if is_cut || ranked.reason.ready_endpoints().is_none() {
+        if is_excluded || ranked.reason.ready_endpoints().is_none() {
             return false;
         }
 
@@ -210,4 +236,22 @@ impl Routing {
             }
         }
     }
+}
+
+/// Whether an endpoint with `labels` serves `port`. Without a list, any endpoint may.
+fn has_endpoint(export: &Export, port: &ImportPort, labels: &BTreeMap<String, String>) -> bool {
+    // The list names only TCP ports.
+    let (Some(list), Protocol::Tcp) = (&export.endpoint_list, port.port.protocol) else {
+        return true;
+    };
+
+    list.serving(port.port.port).any(|(_, endpoint)| {
+        labels.iter().all(|(key, value)| {
+            if key == CLUSTER_LABEL {
+                value == export.cluster.as_str()
+            } else {
+                endpoint.class.labels.get(key) == Some(value)
+            }
+        })
+    })
 }

@@ -1,15 +1,17 @@
 //! Ranks the clusters that serve a global host, for the DNS answers of one cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Caller;
 use super::share::{Offer, Rules, shares};
 use crate::cluster::Cluster;
 use crate::drain::Traffic;
+use crate::failover_inputs::FailoverInputs;
 use crate::global_host::{GlobalHost, HostGrant, IngressHost};
-use crate::ids::ClusterId;
+use crate::ids::{ClusterId, UnixMillis};
 use crate::link::Link;
-use crate::policy::FailoverPolicy;
+use crate::policy::{FailoverPolicy, Scope};
+use crate::recovery::{RampUp, Recovery};
 use crate::shared_map::SharedMap;
 
 /// A cluster that publishes a host, or has a grant for it.
@@ -26,11 +28,68 @@ pub struct HostTarget {
     pub share: u32,
 }
 
+/// What a name server knows besides the catalog and its links.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HostEvidence {
+    /// Whether leases cannot expire, because no federation server or no quorum is reachable.
+    pub are_leases_frozen: bool,
+    /// The clusters whose agents have recently sent their records directly.
+    pub answering: BTreeSet<ClusterId>,
+    /// The failures of each host in each cluster that has served it.
+    pub recoveries: BTreeMap<GlobalHost, BTreeMap<ClusterId, Recovery>>,
+}
+
+impl HostEvidence {
+    /// Records failures and recoveries in the result of [`Caller::rank_host`]. A cluster that has
+    /// never served the host starts without a ramp-up.
+    pub fn observe(&mut self, host: &GlobalHost, targets: &[HostTarget], now: UnixMillis) {
+        let recoveries = self.recoveries.entry(host.clone()).or_default();
+        recoveries.retain(|cluster, _| targets.iter().any(|it| it.cluster == *cluster));
+
+        for target in targets {
+            match target.state {
+                HostState::Healthy | HostState::Recovering | HostState::Drained => {
+                    let recovery = recoveries.entry(target.cluster.clone()).or_default();
+                    *recovery = recovery.observe(true, now);
+                }
+                HostState::NotReady | HostState::Unreachable | HostState::NoAddress => {
+                    if let Some(recovery) = recoveries.get_mut(&target.cluster) {
+                        *recovery = recovery.observe(false, now);
+                    }
+                }
+                HostState::Unconfirmed | HostState::NotGranted => {}
+            }
+        }
+    }
+
+    /// When the next step of any ramp-up begins.
+    pub fn next_change_at(&self, inputs: &FailoverInputs, now: UnixMillis) -> Option<UnixMillis> {
+        let recoveries = self.recoveries.values().flat_map(BTreeMap::values);
+
+        recoveries
+            .filter_map(|recovery| ramp_up(inputs).allowed_traffic(*recovery, now).1)
+            .min()
+    }
+}
+
+/// Global hosts follow the cluster-wide policy.
+fn ramp_up(inputs: &FailoverInputs) -> RampUp {
+    inputs
+        .policies
+        .get(&Scope::All)
+        .map(|policy| policy.ramp_up)
+        .unwrap_or_default()
+}
+
 /// Whether a cluster can serve a host, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HostState {
     /// It can.
     Healthy,
+    /// It can again, and its ramp-up has not started.
+    Recovering,
+    /// It could when its agent last reported, but nothing confirms that any more.
+    Unconfirmed,
     /// It can, but an operator has drained it.
     Drained,
     /// Its gateway does not run, or the host has no backend.
@@ -48,6 +107,8 @@ impl HostState {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Healthy => "healthy",
+            Self::Recovering => "recovering",
+            Self::Unconfirmed => "unconfirmed",
             Self::Drained => "drained",
             Self::NotReady => "not ready",
             Self::Unreachable => "unreachable",
@@ -69,10 +130,7 @@ pub fn global_hosts(clusters: &SharedMap<ClusterId, Cluster>) -> BTreeSet<&Globa
 impl Caller<'_> {
     /// The clusters that publish `host` or have its grant, in the order of preference. Some have a
     /// share if any of them has a grant and an address.
-    ///
-    /// `are_leases_current` is false without a federation server or a quorum. A failed probe alone
-    /// then removes a cluster.
-    pub fn rank_host(&self, host: &GlobalHost, are_leases_current: bool) -> Vec<HostTarget> {
+    pub fn rank_host(&self, host: &GlobalHost, evidence: &HostEvidence) -> Vec<HostTarget> {
         // The most specific grant applies to all clusters, so that it can exclude some from a
         // wildcard.
         let granted = host.patterns().find(|it| {
@@ -92,9 +150,10 @@ impl Caller<'_> {
                 None => return None,
             };
 
+            let ramp_up = self.host_ramp_up(host, &cluster.id, evidence);
             let state = match grant {
                 None => HostState::NotGranted,
-                Some(_) => self.host_state(cluster, &ingress, are_leases_current),
+                Some(_) => self.host_state(cluster, &ingress, ramp_up, evidence),
             };
 
             let target = HostTarget {
@@ -104,7 +163,8 @@ impl Caller<'_> {
                 state,
                 share: 0,
             };
-            Some((self.host_order(cluster, grant), cluster.traffic, target))
+            let traffic = cluster.traffic.min(ramp_up);
+            Some((self.host_order(cluster, grant), traffic, target))
         };
         let mut targets: Vec<_> = self.clusters.values().filter_map(target).collect();
         targets.sort_by_key(|(order, ..)| *order);
@@ -148,30 +208,57 @@ impl Caller<'_> {
             .collect()
     }
 
+    /// The traffic that the ramp-up of the cluster-wide policy allows after a failure.
+    fn host_ramp_up(
+        &self,
+        host: &GlobalHost,
+        cluster: &ClusterId,
+        evidence: &HostEvidence,
+    ) -> Traffic {
+        let recovery = evidence
+            .recoveries
+            .get(host)
+            .and_then(|all| all.get(cluster));
+
+        ramp_up(self.inputs)
+            .allowed_traffic(recovery.copied().unwrap_or_default(), self.now)
+            .0
+    }
+
     fn host_state(
         &self,
         cluster: &Cluster,
         ingress: &IngressHost,
-        are_leases_current: bool,
+        ramp_up: Traffic,
+        evidence: &HostEvidence,
     ) -> HostState {
-        let is_probed_up = self.inputs.links.get(&cluster.id).map(Link::is_reachable);
+        let link = self.inputs.links.get(&cluster.id);
+        let has_current_lease = cluster.lease.is_held() && !evidence.are_leases_frozen;
+        let is_confirmed = cluster.id == *self.cluster
+            || has_current_lease
+            || evidence.answering.contains(&cluster.id);
 
-        // Either sign alone can be a fault of the control plane or of one link, while external
-        // clients still get through.
-        let is_lost = match is_probed_up {
-            Some(true) => false,
-            Some(false) => !cluster.lease.is_held() || !are_leases_current,
-            None => !cluster.lease.is_held(),
-        };
+        // A failed probe alone can be a fault of one link, while external clients still get
+        // through.
+        let is_lost =
+            !is_confirmed && !link.map_or_else(|| cluster.lease.is_held(), Link::is_reachable);
+        // Agents of release 0.3 send no records. Without servers, a link that never failed is all
+        // that speaks for them.
+        let is_plausible =
+            cluster.lease.is_held() && link.is_some_and(|link| link.recovery == Recovery::Stable);
 
         if !ingress.has_address() {
             HostState::NoAddress
-        } else if is_lost && cluster.id != *self.cluster {
+        } else if is_lost {
             HostState::Unreachable
         } else if !ingress.is_ready {
             HostState::NotReady
         } else if cluster.traffic == Traffic::NONE {
             HostState::Drained
+        } else if !is_confirmed && !is_plausible {
+            HostState::Unconfirmed
+        } else if ramp_up == Traffic::NONE {
+            HostState::Recovering
         } else {
             HostState::Healthy
         }

@@ -1,6 +1,6 @@
 //! Reasons for the rank of an exporter.
 
-use crate::ids::{Region, UnixMillis};
+use crate::ids::{ClusterId, Region, UnixMillis};
 use crate::reported_status::format_age;
 
 /// Why an exporter has its tier. Variants are sorted from the first to the last tier.
@@ -42,6 +42,11 @@ pub enum RankReason {
         /// Ready endpoints.
         ready: u32,
     },
+    /// The link to it keeps losing packets.
+    Lossy {
+        /// Ready endpoints.
+        ready: u32,
+    },
     /// It recovered, and its ramp-up has not started.
     Recovering {
         /// Ready endpoints.
@@ -53,6 +58,11 @@ pub enum RankReason {
         /// When the lease expired.
         at: UnixMillis,
         /// Ready endpoints at the last heartbeat.
+        ready: u32,
+    },
+    /// An operator drained it without a fence, and no healthy exporter remains.
+    DrainedLastResort {
+        /// Ready endpoints.
         ready: u32,
     },
     /// Its gateways are unreachable from the client cluster.
@@ -75,6 +85,8 @@ pub enum RankReason {
     },
     /// An operator drained it. It gets no traffic.
     Drained,
+    /// The service fails over manually, and another cluster is active. It gets no traffic.
+    Standby { active: ClusterId },
     /// The policy does not allow its region. It gets no traffic.
     NotAllowed {
         /// Its region, if set.
@@ -94,12 +106,15 @@ impl RankReason {
             | Self::Nearest { ready }
             | Self::SameRegion { ready, .. }
             | Self::OtherRegion { ready, .. }
+            | Self::Lossy { ready }
+            | Self::DrainedLastResort { ready }
             | Self::Recovering { ready }
             | Self::LeaseExpired { ready, .. }
             | Self::Unreachable { ready, .. }
             | Self::NoPath { ready } => Some(*ready),
             Self::NotReady { .. }
             | Self::Drained
+            | Self::Standby { .. }
             | Self::NotAllowed { .. }
             | Self::UnknownCluster => None,
         }
@@ -111,9 +126,16 @@ impl RankReason {
             self,
             Self::Recovering { .. }
                 | Self::LeaseExpired { .. }
+                | Self::DrainedLastResort { .. }
                 | Self::Unreachable { .. }
                 | Self::NoPath { .. }
         )
+    }
+
+    /// Whether it has ready endpoints, and nothing indicates that they are unreachable.
+    pub(super) fn can_serve(&self) -> bool {
+        let is_reachable = !self.is_last_resort() || matches!(self, Self::Recovering { .. });
+        self.ready_endpoints().is_some() && is_reachable
     }
 
     /// The sort key of the tier. Exporters with different keys are never in the same tier.
@@ -125,14 +147,17 @@ impl RankReason {
             Self::Nearest { .. } => (3, 0),
             Self::SameRegion { .. } => (4, 0),
             Self::OtherRegion { .. } => (5, 0),
-            Self::Recovering { .. } => (6, 0),
-            Self::LeaseExpired { .. } => (7, 0),
-            Self::Unreachable { .. } => (8, 0),
-            Self::NoPath { .. } => (9, 0),
-            Self::NotReady { .. } => (10, 0),
-            Self::Drained => (11, 0),
-            Self::NotAllowed { .. } => (12, 0),
-            Self::UnknownCluster => (13, 0),
+            Self::Lossy { .. } => (6, 0),
+            Self::Recovering { .. } => (7, 0),
+            Self::LeaseExpired { .. } => (8, 0),
+            Self::DrainedLastResort { .. } => (9, 0),
+            Self::Unreachable { .. } => (10, 0),
+            Self::NoPath { .. } => (11, 0),
+            Self::NotReady { .. } => (12, 0),
+            Self::Drained => (13, 0),
+            Self::Standby { .. } => (14, 0),
+            Self::NotAllowed { .. } => (15, 0),
+            Self::UnknownCluster => (16, 0),
         }
     }
 
@@ -172,6 +197,11 @@ impl RankReason {
             Self::NoPath { ready } => format!("no direct path and no allowed relay, {ready} ready"),
             Self::NotReady { total } => format!("none of {total} ready"),
             Self::Drained => "drained".to_owned(),
+            Self::DrainedLastResort { ready } => {
+                format!("drained, but no other exporter is healthy, {ready} ready")
+            }
+            Self::Standby { active } => format!("standby; {active} is active"),
+            Self::Lossy { ready } => format!("the link loses packets, {ready} ready"),
             Self::NotAllowed {
                 region: Some(region),
             } => format!("the policy does not allow region {region}"),

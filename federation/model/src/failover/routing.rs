@@ -1,6 +1,6 @@
 //! The routing of all client clusters together, and the load that it puts on the exporters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::scenario::{FailoverInputsByCluster, Scenario, UnknownTarget};
@@ -16,6 +16,7 @@ use crate::view::FederationView;
 static NO_INPUTS: FailoverInputs = FailoverInputs {
     links: BTreeMap::new(),
     policies: BTreeMap::new(),
+    subsets: BTreeSet::new(),
 };
 
 /// Everything that the routing of a clusterset depends on.

@@ -135,6 +135,9 @@ pub(super) fn drain(view: &mut FederationView, id: &ClusterId, scope: &DrainScop
         return;
     };
 
+    // The result shows which clients depend on the exports, so they are no last resort.
+    cluster.drains.remove(scope);
+
     match scope {
         DrainScope::Cluster => cluster.traffic = Traffic::NONE,
         DrainScope::Service(_) => {

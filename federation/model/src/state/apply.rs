@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::State;
 use super::audit_record::PendingRecord;
+use super::merge::LaterDrains;
 use super::registration::Opening;
 use crate::cluster::{Cluster, Lease};
 use crate::command::{Batch, Command};
@@ -56,6 +57,8 @@ impl State {
         let mut previous_exports = Vec::new();
         let mut changed_endpoints = BTreeMap::new();
 
+        self.advance_history(&mut changed);
+
         for command in &batch.commands {
             let old = command
                 .export()
@@ -67,6 +70,7 @@ impl State {
             let outcome = self.apply_command(at, command, &mut changed, &mut previous_exports);
             if outcome.is_ok() {
                 self.record(at, record, changed.get(first..).unwrap_or_default());
+                self.record_decision(command);
             }
 
             if changed.len() > first {
@@ -91,9 +95,10 @@ impl State {
         }
     }
 
-    /// Advances the revision over an entry without a batch, such as Raft's own entries.
+    /// Advances the revision over an entry without a batch. Each leader begins with such an entry.
     pub fn skip_to(&mut self, revision: Revision) {
         self.revision = revision;
+        self.history.has_new_leader = self.supports_recovery();
     }
 
     fn apply_command(
@@ -313,8 +318,31 @@ impl State {
                 by: _,
             } => self.assign_domain(cluster, trust_domain, token.as_ref()),
             Command::RaiseCommandSet { to } => {
-                self.command_set = self.command_set.max(*to);
+                self.raise_command_set(*to);
                 Ok(())
+            }
+            Command::RecordRollback {
+                cluster,
+                from,
+                seen,
+            } => self.record_rollback(*from, *seen, cluster, changed),
+            Command::MergeSavedState {
+                cluster: _,
+                decisions,
+                vips,
+            } => {
+                self.merge_decisions(
+                    decisions,
+                    LaterDrains::OnlyFences,
+                    changed,
+                    previous_exports,
+                );
+                self.claim_vips(vips, changed);
+                Ok(())
+            }
+            Command::ConfirmPublished { cluster, session } => {
+                self.check_session(cluster, *session)?;
+                self.confirm_published(cluster, changed)
             }
             Command::RecordOperation { .. } => Ok(()),
         }

@@ -3,11 +3,11 @@
 
 use super::State;
 use super::owners::JoinKind;
-use crate::audit::{Actor, Change, Operation};
+use crate::audit::{Actor, Change};
 use crate::command::{Command, Registration};
 use crate::drain::DrainScope;
 use crate::export::Export;
-use crate::ids::{ClusterId, Revision, UnixMillis};
+use crate::ids::{ClusterId, UnixMillis};
 use crate::item::ItemKey;
 use crate::token::Join;
 
@@ -53,7 +53,10 @@ impl PendingRecord {
             Command::ExpireLeases => Self::ExpiredLeases,
             Command::PutExport { export, .. } => of_export(export),
             Command::PatchExport { patch, .. } => of_export(&patch.export),
-            Command::RaiseCommandSet { .. } => Self::None,
+            Command::RaiseCommandSet { .. }
+            | Command::RecordRollback { .. }
+            | Command::MergeSavedState { .. }
+            | Command::ConfirmPublished { .. } => Self::None,
             Command::RemoveExport {
                 cluster, service, ..
             } => Self::IfChanged(
@@ -308,13 +311,6 @@ impl PendingRecord {
 }
 
 impl State {
-    /// Sets the revision after a backup of revision `taken_at` was restored.
-    pub(crate) fn restored(&mut self, revision: Revision, at: UnixMillis, taken_at: Revision) {
-        self.revision = revision;
-        let change = Change::ServerOperation(Operation::Restored { taken_at });
-        self.audit.record(revision, at, Actor::Servers, change);
-    }
-
     pub(super) fn record(&mut self, at: UnixMillis, pending: PendingRecord, changed: &[ItemKey]) {
         let revision = self.revision;
 

@@ -33,7 +33,7 @@ impl State {
         self.drain_sequence
     }
 
-    fn find_drain(&self, cluster: &ClusterId, scope: &DrainScope) -> Option<&Drain> {
+    pub(super) fn find_drain(&self, cluster: &ClusterId, scope: &DrainScope) -> Option<&Drain> {
         match scope {
             DrainScope::Cluster => self.drains.get(cluster),
             part => self.partial_drains.get(cluster)?.get(part),
@@ -42,7 +42,7 @@ impl State {
 
     /// Starts `drain` from the present traffic of the scope.
     fn put_drain(&mut self, cluster: &ClusterId, scope: &DrainScope, mut drain: Drain) -> Outcome {
-        if !self.clusters.contains_key(cluster) {
+        if !self.may_be_drained(cluster) {
             return Err(Rejection::UnknownCluster {
                 cluster: cluster.clone(),
             });
@@ -55,19 +55,39 @@ impl State {
             .map(|present| present.current(drain.at).traffic(drain.at))
             .unwrap_or_default();
 
-        if *scope == DrainScope::Cluster {
-            self.drains.insert(cluster.clone(), drain);
-            return Ok(());
+        if *scope != DrainScope::Cluster {
+            let count = self.partial_drains.get(cluster).map_or(0, BTreeMap::len)
+                + usize::from(present.is_none());
+            check_limits(&[("drained services and zones", count, MAX_PARTIAL_DRAINS)])?;
         }
 
-        let count = self.partial_drains.get(cluster).map_or(0, BTreeMap::len)
-            + usize::from(present.is_none());
-        check_limits(&[("drained services and zones", count, MAX_PARTIAL_DRAINS)])?;
-        self.partial_drains
-            .entry(cluster.clone())
-            .or_default()
-            .insert(scope.clone(), drain);
+        self.insert_drain(cluster, scope, drain);
         Ok(())
+    }
+
+    pub(super) fn insert_drain(&mut self, cluster: &ClusterId, scope: &DrainScope, drain: Drain) {
+        if *scope == DrainScope::Cluster {
+            self.drains.insert(cluster.clone(), drain);
+        } else {
+            let drains = self.partial_drains.entry(cluster.clone()).or_default();
+            drains.insert(scope.clone(), drain);
+        }
+    }
+
+    /// Whether `cluster` is registered, is about to join, or has left a drain behind.
+    pub fn may_be_drained(&self, cluster: &ClusterId) -> bool {
+        if self.clusters.contains_key(cluster) {
+            return true;
+        }
+
+        self.supports_recovery()
+            && (self.owners.contains_key(cluster)
+                || self.tokens.values().any(|token| token.cluster == *cluster)
+                || self.all_drains().any(|(drained, ..)| drained == cluster)
+                || self
+                    .lost_drains()
+                    .iter()
+                    .any(|(drained, _)| drained == cluster))
     }
 
     /// Starts a drain that a server has checked with `Routing::stranded_by`. That check is not part
@@ -186,7 +206,7 @@ impl State {
     pub(super) fn advance_drains(&mut self, at: UnixMillis, changed: &mut Vec<ItemKey>) {
         let advance = |drain: &mut Drain| {
             *drain = drain.current(at);
-            is_active(drain, at)
+            drain.is_active(at)
         };
 
         let drained: BTreeSet<ClusterId> = self
@@ -202,38 +222,26 @@ impl State {
             !drains.is_empty()
         });
 
+        let has_schedules = self.supports_recovery();
         for id in drained {
+            let mut drains = self.partial_drains.get(&id).cloned().unwrap_or_default();
+            drains.extend(
+                self.drains
+                    .get(&id)
+                    .map(|drain| (DrainScope::Cluster, *drain)),
+            );
             let Some(cluster) = self.clusters.get_mut(&id) else {
                 continue;
             };
 
-            let whole = self.drains.get(&id);
-            let partial = self.partial_drains.get(&id).into_iter().flatten();
-            let all = whole
-                .map(|drain| (&DrainScope::Cluster, drain))
-                .into_iter()
-                .chain(partial.clone());
-
-            let closing = all.filter(|(_, drain)| drain.closes_at().is_some_and(|time| time <= at));
-            let closing: BTreeSet<_> = closing.map(|(scope, _)| scope.clone()).collect();
-            let traffic = whole.map(|drain| drain.traffic(at)).unwrap_or_default();
-            let parts: BTreeMap<_, _> = partial
-                .map(|(scope, drain)| (scope.clone(), drain.traffic(at)))
-                .collect();
-
-            if (traffic, &parts, &closing)
-                != (cluster.traffic, &cluster.partial_traffic, &cluster.closing)
-            {
-                cluster.traffic = traffic;
-                cluster.partial_traffic = parts;
-                cluster.closing = closing;
+            let before = cluster.clone();
+            cluster.follow_drains(drains, at);
+            if !has_schedules {
+                cluster.drains.clear();
+            }
+            if *cluster != before {
                 changed.push(ItemKey::Cluster(id));
             }
         }
     }
-}
-
-/// Whether a drain must be kept: it is removed once traffic is back to normal.
-pub(super) fn is_active(drain: &Drain, now: UnixMillis) -> bool {
-    drain.traffic(now) != Traffic::ALL || drain.to != Traffic::ALL
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::State;
 use super::apply::Outcome;
-use super::drains::is_active;
+
 use crate::cluster::MAX_GATEWAYS;
 use crate::drain::{Drain, Traffic};
 use crate::ids::{ClusterId, UnixMillis};
@@ -87,7 +87,7 @@ impl State {
                 return false;
             };
 
-            drains.retain(|_, drain| is_active(drain, at));
+            drains.retain(|_, drain| drain.is_active(at));
             let drained = cluster
                 .all_gateways()
                 .filter_map(|it| drains.get_key_value(&it.address))

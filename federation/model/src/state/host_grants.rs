@@ -30,6 +30,16 @@ impl State {
             check_limits(&[("granted hosts of a cluster", count, MAX_GLOBAL_HOSTS)])?;
         }
 
+        self.set_grants(host, grants, changed);
+        Ok(())
+    }
+
+    pub(super) fn set_grants(
+        &mut self,
+        host: &GlobalHost,
+        grants: &BTreeMap<ClusterId, HostGrant>,
+        changed: &mut Vec<ItemKey>,
+    ) {
         for (id, cluster) in &mut self.clusters {
             let grant = grants.get(id).copied();
             let before = match grant {
@@ -40,7 +50,5 @@ impl State {
                 changed.push(ItemKey::Cluster(id.clone()));
             }
         }
-
-        Ok(())
     }
 }

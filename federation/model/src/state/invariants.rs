@@ -122,13 +122,15 @@ impl State {
     }
 
     fn check_cluster_invariants(&self, violations: &mut Vec<String>) {
-        let drains = self
-            .drains
-            .keys()
-            .chain(self.partial_drains.keys())
-            .chain(self.gateway_drains.keys());
+        let mut drains = Vec::from_iter(self.gateway_drains.keys());
+        if !self.supports_recovery() {
+            drains.extend(self.drains.keys().chain(self.partial_drains.keys()));
+        }
 
-        for cluster in drains.filter(|cluster| !self.clusters.contains_key(cluster)) {
+        for cluster in drains
+            .into_iter()
+            .filter(|cluster| !self.clusters.contains_key(cluster))
+        {
             violations.push(format!("the drained cluster {cluster} does not exist"));
         }
 

@@ -135,6 +135,10 @@ impl State {
         {
             self.set_assigned_domain(cluster, domain);
         }
+        if self.supports_recovery() {
+            self.history.admitted.insert(cluster.clone());
+        }
+
         if let Some(removed) = self.removed_clusters.get_mut(cluster) {
             removed.rejoined = true;
             // Clusters see no difference yet, but this wakes the tasks that verify its
@@ -163,7 +167,12 @@ impl State {
         Ok(())
     }
 
-    fn set_owner(&mut self, cluster: &ClusterId, owner: Owner, changed: &mut Vec<ItemKey>) {
+    pub(super) fn set_owner(
+        &mut self,
+        cluster: &ClusterId,
+        owner: Owner,
+        changed: &mut Vec<ItemKey>,
+    ) {
         self.owners.insert(cluster.clone(), owner);
         // Wakes the task that ends the streams of other certificates.
         changed.push(ItemKey::Cluster(cluster.clone()));
@@ -171,7 +180,7 @@ impl State {
 
     /// Ends the session, the lease and the CAs of the present agent. The cluster's exports, drains
     /// and grants stay.
-    fn evict_agent(&mut self, cluster: &ClusterId, changed: &mut Vec<ItemKey>) {
+    pub(super) fn evict_agent(&mut self, cluster: &ClusterId, changed: &mut Vec<ItemKey>) {
         if let Some(session) = self.sessions.get_mut(cluster) {
             session.number = session.number.next();
         }
@@ -181,6 +190,11 @@ impl State {
         };
         if registered.lease.is_held() {
             registered.lease = Lease::Expired { at: self.now };
+        }
+
+        // Watchers must not keep the CAs of the previous agent.
+        if std::mem::take(&mut registered.awaits_agent) {
+            changed.push(ItemKey::Cluster(cluster.clone()));
         }
 
         let domain = registered.trust_domain.clone();

@@ -36,7 +36,10 @@ impl State {
 
         let until = self.lease_until(at, &new.cluster);
         let present = self.clusters.get(&new.cluster);
-        let cluster = registered_cluster(new, present, until);
+        let mut cluster = registered_cluster(new, present, until);
+        if present.is_none() {
+            cluster.host_grants = self.decisions.grants_of(&new.cluster);
+        }
         let is_visible = present.is_none_or(|present| !present.same_for_watchers(&cluster));
         let previous = self.clusters.insert(new.cluster.clone(), cluster);
 
@@ -167,6 +170,10 @@ fn registered_cluster(new: &Registration, present: Option<&Cluster>, until: Unix
         closing: present
             .map(|present| present.closing.clone())
             .unwrap_or_default(),
+        drains: present
+            .map(|present| present.drains.clone())
+            .unwrap_or_default(),
+        awaits_agent: present.is_some_and(|present| present.awaits_agent),
         ingress_hosts: new.ingress_hosts.clone(),
         host_grants: present
             .map(|present| present.host_grants.clone())

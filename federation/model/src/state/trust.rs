@@ -262,7 +262,8 @@ impl State {
         Ok(())
     }
 
-    /// Removes a cluster with all of its data. VIPs stay assigned.
+    /// Removes a cluster with all that its agent has published. VIPs stay assigned. Its drains and
+    /// grants apply again if a cluster joins under its name.
     pub(super) fn remove_cluster(
         &mut self,
         at: UnixMillis,
@@ -281,8 +282,11 @@ impl State {
 
         self.sessions.remove(cluster);
         self.assigned_domains.remove(cluster);
-        self.drains.remove(cluster);
-        self.partial_drains.remove(cluster);
+        self.history.admitted.remove(cluster);
+        if !self.supports_recovery() {
+            self.drains.remove(cluster);
+            self.partial_drains.remove(cluster);
+        }
         self.gateway_drains.remove(cluster);
         self.failover_inputs.remove(cluster);
         self.removed_clusters.insert(

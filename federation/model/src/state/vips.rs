@@ -1,13 +1,20 @@
 //! Assigns VIPs to services, and takes them back from services that are not exported any more.
 
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
 use super::State;
 use super::apply::Outcome;
 use crate::ids::{ServiceId, UnixMillis};
 use crate::item::ItemKey;
 use crate::rejection::Rejection;
+use crate::vip::Vip;
 
 /// One in this many VIPs stays available for new services, if unused VIPs can be released for that.
 const RESERVE_DIVISOR: usize = 16;
+
+/// How far one claim can advance the next VIP. Limits the memory that a false claim takes.
+const MAX_CLAIMED_RANGE: u32 = 65_536;
 
 impl State {
     /// Assigns a VIP to a service that has none. Reuses one only when the range is exhausted,
@@ -23,6 +30,34 @@ impl State {
 
         self.vips.insert(service.clone(), vip);
         Ok(())
+    }
+
+    /// Gives services the VIPs that they had in an earlier incarnation, if these VIPs are free.
+    pub(super) fn claim_vips(&mut self, claims: &[(ServiceId, Vip)], changed: &mut Vec<ItemKey>) {
+        let mut free: BTreeSet<Ipv4Addr> = self.free_vips.iter().map(|vip| vip.v4).collect();
+        let limit = self.next_vip.saturating_add(MAX_CLAIMED_RANGE);
+
+        for (service, vip) in claims {
+            let Some(index) = self.vip_ranges.index_of(*vip) else {
+                continue;
+            };
+            if index >= limit || self.vips.contains_key(service) {
+                continue;
+            }
+
+            // The VIPs in between may belong to services that this agent does not see.
+            for skipped in (self.next_vip..=index).filter_map(|index| self.vip_ranges.nth(index)) {
+                self.free_vips.push_back(skipped);
+                free.insert(skipped.v4);
+            }
+            self.next_vip = self.next_vip.max(index + 1);
+
+            if free.remove(&vip.v4) {
+                self.vips.insert(service.clone(), *vip);
+                changed.push(ItemKey::Vip(service.clone()));
+            }
+        }
+        self.free_vips.retain(|vip| free.contains(&vip.v4));
     }
 
     /// Takes the VIPs back of services that were unused for `keep_ms`. The time starts when this is

@@ -27,6 +27,10 @@ use crate::types::{LogId, MemberRecord, Membership, Raft, Vote, is_quorum, node_
 /// Interval between two checks of the timeout, and pause between two questions to a voter.
 const INTERVAL: Duration = Duration::from_millis(100);
 
+/// How much longer than its lease a leader may be silent before it is reported as lost. An election
+/// normally ends sooner.
+pub(super) const LEADER_GRACE: Duration = Duration::from_secs(5);
+
 /// The election timer and both sides of the pre-vote. Methods return `None` if Raft has stopped.
 #[derive(Clone)]
 pub(crate) struct Elections {
@@ -39,6 +43,9 @@ pub(crate) struct Elections {
     /// True during a leadership transfer. The timer of the former leader starts first, so with slow
     /// disks it would end the election of its successor.
     pub(super) transferring: watch::Receiver<bool>,
+    /// Receives when this server stops believing in its leader, unless the leader calls again. With
+    /// a pre-vote, a server without a quorum stays in its term, so Raft remembers a dead leader.
+    pub(super) leader_deadline: watch::Sender<Instant>,
 }
 
 /// What the timer reads from Raft.
@@ -193,7 +200,13 @@ impl Elections {
             is_leader: state.server_state.is_leader(),
             membership: state.membership_state.effective().membership().clone(),
         });
-        state.await.ok()
+        let state = state.await.ok()?;
+
+        if let Some(at) = state.contact_at {
+            self.leader_deadline
+                .send_replace(at + self.tolerated_silence(state.vote) + LEADER_GRACE);
+        }
+        Some(state)
     }
 }
 

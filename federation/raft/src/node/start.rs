@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::commit::{Committer, Writer};
 use super::compaction::Compaction;
 use super::dependencies::NodeComponents;
-use super::election::Elections;
+use super::election::{Elections, LEADER_GRACE};
 use super::join_state::JoinGate;
 use super::membership::MembershipManager;
 use super::propose::Proposer;
@@ -181,7 +181,10 @@ impl Node {
         spawner.tasks.spawn_fallible("raft join", joining);
 
         let followers = spawner.start_heartbeats(timing);
+        let (deadlines, leader_deadline) =
+            watch::channel(tokio::time::Instant::now() + LEADER_GRACE);
         let elections = Elections {
+            leader_deadline: deadlines,
             transferring: paused,
             raft: raft.clone(),
             network: network.clone(),
@@ -221,6 +224,7 @@ impl Node {
             network,
             manager,
             leadership,
+            leader_deadline,
             join_state,
             disk_status,
             followers,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use federation_model::{Revision, ServerId};
 
+use super::election::LEADER_GRACE;
 use crate::types::Member;
 
 /// The term and its leader, as known to this server.
@@ -47,6 +48,25 @@ pub struct NodeStatus {
     pub round_trips: BTreeMap<ServerId, Duration>,
     /// The members that do not acknowledge log entries. A follower has them from the leader.
     pub stalled: BTreeSet<ServerId>,
+}
+
+impl NodeStatus {
+    /// Whether this server has recent evidence of a leader with a majority.
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        let is_acknowledged = self
+            .quorum_millis
+            .is_none_or(|millis| u128::from(millis) <= LEADER_GRACE.as_millis());
+        let voters = self
+            .members
+            .iter()
+            .filter(|member| member.role != MemberRole::Learner);
+        let stalled = voters
+            .clone()
+            .filter(|voter| self.stalled.contains(&voter.id));
+
+        self.leadership.leader.is_some() && is_acknowledged && stalled.count() * 2 < voters.count()
+    }
 }
 
 /// A member, as seen by this server.

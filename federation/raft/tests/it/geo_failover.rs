@@ -33,6 +33,7 @@ fn commands() -> Vec<Command> {
         expires_after_ms: Some(3_600_000),
         max_error_increase: Some(10),
         close_after_ms: Some(0),
+        is_last_resort: false,
     };
 
     let drain = |scope, sequence| Command::StartDrain {

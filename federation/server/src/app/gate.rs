@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use federation_api::CATALOG_AGE;
 use federation_kit::grpc::TlsPeer;
 use federation_trust::infra::{Role, role};
 use federation_trust::svid::Svid;
@@ -21,7 +22,8 @@ pub(super) const RENEW: &str = "/isthmus.federation.v1.Federation/Renew";
 /// Prefix of the methods for agents.
 const FEDERATION: &str = "/isthmus.federation.v1.Federation/";
 
-/// Denies a call by its headers, with the status that its method would return.
+/// Denies a call by its headers, with the status that its method would return. Tells operators
+/// if the response comes from an outdated catalog.
 pub(super) async fn check_caller(
     State(context): State<Arc<Context>>,
     request: Request,
@@ -35,10 +37,18 @@ pub(super) async fn check_caller(
         _ => authz::require_operator(&context, extensions).err(),
     };
 
-    match denial {
-        Some(status) => status.into_http(),
-        None => next.run(request).await,
+    if let Some(status) = denial {
+        return status.into_http();
     }
+
+    let is_operator = !request.uri().path().starts_with(FEDERATION);
+    let mut response = next.run(request).await;
+    if is_operator && !context.node.status().has_quorum() {
+        response
+            .headers_mut()
+            .insert(CATALOG_AGE, context.catalog_age_millis().into());
+    }
+    response
 }
 
 /// Whether a new connection may call more than `Join`. The holder of a revoked certificate is a

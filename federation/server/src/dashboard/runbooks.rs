@@ -28,6 +28,7 @@ runbooks!(
     "problems",
     "propagation-slow",
     "quorum-at-risk",
+    "region-lost",
     "servers",
 );
 

@@ -163,5 +163,6 @@ fn server_facts(context: &Context) -> ServerFacts {
         disk_full: context.node.disk_status().borrow().low,
         certificates: expiry::own_expiry(&context.trust),
         refused_agents: context.recently_refused_agents(),
+        history: context.history_health(),
     }
 }

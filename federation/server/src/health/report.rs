@@ -7,8 +7,8 @@ use federation_health::call_problem::CallProblemKey;
 use federation_health::measurements::ClusterSignals;
 use federation_health::paths::unusable_relays;
 use federation_health::{
-    CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, Problem,
-    ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
+    CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, HistoryHealth,
+    Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
 };
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
 use federation_raft::{MemberAnswers, MemberRole, MemberStatus, NodeStatus};
@@ -61,6 +61,7 @@ pub(crate) struct ServerFacts {
     pub(crate) certificates: Vec<(&'static str, i64)>,
     /// Agents that this server refused recently, because of their identity or their trust domain.
     pub(crate) refused_agents: BTreeSet<RefusedAgent>,
+    pub(crate) history: HistoryHealth,
 }
 
 impl HealthReport {
@@ -199,6 +200,7 @@ fn federation_health(
         expiring_certificates: expiry::expiring(&server.certificates, &catalog.ca_expiry, now),
         shared_cas: catalog.shared_cas.clone(),
         refused_agents: server.refused_agents.clone(),
+        history: server.history.clone(),
         disconnected_agents: disconnected_agents.iter().map(millis).collect(),
         calls: calls.to_vec(),
         conflicts: u32::try_from(catalog.conflict_count()).unwrap_or(u32::MAX),

@@ -8,7 +8,7 @@ use federation_kit::exit::chain;
 use federation_model::audit::Operation;
 use federation_model::{Backup, Command, Operator};
 use futures::stream;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::{Context, ResponseStream};
 
@@ -16,26 +16,32 @@ use super::{Context, ResponseStream};
 const CHUNK: usize = 256 * 1024;
 
 /// Commits an audit record first: the saved state then includes every write that was acknowledged
-/// before the call.
+/// before the call. A server without a quorum saves what it has applied.
 pub(super) async fn backup(
     context: &Arc<Context>,
     operator: &str,
 ) -> Result<ResponseStream<wire::BackupPiece>, Status> {
-    let by = Operator::from_certificate(operator);
-    let command = Command::RecordOperation {
-        by,
-        operation: Operation::BackupSaved,
-    };
-
-    let committed = context
-        .node
-        .propose(vec![command])
-        .await
-        .map_err(|e| context.refuse_uncommitted(&e))?;
-
-    context.catch_up(committed.revision).await?;
+    if context.node.status().has_quorum() {
+        let by = Operator::from_certificate(operator);
+        let revision = context
+            .commit(Command::RecordOperation {
+                by,
+                operation: Operation::BackupSaved,
+            })
+            .await?;
+        context.catch_up(revision).await?;
+    }
 
     let state = context.node.read(|state, _| state.clone());
+    if state.is_pristine() {
+        return Err(context.refuse(
+            Code::Unavailable,
+            "behind",
+            "this server has not received the catalog yet",
+        ));
+    }
+
+    let revision = state.revision();
     let at = context.node.last_batch_at();
     let clusterset = context.trust.clusterset().clone();
     let version = federation_kit::build_info::version().to_string();
@@ -54,7 +60,7 @@ pub(super) async fn backup(
     tracing::info!(
         operator,
         bytes = bytes.len(),
-        revision = committed.revision.0,
+        revision = revision.0,
         "backup created"
     );
     Ok(chunks(Bytes::from(bytes)))

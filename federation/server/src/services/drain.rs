@@ -6,7 +6,7 @@ mod request;
 
 use federation_api::convert::drain::ActiveDrain;
 use federation_api::federation as wire;
-use federation_model::command::GEO_FAILOVER_COMMAND_SET;
+use federation_model::command::{GEO_FAILOVER_COMMAND_SET, RECOVERY_COMMAND_SET};
 use federation_model::{Command, DrainScope, Operator, Rejection, State, Traffic};
 use tonic::{Code, Response, Status};
 
@@ -80,7 +80,15 @@ pub(crate) async fn start_drain(
     request: &wire::StartDrainRequest,
 ) -> Result<Response<wire::DrainResponse>, Status> {
     let seconds = request.over_seconds;
-    let request = parse(context, request)?;
+    let fence = request.options.and_then(|options| options.fence);
+    let mut request = parse(context, request)?;
+
+    if fence == Some(false) {
+        context.check_all_upgraded(RECOVERY_COMMAND_SET).await?;
+    }
+    let is_last_resort = fence.map_or_else(|| context.drains_are_last_resort(), |fence| !fence);
+    request.options.is_last_resort = is_last_resort && request.to != Traffic::ALL;
+
     let DrainRequest {
         cluster,
         scope,

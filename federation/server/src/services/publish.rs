@@ -21,10 +21,11 @@ use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
 use federation_model::command::{
     ADDRESS_PATCHES_COMMAND_SET, ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET,
+    RECOVERY_COMMAND_SET,
 };
 use federation_model::state::Outcome;
 use federation_model::{
-    ClusterId, Command, Export, PatchSupport, Rejection, Revision, ServiceId, StreamId,
+    ClusterId, Command, Export, Incarnation, PatchSupport, Rejection, Revision, ServiceId, StreamId,
 };
 use futures::{FutureExt, stream};
 use prost::Message as _;
@@ -70,6 +71,8 @@ struct Publish {
     /// The commands that all servers knew when the stream opened. The stream drops the fields that
     /// they do not store.
     command_set: u32,
+    /// The incarnation in which the session opened.
+    incarnation: Option<Incarnation>,
     /// Revision of the last commit of this stream.
     committed: Revision,
     responses: VecDeque<wire::PublishResponse>,
@@ -99,6 +102,7 @@ pub(super) fn publish(
         listed: BTreeSet::new(),
         versions: Versions::default(),
         command_set: context.node.read(|state, _| state.command_set()),
+        incarnation: None,
         committed: Revision(0),
         responses: VecDeque::new(),
         pending: None,
@@ -126,6 +130,13 @@ impl Publish {
             if self.context.node.read(|state, _| state.command_set()) > self.command_set {
                 return Err(Status::unavailable(
                     "all servers are upgraded now; publish again",
+                ));
+            }
+
+            let present = self.context.node.read(|state, _| state.incarnation());
+            if self.incarnation.is_some_and(|opened| opened != present) {
+                return Err(Status::unavailable(
+                    "the catalog has a new incarnation; publish again",
                 ));
             }
 
@@ -215,7 +226,16 @@ impl Publish {
 
         self.commit(actions).await?;
         match last {
-            Some(Action::Hello { item, registration }) => {
+            Some(Action::Hello {
+                item,
+                registration,
+                position,
+            }) => {
+                if let (Some(position), None) = (position, &self.session) {
+                    self.context
+                        .admit_publisher(&self.cluster, position)
+                        .await?;
+                }
                 self.open_session(item, registration).await
             }
             Some(Action::Offer(offer)) => self.compare_offer(&offer).await,
@@ -282,6 +302,10 @@ impl Publish {
 
         if self.command_set < GEO_FAILOVER_COMMAND_SET {
             action.drop_capacity();
+        }
+
+        if self.command_set < RECOVERY_COMMAND_SET {
+            action = action.refuse_manual_failover();
         }
 
         let action = self.check_limits(action);
@@ -526,7 +550,27 @@ impl Publish {
             outcome = outcome.and(all);
         }
 
+        if outcome.is_ok() {
+            self.confirm_published().await?;
+        }
         self.respond(item, outcome)
+    }
+
+    /// After a restore, lets the watchers replace their own copy of the cluster's data.
+    async fn confirm_published(&self) -> Result<(), Status> {
+        let is_awaited = self.context.node.read(|state, _| {
+            state
+                .cluster(&self.cluster)
+                .is_some_and(|it| it.awaits_agent)
+        });
+        if is_awaited && let Some(session) = &self.session {
+            let command = Command::ConfirmPublished {
+                cluster: self.cluster.clone(),
+                session: session.number,
+            };
+            self.context.commit(command).await?;
+        }
+        Ok(())
     }
 }
 

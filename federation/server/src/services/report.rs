@@ -1,16 +1,17 @@
 //! `Report`: receives heartbeats of an agent. Each message renews the lease of its cluster.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use federation_api::federation as wire;
-use federation_model::{ClusterId, Command, FailoverInputs, InstanceId, Lease, Revision};
+use federation_model::{
+    ClusterId, Command, FailoverInputs, Incarnation, InstanceId, Lease, Revision,
+};
 use futures::stream;
 use prost::Message as _;
 use tonic::{Code, Status, Streaming};
 
-use super::{Context, ResponseStream, stopping};
+use super::{AgentStatus, Context, ResponseStream, stopping};
 use crate::health::live::ConnectedAgent;
 use crate::limits::StreamSlot;
 
@@ -18,41 +19,6 @@ use crate::limits::StreamSlot;
 const MAX_VERSION_BYTES: usize = 64;
 /// How long to wait until this server has applied a committed renewal.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The last report of an agent.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct AgentStatus {
-    /// The revision that its present plan is based on.
-    pub applied_revision: u64,
-    /// Version of the agent.
-    pub version: String,
-}
-
-/// The last report of each cluster to this server. Not replicated, because it only informs
-/// operators.
-#[derive(Debug, Clone, Default)]
-pub struct AgentStatuses {
-    last: Arc<Mutex<BTreeMap<ClusterId, AgentStatus>>>,
-}
-
-impl AgentStatuses {
-    /// The last report of `cluster`.
-    #[must_use]
-    pub fn of(&self, cluster: &ClusterId) -> Option<AgentStatus> {
-        self.last
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(cluster)
-            .cloned()
-    }
-
-    fn set(&self, cluster: &ClusterId, status: AgentStatus) {
-        self.last
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(cluster.clone(), status);
-    }
-}
 
 struct Report {
     context: Arc<Context>,
@@ -113,7 +79,12 @@ impl Report {
             ));
         }
         let inputs = request.outlook.map(FailoverInputs::try_from).transpose();
-        let inputs = inputs.map_err(|error| context.refuse_invalid("invalid", &error))?;
+        let mut inputs = inputs.map_err(|error| context.refuse_invalid("invalid", &error))?;
+        if let Some(inputs) = &mut inputs {
+            inputs.restrict_to(context.node.read(|state, _| state.command_set()));
+        }
+        context.admit_reporter(Incarnation(request.incarnation))?;
+
         let status = AgentStatus {
             applied_revision: request.applied_revision,
             version: request.version,
@@ -155,7 +126,7 @@ impl Report {
             });
         }
         let revision = context.commit_all(commands).await?;
-        context.reports.set(&self.cluster, status);
+        context.reports.record(&self.cluster, status, revision);
         let lease_end_millis = self.lease_end(revision).await;
         let authorities = context
             .trust

@@ -14,8 +14,10 @@ use crate::revocation;
 
 impl Context {
     /// Refuses a caller whose certificate is revoked, or whose cluster is removed or has another
-    /// owner.
+    /// owner. A replaced server refuses all callers.
     pub(crate) fn check_not_revoked(&self, caller: &Caller) -> Result<(), Status> {
+        self.check_not_replaced()?;
+
         let checked = self.node.read(|state, _| revocation::check(state, caller));
         checked.map_err(|revocation| {
             let message = format!("the certificate of {} {revocation}", caller.peer.id);

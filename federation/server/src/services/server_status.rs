@@ -16,6 +16,7 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
     });
     let refused = context.metrics.refusal_counts();
     let health = context.health.report();
+    let history = context.history_health();
     let shared_cas = context.node.read(|state, _| clusters_with_shared_ca(state));
 
     // Two lists, because an earlier CLI advises to remove the cluster of each entry in
@@ -68,6 +69,27 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
         conflicting_services: to_u32(health.catalog.conflict_count()),
         disk_full: context.node.disk_status().borrow().low,
         proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
+        foreign_agents: history.foreign_agents.into_iter().collect(),
+        outdated_agents: history
+            .outdated_agents
+            .into_iter()
+            .map(|(cluster, outdated_millis)| wire::OutdatedAgent {
+                cluster,
+                outdated_millis,
+            })
+            .collect(),
+        rollback: history
+            .rollback
+            .map(|(reporter, age_millis)| wire::Rollback {
+                reporter,
+                age_millis,
+            }),
+        lost_drains: history
+            .lost_drains
+            .into_iter()
+            .map(|(cluster, scope)| wire::LostDrain { cluster, scope })
+            .collect(),
+        drains_are_last_resort: context.drains_are_last_resort(),
     }
 }
 

@@ -11,6 +11,7 @@ mod batching;
 mod encoder;
 mod feed;
 mod lag;
+mod signed_state;
 mod snapshots;
 
 use std::collections::VecDeque;
@@ -19,27 +20,26 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_api::federation::watch_response::Message;
-use federation_model::{ClusterId, Incarnation, PatchSupport, Revision};
-use futures::{TryStreamExt, stream};
+use federation_model::{ClusterId, Incarnation, PatchSupport, Revision, SignedOperatorState};
+use futures::stream;
 use prost::Message as _;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
-use tonic::{Code, Status};
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
 
 use self::batching::BatchDelay;
 use self::encoder::Encoder;
 use self::feed::{Event, Feed, Next};
 use self::lag::WatchPosition;
 pub use self::lag::{Lag, WatchLags};
+use self::signed_state::SignedStateCache;
 use self::snapshots::SharedSnapshots;
+use super::history::WatchStart;
 use super::{Context, ResponseStream, stopping};
 use crate::limits::StreamSlot;
 
 /// Maximum time between two `Progress` messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// How long to wait until this server reaches the watcher's revision. Agents wait longer for the
-/// first message.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Size of the gRPC header of each message, in bytes.
 const GRPC_HEADER_BYTES: usize = 5;
 
@@ -48,17 +48,9 @@ const GRPC_HEADER_BYTES: usize = 5;
 pub struct SharedWatchState {
     snapshots: SharedSnapshots,
     encoder: Encoder,
+    signed_state: SignedStateCache,
     /// The position of each watch.
     pub lags: Arc<WatchLags>,
-}
-
-/// Where the watcher's last stream ended. Revisions are comparable only within one incarnation of
-/// the catalog.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct ResumePoint {
-    incarnation: Incarnation,
-    /// Zero: nothing received yet.
-    revision: Revision,
 }
 
 struct Watch {
@@ -70,105 +62,68 @@ struct Watch {
     delay: BatchDelay,
     position: Arc<WatchPosition>,
     progress_due: Instant,
+    /// The revisions of this stream belong to this incarnation.
+    incarnation: Incarnation,
+    accepts_operator_state: bool,
+    sent_operator_state: Option<Arc<SignedOperatorState>>,
     _slot: StreamSlot,
 }
 
-pub(super) fn watch(
+pub(super) async fn watch(
     context: Arc<Context>,
     cluster: ClusterId,
     slot: StreamSlot,
     request: &wire::WatchRequest,
-) -> ResponseStream<wire::WatchResponse> {
-    let opened = stream::once(Watch::open(context, cluster, slot, *request));
-    let follow = |watch| {
-        stream::try_unfold(watch, |mut watch: Watch| async move {
+) -> Result<ResponseStream<wire::WatchResponse>, Status> {
+    let resume_after = match context.admit_watcher(&cluster, request).await? {
+        WatchStart::Resume => Some(Revision(request.resume_revision)),
+        WatchStart::Snapshot => None,
+    };
+    // A later rollback ends the stream before it completes a view.
+    let incarnation = match resume_after {
+        Some(_) => Incarnation(request.resume_incarnation),
+        None => context.node.read(|state, _| state.incarnation()),
+    };
+    let patches = PatchSupport::new(request.accepts_patches, request.accepts_address_patches);
+
+    let watch = Watch {
+        changes: context.node.last_change(),
+        position: context.watch.lags.open(cluster.clone()),
+        context,
+        feed: Feed::new(cluster, resume_after, patches),
+        pending: VecDeque::new(),
+        delay: BatchDelay::default(),
+        progress_due: Instant::now(),
+        incarnation,
+        accepts_operator_state: request.position.is_some(),
+        sent_operator_state: None,
+        _slot: slot,
+    };
+    Ok(Box::pin(stream::try_unfold(
+        watch,
+        |mut watch| async move {
             let message = watch.next().await?;
             Ok(Some((message, watch)))
-        })
-    };
-    Box::pin(opened.map_ok(follow).try_flatten())
-}
-
-/// Decides where a watch continues: after `resume_from`, or with a snapshot (`None`).
-///
-/// A server that is behind its watcher waits, and then refuses with `behind`, so that the watcher
-/// tries another server and never goes back in time. A server without a catalog does the same,
-/// because its state must not be taken for an empty catalog.
-async fn resume_after(
-    context: &Context,
-    resume_from: ResumePoint,
-) -> Result<Option<Revision>, Status> {
-    let mut applied = context.node.applied();
-    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-
-    loop {
-        let (has_catalog, present) = context.node.read(|state, _| {
-            let present = ResumePoint {
-                incarnation: state.incarnation(),
-                revision: state.revision(),
-            };
-            (!state.is_pristine(), present)
-        });
-        if has_catalog
-            && (resume_from.revision == Revision(0)
-                || present.incarnation > resume_from.incarnation)
-        {
-            // A new watcher, or one of an earlier incarnation, whose revisions mean nothing here.
-            return Ok(None);
-        }
-
-        if has_catalog && present >= resume_from {
-            return Ok(Some(resume_from.revision));
-        }
-
-        if !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
-            let message = if has_catalog {
-                let own = present.revision;
-                let theirs = resume_from.revision;
-                format!("this server is at revision {own}, behind the watcher's {theirs}")
-            } else {
-                "this server has not received the catalog yet".to_owned()
-            };
-            return Err(context.refuse(Code::Unavailable, "behind", message));
-        }
-    }
+        },
+    )))
 }
 
 impl Watch {
-    async fn open(
-        context: Arc<Context>,
-        cluster: ClusterId,
-        slot: StreamSlot,
-        request: wire::WatchRequest,
-    ) -> Result<Self, Status> {
-        let incarnation = Incarnation(request.resume_incarnation);
-        let revision = Revision(request.resume_revision);
-        let resume_from = ResumePoint {
-            incarnation,
-            revision,
-        };
-        let resume_after = resume_after(&context, resume_from).await?;
-
-        Ok(Self {
-            changes: context.node.last_change(),
-            position: context.watch.lags.open(cluster.clone()),
-            context,
-            feed: Feed::new(
-                cluster,
-                resume_after,
-                PatchSupport::new(request.accepts_patches, request.accepts_address_patches),
-            ),
-            pending: VecDeque::new(),
-            delay: BatchDelay::default(),
-            progress_due: Instant::now(),
-            _slot: slot,
-        })
-    }
-
     async fn next(&mut self) -> Result<wire::WatchResponse, Status> {
         loop {
+            if let Some(Event::SnapshotEnd(..) | Event::Progress(_)) = self.pending.front() {
+                if self.context.node.read(|state, _| state.incarnation()) != self.incarnation {
+                    return Err(Status::unavailable(
+                        "the catalog has a new incarnation; watch again",
+                    ));
+                }
+                if let Some(state) = self.new_operator_state() {
+                    return Ok(self.count(Message::OperatorState(state.as_ref().into())));
+                }
+            }
             if let Some(event) = self.pending.pop_front() {
-                return Ok(self.message(&event));
+                let message = self.message(&event);
+                return Ok(self.count(message));
             }
 
             if let Some(until) = self.delay.take() {
@@ -234,8 +189,24 @@ impl Watch {
             .read(|state, changes| feed.next_changes(state, changes, snapshots, pending))
     }
 
-    fn message(&mut self, event: &Event) -> wire::WatchResponse {
-        let message = match event {
+    /// The signed state, if the watcher does not have it yet.
+    fn new_operator_state(&mut self) -> Option<Arc<SignedOperatorState>> {
+        if !self.accepts_operator_state {
+            return None;
+        }
+
+        let current = self.context.watch.signed_state.current(&self.context)?;
+        match self.sent_operator_state.replace(Arc::clone(&current)) {
+            Some(sent) if Arc::ptr_eq(&sent, &current) => None,
+            _ => Some(current),
+        }
+    }
+
+    fn message(&mut self, event: &Event) -> Message {
+        let node = &self.context.node;
+        let timeline = |revision: &Revision| node.read(|state, _| state.timeline_at(*revision).0);
+
+        match event {
             Event::SnapshotBegin => Message::SnapshotBegin(wire::SnapshotBegin {}),
             Event::Upsert(item) => Message::Upsert(self.context.watch.encoder.item(item)),
             Event::Patch(patch) => Message::Patch(patch.as_ref().into()),
@@ -243,16 +214,21 @@ impl Watch {
             Event::SnapshotEnd(revision, incarnation) => Message::SnapshotEnd(wire::SnapshotEnd {
                 revision: revision.0,
                 incarnation: incarnation.0,
+                timeline: timeline(revision),
             }),
             Event::Progress(revision) => {
                 self.progress_due = Instant::now() + PROGRESS_INTERVAL;
                 Message::Progress(wire::Progress {
                     revision: revision.0,
-                    leader_unix_millis: self.context.node.last_batch_at().0,
+                    leader_unix_millis: node.last_batch_at().0,
+                    timeline: timeline(revision),
+                    catalog_age_millis: self.context.catalog_age_millis(),
                 })
             }
-        };
+        }
+    }
 
+    fn count(&self, message: Message) -> wire::WatchResponse {
         let message = wire::WatchResponse {
             message: Some(message),
         };

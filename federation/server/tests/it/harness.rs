@@ -93,6 +93,8 @@ fn config(id: ServerId, dir: &Path) -> Config {
         advertise_servers: None,
         limits: Limits::default(),
         timing: Timing::default(),
+        await_restore: false,
+        drains_are_last_resort: None,
     }
 }
 

@@ -164,6 +164,7 @@ impl SampleClusterset {
                 expires_after_ms,
                 max_error_increase: Some(10),
                 close_after_ms,
+                is_last_resort: false,
             },
             checked_at: None,
             by: by(),
@@ -271,6 +272,7 @@ impl SampleClusterset {
                     loss_percent,
                     recovery: Recovery::Stable,
                     relays: Vec::new(),
+                    is_lossy: false,
                 },
             )
         };

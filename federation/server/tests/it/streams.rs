@@ -97,6 +97,8 @@ impl Watcher {
             resume_incarnation: resume.incarnation.0,
             accepts_patches: true,
             accepts_address_patches: true,
+            position: None,
+            saved: None,
         };
 
         let stream = agent.watch(request).await?.into_inner();
@@ -120,6 +122,7 @@ impl Watcher {
             self.received_bytes += prost::Message::encoded_len(&message);
 
             match message.message.unwrap() {
+                Message::OperatorState(_) => {}
                 Message::SnapshotBegin(_) => {
                     self.snapshots += 1;
                     self.view = FederationView::default();

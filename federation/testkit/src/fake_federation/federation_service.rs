@@ -421,6 +421,7 @@ fn watch_messages(
         let end = wire::SnapshotEnd {
             revision: catalog.revision,
             incarnation: 0,
+            timeline: 0,
         };
         messages.push(WatchMessage::SnapshotEnd(end));
     } else {
@@ -446,6 +447,8 @@ fn watch_messages(
     messages.push(WatchMessage::Progress(wire::Progress {
         revision: catalog.revision,
         leader_unix_millis,
+        catalog_age_millis: 0,
+        timeline: 0,
     }));
     messages
 }

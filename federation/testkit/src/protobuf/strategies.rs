@@ -12,6 +12,7 @@ use federation_api::convert::drain::ActiveDrain;
 use federation_model::bundle::CaCertificate;
 use federation_model::capacity::Utilization;
 use federation_model::command::Registration;
+use federation_model::failover_inputs::RoutedSubset;
 use federation_model::global_host::{HostGrant, IngressHost};
 use federation_model::link::{Link, Percentiles};
 use federation_model::policy::{Order, Scope};
@@ -140,8 +141,9 @@ fn host_grant() -> impl Strategy<Value = HostGrant> {
 
 pub fn active_drain() -> impl Strategy<Value = ActiveDrain> {
     let scope = prop_oneof![Just(DrainScope::Cluster), drain_scope()];
-    let options = any::<(Option<u64>, Option<u32>, Option<u64>)>().prop_map(
-        |(expires_after_ms, max_error_increase, close_after_ms)| DrainOptions {
+    let options = any::<(Option<u64>, Option<u32>, Option<u64>, bool)>().prop_map(
+        |(expires_after_ms, max_error_increase, close_after_ms, is_last_resort)| DrainOptions {
+            is_last_resort,
             expires_after_ms,
             max_error_increase,
             close_after_ms,
@@ -216,6 +218,16 @@ pub fn cluster() -> impl Strategy<Value = Cluster> {
                     relays: ["south".parse().unwrap()].into(),
                     private_gateways: vec![gateway.clone()],
                 }),
+                awaits_agent: gateways.len() % 2 == 1,
+                drains: partial_traffic
+                    .iter()
+                    .map(|(scope, to)| {
+                        (
+                            scope.clone(),
+                            Drain::new(UnixMillis(7), 30_000, Traffic::ALL, *to),
+                        )
+                    })
+                    .collect(),
                 gateways,
                 lease,
                 traffic: Traffic::percent(40),
@@ -327,6 +339,7 @@ fn link() -> impl Strategy<Value = Link> {
             loss_percent,
             recovery,
             relays: vec!["south".parse().unwrap(); usize::from(loss_percent % 2)],
+            is_lossy: loss_percent % 3 == 0,
         },
     )
 }
@@ -361,12 +374,21 @@ pub fn failover_inputs() -> impl Strategy<Value = FailoverInputs> {
         label().prop_map(Scope::Namespace),
         service_id().prop_map(Scope::Service),
     ];
+    let subset = service_id().prop_map(|service| RoutedSubset {
+        service,
+        labels: [("version".to_owned(), "v1".to_owned())].into(),
+    });
 
     (
         btree_map(label(), link(), 0..4),
         btree_map(scope, policy(), 0..4),
+        btree_set(subset, 0..3),
     )
-        .prop_map(|(links, policies)| FailoverInputs { links, policies })
+        .prop_map(|(links, policies, subsets)| FailoverInputs {
+            links,
+            policies,
+            subsets,
+        })
 }
 
 pub fn item() -> impl Strategy<Value = Item> {

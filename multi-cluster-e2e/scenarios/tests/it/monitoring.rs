@@ -5,6 +5,7 @@ mod dashboards;
 mod files;
 mod health_views;
 mod healthy_lab;
+mod lost_servers;
 mod prometheus;
 mod runbooks;
 mod same_numbers;

@@ -7,6 +7,7 @@ mod cli;
 mod clusterset_ca;
 mod data_directories;
 mod dead_link;
+mod disaster;
 mod distant_cluster;
 mod drain;
 mod end_to_end_mode;

@@ -77,6 +77,13 @@ struct Inner {
     lost: u64,
 }
 
+/// The durable content of a disk.
+#[derive(Debug)]
+pub struct DiskImage {
+    watermark: FileContent,
+    values: Values,
+}
+
 impl SimulatedDisk {
     /// Creates an empty disk.
     #[must_use]
@@ -148,6 +155,25 @@ impl SimulatedDisk {
         inner.durable.clear();
         inner.current.clear();
         inner.pending.clear();
+    }
+
+    /// A snapshot of the volume, after a crash.
+    #[must_use]
+    pub fn copy(&self) -> DiskImage {
+        let inner = self.lock();
+
+        DiskImage {
+            watermark: inner.watermark.clone(),
+            values: inner.durable.clone(),
+        }
+    }
+
+    /// Goes back to a snapshot, after a crash.
+    pub fn restore(&self, image: DiskImage) {
+        let inner = &mut *self.lock();
+        inner.watermark = image.watermark;
+        inner.current.clone_from(&image.values);
+        inner.durable = image.values;
     }
 
     /// Number of writes lost in crashes.

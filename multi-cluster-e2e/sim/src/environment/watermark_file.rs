@@ -11,7 +11,7 @@ use crate::defects::Defect;
 use crate::random::Random;
 
 /// The content of the file, by offset. Writes at the same offset replace each other.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct FileContent {
     exists: bool,
     /// Whether the first write stays permanently, see [`Defect::loses_data`].

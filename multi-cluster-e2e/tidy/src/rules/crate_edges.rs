@@ -167,6 +167,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-data-plane",
             "agent-ir",
             "agent-objects",
+            "agent-policy",
             "federation-model",
         ],
     ),

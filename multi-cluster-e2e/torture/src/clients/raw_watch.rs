@@ -170,6 +170,7 @@ impl Stream {
 
                 item.map(|item| Event::Upserted { watcher, item })
             }
+            Message::OperatorState(_) => None,
             Message::Patch(_) => {
                 anyhow::bail!("the server sent a patch, which this watcher does not accept")
             }

@@ -14,6 +14,7 @@ use federation_kit::expiry::ExpiryMetrics;
 use federation_trust::lifetime::system_time;
 use federation_trust::{LocalCa, SharedIdentity};
 use prometheus_client::registry::Registry;
+use serde_json::Value;
 use tokio::sync::watch;
 
 use super::identity::Installation;
@@ -171,7 +172,9 @@ impl Agent {
         let link_traffic = local_api.probes().traffic().clone();
         registry.register_collector(Box::new(link_traffic.clone()));
 
+        let (effective_view, effective_view_seen) = watch::channel(Arc::clone(&last_view));
         let (view, view_seen) = watch::channel(last_view);
+        let (health_checks, health_checks_seen) = watch::channel(Arc::default());
         let (local, local_seen) = watch::channel(Arc::default());
         let (join_problem, join_problem_seen) = watch::channel(None);
         let (gateway_hosts, host_resolver) =
@@ -184,7 +187,10 @@ impl Agent {
             source: shared.source.clone(),
             route_problems: mesh.route_problems,
             local: local_seen,
-            view: view_seen,
+            view: effective_view_seen,
+            stored_view: view_seen,
+            records: local_api.peer_records(),
+            health_checks: health_checks_seen,
             failover_inputs: failover_inputs_seen,
             link_traffic,
             loads: shared.loads.clone(),
@@ -198,11 +204,16 @@ impl Agent {
             replica: replicas.as_ref().map(ReplicaTasks::status),
         };
 
-        let page = status.clone();
+        let page = |render: fn(&StatusPage) -> Value| {
+            let status = status.clone();
+            move || render(&status)
+        };
         let admin = admin
             .metrics(registry)
             .config(config.text.clone())
-            .json("/status", move || page.render())
+            .json("/status", page(StatusPage::render))
+            .json("/view", page(StatusPage::render_view))
+            .json("/view/stored", page(StatusPage::render_stored_view))
             .merge(diagnostic_pages.unwrap_or_default());
 
         let gates = ReadinessGates {
@@ -219,6 +230,8 @@ impl Agent {
             gateway_hosts,
             host_resolver,
             global_hosts,
+            effective_view,
+            health_checks,
         };
         Ok(Self {
             shared,

@@ -9,7 +9,7 @@ use agent_imports::PlanConfig;
 use agent_xds::ConfigSender;
 use federation_kit::daemon::Process;
 use federation_kit::exit::{Exit, Failure, OrExit};
-use federation_model::{FailoverInputs, Revision};
+use federation_model::{FailoverInputs, FederationView, Revision};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -17,8 +17,12 @@ use super::shared::Shared;
 use crate::app::endpoint_lists::Capability;
 use crate::app::gateway_hosts::{GatewayHosts, HostResolver};
 use crate::app::global_hosts::GlobalHosts;
+use crate::app::health_checks::{self, HealthCheckResults};
+use crate::app::notices;
 use crate::app::peer_health::PeerHealthTracker;
-use crate::app::planner::{KubernetesPlanner, LocalViewCache, MeshPlanner, Planner, own_gateways};
+use crate::app::planner::{
+    EffectiveView, KubernetesPlanner, LocalViewCache, MeshPlanner, Planner, own_gateways,
+};
 use crate::app::trust_rollout::TrustRolloutTracker;
 use crate::config::Config;
 use crate::control::probes::Probes;
@@ -41,6 +45,8 @@ pub(super) struct PlannerParts {
     pub(super) gateway_hosts: GatewayHosts,
     pub(super) host_resolver: HostResolver,
     pub(super) global_hosts: GlobalHosts,
+    pub(super) effective_view: watch::Sender<Arc<FederationView>>,
+    pub(super) health_checks: watch::Sender<Arc<HealthCheckResults>>,
 }
 
 impl PlannerParts {
@@ -86,6 +92,10 @@ impl PlannerParts {
             lists_endpoints: *lists_endpoints.borrow(),
             knows_paths: *knows_paths.borrow(),
         };
+        let checks = health_checks::run(status.local.clone(), self.health_checks, drain.clone());
+        tasks.spawn("health checks", checks);
+        tasks.spawn("notices", notices::run(status.clone(), drain.clone()));
+
         let ingress_hosts = self.global_hosts.start(status, process);
         let hosts = Arc::clone(&ingress_hosts.borrow());
         let publication = publication::build(
@@ -104,7 +114,13 @@ impl PlannerParts {
             plan_config: Arc::new(self.plan_config),
             planner: agent_imports::ImportPlanner::default(),
             source: shared.source.clone(),
-            view: status.view.clone(),
+            view: status.stored_view.clone(),
+            effective_view: EffectiveView::new(
+                config.cluster.clone(),
+                status.records.clone(),
+                self.effective_view,
+            ),
+            health_checks: status.health_checks.clone(),
             local_views,
             mesh,
             peer_health: PeerHealthTracker::new(probes, &shared.loads, clock, self.failover_inputs),

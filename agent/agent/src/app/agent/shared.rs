@@ -115,6 +115,7 @@ impl Shared {
             loads: self.loads.clone(),
             used: local_api.used_clusters(),
             rejected: local_api.xds_status().rejected_resources(),
+            records: local_api.peer_records(),
         };
         let parts = replicas::Parts {
             config: config.clone(),

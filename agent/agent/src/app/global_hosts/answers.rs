@@ -1,6 +1,6 @@
 //! Maintains the table of the authoritative DNS listener.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use federation_client::AgentHandle;
 use federation_kit::drain::DrainWatcher;
 use federation_model::capacity::NO_LOADS;
 use federation_model::cluster::LEASE_MILLIS;
-use federation_model::failover::{Caller, HostTarget, global_hosts};
+use federation_model::failover::{Caller, HostEvidence, HostTarget, global_hosts};
 use federation_model::global_host::IngressHosts;
 use federation_model::{
     Cluster, ClusterId, FailoverInputs, GlobalHost, Revision, SharedMap, UnixMillis,
@@ -18,9 +18,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::Federation;
+use crate::app::peer_health::ClustersetClock;
+use crate::peer_records::PeerRecords;
 
 /// Maximum time between two readings of the leader's clock.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long after its start the name server may wait for a server or a probe.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The task, not started yet.
 pub(super) struct AnswerTask {
@@ -28,6 +33,7 @@ pub(super) struct AnswerTask {
     pub(super) local: watch::Receiver<Arc<IngressHosts>>,
     pub(super) client: Arc<OnceLock<AgentHandle>>,
     pub(super) table: HostTable,
+    pub(super) records: PeerRecords,
 }
 
 /// All that the answers depend on.
@@ -36,7 +42,8 @@ struct AnswerInputs {
     clusters: SharedMap<ClusterId, Cluster>,
     failover: Arc<FailoverInputs>,
     local: Arc<IngressHosts>,
-    are_leases_current: bool,
+    are_leases_frozen: bool,
+    answering: BTreeSet<ClusterId>,
 }
 
 /// The clock of the Raft leader. It advances with each renewal of a lease, so it stops without a
@@ -53,6 +60,9 @@ impl AnswerTask {
         let mut clock = LeaderClock::default();
 
         let mut last = None;
+        let mut evidence = HostEvidence::default();
+        let mut next_step_at = None;
+        let started = Instant::now();
         loop {
             let (view, failover) = self.federation.current();
             let local = Arc::clone(&self.local.borrow_and_update());
@@ -63,17 +73,28 @@ impl AnswerTask {
                 .map(|client| client.watch.borrow().leader_time)
                 .unwrap_or_default();
 
-            let are_leases_current = clock.is_running(time, Instant::now());
             let inputs = AnswerInputs {
                 clusters: view.clusters.clone(),
                 failover,
                 local,
-                are_leases_current,
+                are_leases_frozen: !clock.is_running(time, Instant::now()),
+                answering: self.records.answering(Instant::now()),
             };
 
-            // Without a catalog, the listener would deny names that exist.
-            if view.revision != Revision(0) && last.as_ref() != Some(&inputs) {
-                self.table.set(inputs.rank(&self.federation.cluster, time));
+            // Without a catalog, the listener would deny names that exist. With only the stored
+            // one, it could not tell which clusters are alive.
+            let is_informed = last.is_some()
+                || !inputs.are_leases_frozen
+                || !inputs.failover.links.is_empty()
+                || view.clusters.len() < 2
+                || started.elapsed() >= START_TIMEOUT;
+            let now = ClustersetClock(Arc::clone(&self.client)).now();
+            let is_due = last.as_ref() != Some(&inputs) || next_step_at.is_some_and(|at| at <= now);
+
+            if view.revision != Revision(0) && is_informed && is_due {
+                self.table
+                    .set(inputs.rank(&self.federation.cluster, &mut evidence, now));
+                next_step_at = evidence.next_change_at(&inputs.failover, now);
                 last = Some(inputs);
             }
 
@@ -88,7 +109,12 @@ impl AnswerTask {
 }
 
 impl AnswerInputs {
-    fn rank(&self, cluster: &ClusterId, now: UnixMillis) -> BTreeMap<GlobalHost, Vec<HostTarget>> {
+    fn rank(
+        &self,
+        cluster: &ClusterId,
+        evidence: &mut HostEvidence,
+        now: UnixMillis,
+    ) -> BTreeMap<GlobalHost, Vec<HostTarget>> {
         let mut clusters = self.clusters.clone();
         if let Some(own) = clusters.get_mut(cluster) {
             own.ingress_hosts.clone_from(&self.local);
@@ -102,15 +128,17 @@ impl AnswerInputs {
             now,
         };
 
-        let hosts = global_hosts(&clusters).into_iter();
-        hosts
-            .map(|host| {
-                (
-                    host.clone(),
-                    caller.rank_host(host, self.are_leases_current),
-                )
-            })
-            .collect()
+        let hosts = global_hosts(&clusters);
+        evidence.are_leases_frozen = self.are_leases_frozen;
+        evidence.answering.clone_from(&self.answering);
+        evidence.recoveries.retain(|host, _| hosts.contains(host));
+
+        let rank = |host: &GlobalHost| {
+            evidence.observe(host, &caller.rank_host(host, evidence), now);
+            (host.clone(), caller.rank_host(host, evidence))
+        };
+
+        hosts.into_iter().map(rank).collect()
     }
 }
 
@@ -190,10 +218,11 @@ mod tests {
                 clusters,
                 failover: Arc::default(),
                 local,
-                are_leases_current: true,
+                are_leases_frozen: false,
+                answering: BTreeSet::new(),
             };
 
-            let table = inputs.rank(&parse("east"), UnixMillis(0));
+            let table = inputs.rank(&parse("east"), &mut HostEvidence::default(), UnixMillis(0));
             let answered = table[&host]
                 .iter()
                 .filter(|it| it.share > 0)

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use agent_exports::active_clusters::ActiveClusters;
 use agent_exports::listing::EndpointLister;
+use agent_exports::local::FailingEndpoints;
 use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder};
 use agent_ir::Workloads;
 use federation_model::{FederationView, UnixMillis};
@@ -10,12 +12,14 @@ use federation_model::{FederationView, UnixMillis};
 use super::MeshPlanner;
 use crate::source::SourceState;
 
-/// Keeps the [`LocalView`] until the objects or the drains of zones change.
+/// Keeps the [`LocalView`] until the objects, the drains of zones, the results of health checks or
+/// an active cluster change.
 #[derive(Debug)]
 pub(in crate::app) struct LocalViewCache {
     facts: ClusterFacts,
     builder: LocalViewBuilder,
     lister: EndpointLister,
+    active_clusters: ActiveClusters,
     source: Option<Arc<SourceState>>,
     view: Arc<LocalView>,
 }
@@ -25,6 +29,7 @@ impl LocalViewCache {
         Self {
             builder: LocalViewBuilder::new(facts.clone()),
             lister: EndpointLister::default(),
+            active_clusters: ActiveClusters::default(),
             facts,
             source: None,
             view: Arc::default(),
@@ -34,6 +39,13 @@ impl LocalViewCache {
     /// See [`EndpointLister::gateways_keep_connections`].
     pub(in crate::app) fn set_gateways_keep_connections(&mut self, keep: bool) {
         if std::mem::replace(&mut self.lister.gateways_keep_connections, keep) != keep {
+            self.source = None;
+        }
+    }
+
+    pub(super) fn set_failing(&mut self, failing: &FailingEndpoints) {
+        if self.builder.failing != *failing {
+            self.builder.failing.clone_from(failing);
             self.source = None;
         }
     }
@@ -66,7 +78,9 @@ impl LocalViewCache {
             .map(DrainedZones::new)
             .unwrap_or_default();
 
-        if is_source_new || is_mesh_new || drained != self.builder.drained {
+        let has_new_claim = self.active_clusters.is_outdated(federation);
+
+        if is_source_new || is_mesh_new || has_new_claim || drained != self.builder.drained {
             self.builder.drained = drained;
             let exportable = mesh
                 .as_ref()
@@ -88,6 +102,8 @@ impl LocalViewCache {
                         .apply(&mut view, &self.facts.trust_domain, &Workloads::default())
                 }
             }
+
+            self.active_clusters.apply(&mut view, federation);
 
             if view != *self.view {
                 self.view = Arc::new(view);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use agent_policy::health_check::HealthCheck;
 use federation_model::GlobalHost;
 use federation_model::global_host::{IngressHost, MAX_HOST_ADDRESSES};
 use federation_model::ids::GatewayHost;
@@ -16,6 +17,10 @@ pub(super) const GLOBAL: &str = "isthmus.dev/global";
 /// addresses in its status.
 pub(super) const PUBLIC_ADDRESSES: &str = "isthmus.dev/public-addresses";
 
+/// A path such as `/healthz`, which the agent requests from its Envoys for each global host. A host
+/// is not ready while the status is 500 or more, or no response arrives in time.
+pub(super) const HEALTH_CHECK: &str = "isthmus.dev/health-check";
+
 type Annotations = BTreeMap<String, String>;
 
 pub(super) fn is_global(annotations: &Annotations) -> Result<bool, String> {
@@ -23,6 +28,15 @@ pub(super) fn is_global(annotations: &Annotations) -> Result<bool, String> {
         .get(GLOBAL)
         .map_or(Ok(false), |value| value.parse());
     value.map_err(|_| r#"must be "true" or "false"; the Gateway publishes no host"#.to_owned())
+}
+
+pub(super) fn health_check(annotations: &Annotations) -> Result<Option<HealthCheck>, String> {
+    let check = annotations
+        .get(HEALTH_CHECK)
+        .map(|text| text.parse())
+        .transpose();
+
+    check.map_err(|error| format!("{error}; the hosts are not checked"))
 }
 
 /// The addresses in the annotation, or else those of `own` that a DNS answer can have.

@@ -7,6 +7,7 @@ use std::num::NonZeroU16;
 
 use agent_ir::{IngressGateway, RouteProtocol};
 use agent_objects::ObjectKey;
+use agent_policy::health_check::{CheckTarget, Verdict};
 use agent_policy::{
     Action, Decrypted, Destination, Hostname, HttpHosts, Targets, TcpPort, TlsHost,
 };
@@ -38,6 +39,8 @@ pub enum Probe {
 pub struct Observations<'a> {
     /// The results for [`probe_addresses`].
     pub probes: &'a BTreeMap<SocketAddr, Probe>,
+    /// The results for [`check_targets`].
+    pub checks: &'a BTreeMap<CheckTarget, Verdict>,
     /// The links to other clusters.
     pub links: &'a BTreeMap<ClusterId, Link>,
     /// The local cluster in the catalog of the federation.
@@ -70,6 +73,21 @@ pub fn probe_addresses(translation: &Translation) -> BTreeSet<SocketAddr> {
         .flat_map(|gateway| gateway.envoys.into_values().flatten())
         .take(MAX_PROBES)
         .collect()
+}
+
+/// The HTTP health checks of global hosts.
+pub fn check_targets(translation: &Translation) -> BTreeSet<CheckTarget> {
+    let mut targets = Vec::new();
+
+    for gateway in resolve(translation) {
+        for host in gateway.global.hosts.values() {
+            for port in gateway.envoys.keys() {
+                targets.extend(gateway.check_targets(host, *port));
+            }
+        }
+    }
+
+    targets.into_iter().take(MAX_PROBES).collect()
 }
 
 /// The hosts of the cluster. At the limit, hosts with a grant of their own come first, and then
@@ -226,8 +244,56 @@ impl ResolvedGateway<'_> {
             } else {
                 routes.has_response
             };
-            can_answer && self.has_running_envoy(**port, was_ready, observed)
+            can_answer
+                && self.has_running_envoy(**port, was_ready, observed)
+                && self.passes_check(host, **port, was_ready, observed)
         })
+    }
+
+    /// The checks of a host on one port: one for each Envoy, if it routes HTTP for the host there.
+    fn check_targets(&self, host: &ClaimedHost, port: NonZeroU16) -> Vec<CheckTarget> {
+        let check = self.global.health_check.as_ref();
+        let Some(check) = check.filter(|check| check.port.is_none_or(|own| own == port)) else {
+            return Vec::new();
+        };
+
+        let is_https = match self.ir.listeners.tcp.get(&port) {
+            Some(TcpPort::Http(hosts)) if most_specific(hosts, &host.name).is_some() => false,
+            Some(TcpPort::Tls(hosts)) if most_specific(hosts, &host.name).is_some() => true,
+            _ => return Vec::new(),
+        };
+        let target = |address: &SocketAddr| CheckTarget {
+            address: *address,
+            host: host.name.as_str().replace('*', "health-check"),
+            path: check.path.clone(),
+            is_https,
+        };
+
+        self.envoys
+            .get(&port)
+            .into_iter()
+            .flatten()
+            .map(target)
+            .collect()
+    }
+
+    /// Whether the check does not fail at all Envoys.
+    fn passes_check(
+        &self,
+        host: &ClaimedHost,
+        port: NonZeroU16,
+        was_ready: bool,
+        observed: Observations<'_>,
+    ) -> bool {
+        let targets = self.check_targets(host, port);
+
+        targets.is_empty()
+            || targets
+                .iter()
+                .any(|target| match observed.checks.get(target) {
+                    Some(Verdict::Pending) => was_ready,
+                    verdict => verdict.is_none_or(|it| !it.is_failure()),
+                })
     }
 
     fn has_running_envoy(

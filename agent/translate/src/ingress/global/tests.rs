@@ -141,6 +141,7 @@ fn nothing_observed() -> Observations<'static> {
         links: const { &BTreeMap::new() },
         registered: None,
         previous: const { &BTreeMap::new() },
+        checks: const { &BTreeMap::new() },
     }
 }
 

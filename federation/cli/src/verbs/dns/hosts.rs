@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use federation_model::capacity::NO_LOADS;
+use federation_model::failover::HostEvidence;
 use federation_model::failover::{Caller, HostState, HostTarget, TOTAL_SHARE, global_hosts};
 use federation_model::global_host::HostGrant;
 use federation_model::{ClusterId, GlobalHost};
@@ -80,7 +81,7 @@ fn clusters(catalog: &CatalogView, host: &GlobalHost) -> Vec<HostCluster> {
             now: catalog.now,
         };
 
-        for target in caller.rank_host(host, true) {
+        for target in caller.rank_host(host, &HostEvidence::default()) {
             let state = target.state;
             let share = target.share;
             let (worst, shares) = targets

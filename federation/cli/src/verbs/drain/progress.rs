@@ -34,6 +34,7 @@ pub struct Progress<'a> {
     moved_at: Option<Duration>,
     /// The highest revision, and when the command first saw it.
     latest: (u64, Duration),
+    has_seen_cluster: bool,
 }
 
 /// What the command does next.
@@ -57,6 +58,7 @@ impl<'a> Progress<'a> {
             started_at: None,
             moved_at: None,
             latest,
+            has_seen_cluster: false,
         }
     }
 
@@ -79,6 +81,24 @@ impl<'a> Progress<'a> {
                 .clusters
                 .get(&self.request.cluster)
                 .is_some_and(is_reported)
+    }
+
+    /// A cluster that has not registered yet gets no traffic, so there is nothing to wait for.
+    fn without_cluster(&self) -> Result<Step, Failure> {
+        let request = self.request;
+        if self.has_seen_cluster {
+            let cause = format!("cluster {} was removed during the drain", request.cluster);
+            return Err(Failure::new(Kind::NotFound, cause));
+        }
+
+        Ok(Step::Done(DrainStatus {
+            target: Drained::new(&request.cluster, &request.scope, request.gateway),
+            percent: request.traffic.get(),
+            revision: self.revision,
+            expires_unix_millis: None,
+            max_error_increase: None,
+            open_connections: None,
+        }))
     }
 
     /// Takes the catalog, the new audit entries, and the time since the servers accepted the
@@ -113,9 +133,9 @@ impl<'a> Progress<'a> {
         }
 
         let Some(cluster) = catalog.view.clusters.get(&request.cluster) else {
-            let cause = format!("cluster {} was removed during the drain", request.cluster);
-            return Err(Failure::new(Kind::NotFound, cause));
+            return self.without_cluster();
         };
+        self.has_seen_cluster = true;
 
         let started_at = *self.started_at.get_or_insert(catalog.now);
         let expires_at = request

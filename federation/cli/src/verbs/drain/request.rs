@@ -19,6 +19,8 @@ pub struct Request {
     pub over_seconds: u64,
     /// What happens later.
     pub options: DrainOptions,
+    /// Whether it gets no traffic even as the last resort; `None`: the default of the clusterset.
+    pub is_fence: Option<bool>,
     /// Whether to drain although a client loses its last target.
     pub force: bool,
 }
@@ -34,13 +36,14 @@ impl Request {
             traffic,
             over_seconds,
             options,
+            is_fence: None,
             force: false,
         }
     }
 
     /// Whether it needs the call `StartDrain`, which servers of earlier releases lack.
     pub fn needs_start_drain(&self) -> bool {
-        self.scope != DrainScope::Cluster || !self.options.is_default()
+        self.scope != DrainScope::Cluster || !self.options.is_default() || self.is_fence.is_some()
     }
 
     /// Names the clusters whose agents ignore the drain of a service.

@@ -34,6 +34,7 @@ fn end_of(incarnation: u64, revision: u64) -> wire::WatchResponse {
     message(Message::SnapshotEnd(wire::SnapshotEnd {
         revision,
         incarnation,
+        timeline: 0,
     }))
 }
 
@@ -41,6 +42,8 @@ fn progress(revision: u64) -> wire::WatchResponse {
     message(Message::Progress(wire::Progress {
         revision,
         leader_unix_millis: 5,
+        catalog_age_millis: 0,
+        timeline: 0,
     }))
 }
 

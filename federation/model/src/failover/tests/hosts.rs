@@ -52,9 +52,21 @@ fn stop_ingress(routing: &mut Routing, id: &str) {
 
 /// The answers of the name server in `east`.
 fn answers(routing: &Routing, are_leases_current: bool) -> String {
-    let targets = routing
+    let evidence = HostEvidence {
+        are_leases_frozen: !are_leases_current,
+        ..HostEvidence::default()
+    };
+    answers_with(routing, &evidence)
+}
+
+fn rank(routing: &Routing, evidence: &HostEvidence) -> Vec<HostTarget> {
+    routing
         .caller(&parse("east"), &NO_LOADS)
-        .rank_host(&parse("www.example.com"), are_leases_current);
+        .rank_host(&parse("www.example.com"), evidence)
+}
+
+fn answers_with(routing: &Routing, evidence: &HostEvidence) -> String {
+    let targets = rank(routing, evidence);
     let used = targets.iter().filter(|target| target.share > 0);
     Vec::from_iter(used.map(|target| format!("{} {}", target.cluster, target.share))).join(", ")
 }
@@ -111,9 +123,45 @@ fn cluster_is_removed_only_if_probes_fail_and_no_lease_contradicts_them() {
         cluster(routing, "west").lease = Lease::Expired { at: UnixMillis(1) };
     }
 
+    // A gateway that answers probes says nothing about the ingress, but an agent does.
+    let answering = HostEvidence {
+        answering: [parse("west")].into(),
+        ..HostEvidence::default()
+    };
     assert_eq!(
         [answers(&healthy, true), answers(&cut, true)],
-        ["west 1000", "south 1000"]
+        ["south 1000", "south 1000"]
+    );
+    assert_eq!(answers_with(&healthy, &answering), "west 1000");
+}
+
+#[test]
+fn recovered_host_gets_its_answers_back_in_steps() {
+    let healthy = routing(NEAREST);
+    let mut failed = healthy.clone();
+    stop_ingress(&mut failed, "east");
+
+    let mut evidence = HostEvidence::default();
+    for routing in [&healthy, &failed, &healthy] {
+        evidence.observe(
+            &parse("www.example.com"),
+            &rank(routing, &evidence),
+            routing.now,
+        );
+    }
+
+    let after = |seconds: u64| {
+        answers_with(
+            &Routing {
+                now: healthy.now.plus(seconds * 1_000),
+                ..healthy.clone()
+            },
+            &evidence,
+        )
+    };
+    assert_eq!(
+        [after(29), after(42), after(60)],
+        ["west 1000", "east 500, west 500", "east 1000"]
     );
 }
 

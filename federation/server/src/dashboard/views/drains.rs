@@ -80,6 +80,7 @@ mod tests {
             expires_after_ms: Some(60_000),
             max_error_increase: Some(10),
             close_after_ms: Some(30_000),
+            is_last_resort: false,
         };
         clusterset
             .start_drain("west", "demo/a", options)

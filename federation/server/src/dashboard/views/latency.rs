@@ -315,6 +315,7 @@ mod tests {
                 loss_percent: 3,
                 recovery,
                 relays: Vec::new(),
+                is_lossy: false,
             }
         };
 

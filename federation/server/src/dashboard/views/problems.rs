@@ -128,6 +128,10 @@ fn runbook(problem: &Problem) -> &'static str {
         | Problem::PolicyNotEnforced { .. }
         | Problem::ConfigurationRejected { .. }
         | Problem::Local(_)
+        | Problem::DataLost { .. }
+        | Problem::RolledBack { .. }
+        | Problem::DrainLost { .. }
+        | Problem::AgentOutdated { .. }
         | Problem::ConflictingExports { .. } => "problems",
     }
 }
@@ -145,6 +149,8 @@ fn page(problem: &Problem) -> String {
         | Problem::PolicyNotEnforced { cluster, .. }
         | Problem::ConfigurationRejected { cluster, .. }
         | Problem::Local(LocalFailure { cluster, .. })
+        | Problem::DrainLost { cluster, .. }
+        | Problem::AgentOutdated { cluster, .. }
         | Problem::AgentRefused(RefusedAgent { cluster, .. }) => format!("clusters/{cluster}"),
         Problem::ConflictingExports { .. } => "services?show=disagreeing".to_owned(),
         Problem::SharedCa { .. } | Problem::CertificateExpiring { .. } => "trust".to_owned(),
@@ -155,6 +161,8 @@ fn page(problem: &Problem) -> String {
         | Problem::ServerStalled { .. }
         | Problem::ServerLagging { .. }
         | Problem::DiskFull { .. }
+        | Problem::DataLost { .. }
+        | Problem::RolledBack { .. }
         | Problem::MixedVersions { .. } => "servers".to_owned(),
     }
 }
@@ -211,6 +219,7 @@ mod tests {
                 loss_percent: 100,
                 recovery,
                 relays: Vec::new(),
+                is_lossy: false,
             };
 
             let inputs = FailoverInputs {

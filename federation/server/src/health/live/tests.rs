@@ -75,6 +75,7 @@ async fn distant_agent_has_more_time_to_reconnect() {
             loss_percent: 0,
             recovery: Recovery::Stable,
             relays: Vec::new(),
+            is_lossy: false,
         },
     )];
     let inputs = Arc::new(FailoverInputs {
@@ -136,6 +137,7 @@ async fn failed_calls_count_until_calls_succeed() {
                 loss_percent: 0,
                 recovery,
                 relays: Vec::new(),
+                is_lossy: false,
             },
         )]
         .into();

@@ -25,6 +25,11 @@ pub(super) fn check(
     }
 
     let Some(drained) = state.cluster(cluster) else {
+        // A cluster that is about to join has no clients yet.
+        if state.may_be_drained(cluster) {
+            return Ok(());
+        }
+
         let rejection = Rejection::UnknownCluster {
             cluster: cluster.clone(),
         };

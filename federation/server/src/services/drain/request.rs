@@ -82,6 +82,7 @@ impl DrainRequest {
             expires_after_ms,
             max_error_increase,
             close_after_ms,
+            is_last_resort: _,
         } = self.options;
         let end = self.duration_ms.saturating_add(close_after_ms.unwrap_or(0));
 
@@ -128,6 +129,7 @@ mod tests {
                 expires_after_millis,
                 max_error_increase,
                 close_after_millis,
+                fence: None,
             });
 
             let cluster = "east".to_owned();

@@ -10,8 +10,8 @@ use federation_api::federation as wire;
 use federation_api::federation::subject::Subject;
 use federation_model::command::Registration;
 use federation_model::{
-    Bundle, ClusterId, Command, Export, ExportPatch, Generation, InstanceId, Rejection, ServiceId,
-    SessionNumber, TrustDomain,
+    Bundle, ClusterId, Command, Export, ExportPatch, Generation, HistoryPosition, InstanceId,
+    Rejection, ServiceId, SessionNumber, TrustDomain,
 };
 
 use super::versions::Versions;
@@ -49,6 +49,8 @@ pub(super) enum Action {
     Hello {
         item: Item,
         registration: Registration,
+        /// Absent from agents of release 0.3.
+        position: Option<HistoryPosition>,
     },
     /// Commit a command, or in its place a patch with the same effect.
     Command {
@@ -168,6 +170,26 @@ impl Action {
         }
     }
 
+    /// Refuses an export with an active cluster. Without that field, it would fail over by itself.
+    pub(super) fn refuse_manual_failover(self) -> Self {
+        match self {
+            Self::Command {
+                item,
+                command: Command::PutExport { export, .. },
+                ..
+            } if export.active.is_some() => {
+                let message = "manual failover needs this release on all servers".to_owned();
+                let refusal = Refusal {
+                    reason: "not_upgraded",
+                    message,
+                    exceeded: None,
+                };
+                Self::Refused { item, refusal }
+            }
+            other => other,
+        }
+    }
+
     fn of<E: std::error::Error + 'static>(item: Item, command: Result<Command, E>) -> Self {
         match command {
             Ok(command) => Self::Command {
@@ -213,6 +235,7 @@ pub(super) fn hello(
         generation: 0,
     };
 
+    let position = hello.position.map(Into::into);
     match registration(cluster.clone(), hello) {
         Ok(valid) if !may_own(cluster, clusterset, &valid.trust_domain) => {
             let cluster = cluster.clone();
@@ -225,7 +248,11 @@ pub(super) fn hello(
                 },
             )
         }
-        Ok(registration) => Action::Hello { item, registration },
+        Ok(registration) => Action::Hello {
+            item,
+            registration,
+            position,
+        },
         Err(error) => Action::invalid(item, &error),
     }
 }

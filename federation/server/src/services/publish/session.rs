@@ -125,6 +125,10 @@ impl Publish {
     /// Loads the exports of the cluster once: from now on only this stream changes them.
     async fn load_usage(&mut self) -> Result<(), Status> {
         self.context.catch_up(self.committed).await?;
+        if self.session.is_some() {
+            self.incarnation = Some(self.context.node.read(|state, _| state.incarnation()));
+        }
+
         let cluster = &self.cluster;
         let exports: Vec<_> = self.context.node.read(|state, _| {
             let own = state.exports().filter(|export| &export.cluster == cluster);

@@ -301,9 +301,14 @@ async fn drains_are_listed_with_their_connections_until_they_expire() {
     })
     .await
     .unwrap();
+    // In a new clusterset, a drain is no fence by default.
+    let options = expiring(3_600_000).options.map(|it| wire::DrainOptions {
+        fence: Some(false),
+        ..it
+    });
     assert_eq!(
         (listed.scope.as_str(), listed.to_percent, listed.options),
-        ("demo/a", 0, expiring(3_600_000).options)
+        ("demo/a", 0, options)
     );
 
     start(&federation, 0, expiring(1)).await.unwrap();

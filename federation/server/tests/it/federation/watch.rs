@@ -142,37 +142,35 @@ async fn watcher_never_goes_back_in_time() {
 
     let earlier = Incarnation(kept.incarnation.0 - 1);
     let later = Incarnation(kept.incarnation.0 + 1);
-    // Ahead of this server, in the same or a later incarnation: the server waits, and then refuses.
-    for (incarnation, revision) in [(kept.incarnation, Revision(u64::MAX)), (later, Revision(1))] {
-        let ahead = FederationView {
+    let open = async |incarnation, revision| {
+        let view = FederationView {
             incarnation,
             revision,
             ..kept.clone()
         };
-
-        let mut watcher = Watcher::open(federation.agent(2, "west"), ahead)
+        Watcher::open(federation.agent(2, "west"), view)
             .await
-            .unwrap();
-        let behind = watcher.next_progress().await.unwrap_err();
+            .unwrap()
+    };
+
+    // No signature proves the later incarnation, and the earlier one belongs to another catalog.
+    for (incarnation, expected) in [(later, "behind"), (earlier, "data_lost")] {
+        let refusal = open(incarnation, Revision(1))
+            .await
+            .next_progress()
+            .await
+            .unwrap_err();
         assert_eq!(
-            (behind.code(), reason(&behind)),
-            (Code::Unavailable, "behind")
+            (refusal.code(), reason(&refusal)),
+            (Code::Unavailable, expected)
         );
     }
-    // Of an earlier incarnation: a new snapshot, whatever the revision.
-    for revision in [Revision(1), Revision(u64::MAX)] {
-        let outdated = FederationView {
-            incarnation: earlier,
-            revision,
-            ..FederationView::default()
-        };
 
-        let mut watcher = Watcher::open(federation.agent(2, "west"), outdated)
-            .await
-            .unwrap();
-        watcher.next_progress().await.unwrap();
-        assert_eq!((watcher.snapshots, watcher.exports().len()), (1, 1));
-        assert_eq!(watcher.view.incarnation, kept.incarnation);
-    }
+    // A quorum confirms that no server has this revision, so their data was rolled back.
+    let mut watcher = open(kept.incarnation, Revision(u64::MAX)).await;
+    watcher.next_progress().await.unwrap();
+    assert_eq!((watcher.snapshots, watcher.exports().len()), (1, 1));
+    assert!(watcher.view.incarnation > kept.incarnation);
+
     federation.stop().await;
 }

@@ -1,5 +1,6 @@
 //! Strategies for exports.
 
+use federation_model::active_cluster::ActiveCluster;
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use federation_model::export::{
     InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy,
@@ -205,6 +206,10 @@ pub fn export() -> impl Strategy<Value = Export> {
                 let (internal_traffic_policy, traffic_distribution, ip_families) = behavior;
 
                 Export {
+                    active: (generation % 2 == 0).then(|| ActiveCluster {
+                        term: first_seen,
+                        cluster: "south".parse().unwrap(),
+                    }),
                     cluster,
                     service,
                     first_seen: UnixMillis(first_seen),

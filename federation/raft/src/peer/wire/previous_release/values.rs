@@ -135,6 +135,7 @@ pub(super) fn links() -> BTreeMap<ClusterId, Link> {
             loss_percent: 2,
             recovery,
             relays: Vec::new(),
+            is_lossy: false,
         },
     )]
     .into()

@@ -52,6 +52,7 @@ fn commands() -> Vec<Command> {
     let inputs = FailoverInputs {
         links: values::links(),
         policies: values::failover_policies(),
+        subsets: Default::default(),
     };
 
     let relationship = |profile| Relationship {
@@ -106,7 +107,8 @@ fn commands() -> Vec<Command> {
         RaiseCommandSet { to: 2 },
         PutFederatedBundle { bundle: values::bundle() },
         RecordOperation { by: by(), operation: Operation::BackupSaved };
-        added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost, AllowReplacement, JoinCluster, AdoptCluster
+        added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost, AllowReplacement, JoinCluster, AdoptCluster,
+            RecordRollback, MergeSavedState, ConfirmPublished
     };
 
     let operations = samples! { Operation:
@@ -115,7 +117,8 @@ fn commands() -> Vec<Command> {
         MemberAdded(ServerId(1)),
         MemberPromoted(ServerId(2)),
         MemberRemoved(ServerId(3)),
-        LeadershipTransferred(ServerId(4)),
+        LeadershipTransferred(ServerId(4));
+        added: RolledBack
     };
 
     commands.extend(

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use federation_model::capacity::NO_LOADS;
 use federation_model::failover::Caller;
+use federation_model::failover::HostEvidence;
 use federation_model::global_host::HostGrant;
 use federation_model::{Cluster, ClusterId, GlobalHost};
 use serde::Serialize;
@@ -36,7 +37,13 @@ pub(super) fn hosts(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<Host
     };
 
     let row = |host: &GlobalHost| {
-        let targets = caller.rank_host(host, snapshot.raft.leadership.leader.is_some());
+        let targets = caller.rank_host(
+            host,
+            &HostEvidence {
+                are_leases_frozen: !snapshot.raft.has_quorum(),
+                ..HostEvidence::default()
+            },
+        );
         let own = targets.iter().find(|target| target.cluster == cluster.id)?;
         let alias = own.ingress.alias.iter().map(ToString::to_string);
         let answers = targets.iter().filter(|target| target.share > 0);

@@ -242,6 +242,9 @@ impl TimelineBuilder {
 fn describe_operation(operation: &Operation) -> Option<String> {
     match operation {
         Operation::BackupSaved => None,
+        Operation::RolledBack => {
+            Some("found that the data of the servers was rolled back".to_owned())
+        }
         Operation::Restored { taken_at } => {
             Some(format!("restored the catalog of revision {taken_at}"))
         }

@@ -1,0 +1,266 @@
+//! `drain` and `undrain` without servers: a TrafficOverride in each cluster that can be reached.
+
+use federation_health::{FailureKind, LocalFailure, Problem};
+use federation_model::endpoint_list::stable_hash;
+use federation_model::traffic_override::TrafficOverride;
+use federation_model::{ClusterId, DrainScope, Traffic};
+use futures::future::join_all;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{Drained, Request, refuse_stranded};
+use crate::arguments::{ConnectionArgs, Format};
+use crate::client::Client;
+use crate::failure::{Failure, Kind};
+use crate::json::without_nulls;
+use crate::output::{self, Report, format_unix_millis, note, print};
+use crate::survivors::{AgentSource, Page, Survivor, Survivors};
+use crate::verbs::status::Status;
+
+/// The only namespace in which agents accept overrides.
+const NAMESPACE: &str = "isthmus-system";
+
+/// The result of a drain or undrain without servers.
+#[derive(Debug, Serialize)]
+struct Overridden {
+    #[serde(flatten)]
+    target: Drained,
+    /// Share of the normal traffic, in percent.
+    percent: u8,
+    /// The clusters whose clients follow it.
+    overridden_in: Vec<ClusterId>,
+    /// The clusters whose clients do not.
+    missed: Vec<ClusterId>,
+}
+
+/// Applies `request` without the servers, if their loss is the cause of `failure`.
+pub(super) async fn write(
+    connection: &ConnectionArgs,
+    request: &Request,
+    failure: Failure,
+    format: Format,
+) -> Result<(), Failure> {
+    if request.gateway.is_some() {
+        return Err(failure);
+    }
+
+    let (survivors, failure) = Survivors::after(connection, failure).await?;
+    // Otherwise, only this machine has lost the servers.
+    if !survivors.is_outdated() {
+        return Err(failure);
+    }
+
+    let manifest = manifest(&plan(&survivors, request)?);
+    if survivors.iter().all(|it| it.access.is_none()) {
+        output::write(format!("{manifest:#}\n").as_bytes())?;
+        return Err(failure.hint("add the TrafficOverride above to the manifests of each cluster"));
+    }
+
+    note(
+        "warning: no federation server has a quorum, so the traffic moves at once, through TrafficOverrides",
+    );
+    let written = join_all(survivors.iter().map(|survivor| apply(survivor, &manifest))).await;
+    let overridden_in: Vec<ClusterId> = written.into_iter().flatten().collect();
+    if overridden_in.is_empty() {
+        return Err(Failure::new(
+            Kind::Unreachable,
+            "no cluster has accepted the TrafficOverride",
+        ));
+    }
+
+    let clusters = survivors.newest().view.clusters.keys();
+    let report = Overridden {
+        target: Drained::new(&request.cluster, &request.scope, None),
+        percent: request.traffic.get(),
+        missed: clusters
+            .filter(|id| !overridden_in.contains(id))
+            .cloned()
+            .collect(),
+        overridden_in,
+    };
+
+    print(&report, format)
+}
+
+/// Checks the request as the servers would.
+fn plan(survivors: &Survivors, request: &Request) -> Result<TrafficOverride, Failure> {
+    let Request {
+        cluster,
+        scope,
+        options,
+        ..
+    } = request;
+    let catalog = survivors.catalog();
+
+    if options.max_error_increase.is_some() || options.close_after_ms.is_some() {
+        return Err(Failure::new(
+            Kind::Unreachable,
+            "--abort-on-errors and --close-after need servers with a quorum",
+        )
+        .hint("remove these options"));
+    }
+
+    let is_known = match scope {
+        DrainScope::Cluster => catalog.view.clusters.contains_key(cluster),
+        _ => catalog
+            .view
+            .all_exports()
+            .any(|export| export.cluster == *cluster && scope.affects(export)),
+    };
+    if !is_known {
+        let cause = format!(
+            "the agents of {} do not know {}",
+            survivors.names(),
+            request.subject()
+        );
+        return Err(Failure::new(Kind::NotFound, cause)
+            .hint("list existing objects: isthmus clusters, isthmus services"));
+    }
+
+    if request.traffic == Traffic::NONE && !request.force {
+        let alive = survivors.alive();
+        let mut stranded = catalog.stranded_by(cluster, scope);
+        stranded.retain(|it| alive.contains(&it.client));
+        refuse_stranded(&stranded, &format!("a drain of {}", request.subject()))?;
+    }
+
+    let is_last_resort = survivors
+        .operator_state()
+        .is_some_and(|state| state.drains_are_last_resort);
+    Ok(TrafficOverride {
+        cluster: cluster.clone(),
+        scope: scope.clone(),
+        traffic: request.traffic,
+        is_fence: request.traffic == Traffic::NONE && request.is_fence.unwrap_or(!is_last_resort),
+        expires: options
+            .expires_after_ms
+            .map(|after| catalog.now.plus(after)),
+    })
+}
+
+/// Returns the cluster if it has accepted the manifest.
+async fn apply(survivor: &Survivor, manifest: &Value) -> Option<ClusterId> {
+    let cluster = survivor.access.as_ref()?.in_namespace(NAMESPACE);
+
+    match cluster.apply(std::slice::from_ref(manifest)).await {
+        Ok(()) => Some(survivor.page.cluster.clone()),
+        Err(failure) => {
+            note(format_args!("warning: {}", failure.cause()));
+            None
+        }
+    }
+}
+
+/// Removes the overrides that would hide a request which the servers have accepted.
+pub(super) async fn remove(connection: &ConnectionArgs, client: &Client, request: &Request) {
+    let Ok(status) = client.admin.status().await else {
+        return;
+    };
+    let problems = Status::new(status, Vec::new()).problems;
+    let has_overrides = problems.iter().any(|it| {
+        matches!(
+            it.problem,
+            Problem::Local(LocalFailure {
+                kind: FailureKind::TrafficOverridden,
+                ..
+            })
+        )
+    });
+    if !has_overrides || request.gateway.is_some() {
+        return;
+    }
+
+    let sources = AgentSource::all(connection, None).await.unwrap_or_default();
+    match Survivors::read(&sources, Page::Stored).await {
+        Some(survivors) => {
+            delete(&survivors, |it| {
+                it.cluster == request.cluster && it.scope == request.scope
+            })
+            .await
+        }
+        None => note("warning: a TrafficOverride can hide this change; see isthmus check"),
+    }
+}
+
+/// Deletes the overrides that this command has written, if they match `condition`.
+pub(crate) async fn delete(survivors: &Survivors, condition: impl Fn(&TrafficOverride) -> bool) {
+    for Survivor { page, access } in survivors.iter() {
+        for found in page.overrides.iter().filter(|it| condition(it)) {
+            let name = name(found);
+            let deleted = match access {
+                Some(cluster) => cluster
+                    .in_namespace(NAMESPACE)
+                    .delete(&["trafficoverride", &name])
+                    .await
+                    .is_ok(),
+                None => false,
+            };
+
+            if deleted {
+                note(format_args!(
+                    "removed the TrafficOverride {name} in {}",
+                    page.cluster
+                ));
+            } else {
+                note(format_args!(
+                    "warning: remove the TrafficOverride {name} in {}",
+                    page.cluster
+                ));
+            }
+        }
+    }
+}
+
+/// The same for each scope, so that an undrain replaces a drain.
+fn name(of: &TrafficOverride) -> String {
+    let readable = of.cluster.as_str();
+
+    match &of.scope {
+        DrainScope::Cluster => readable.to_owned(),
+        part => format!("{readable}-{:08x}", stable_hash(&[&part.to_string()]) >> 32),
+    }
+}
+
+fn manifest(of: &TrafficOverride) -> Value {
+    let target = Drained::new(&of.cluster, &of.scope, None);
+    let spec = json!({
+        "cluster": target.cluster,
+        "service": target.service,
+        "zone": target.zone,
+        "percent": of.traffic.get(),
+        "fence": of.is_fence,
+        "expires": of.expires.map(|at| format_unix_millis(at.0)),
+    });
+
+    json!({
+        "apiVersion": "isthmus.dev/v1alpha1",
+        "kind": "TrafficOverride",
+        "metadata": {"name": name(of), "namespace": NAMESPACE},
+        "spec": without_nulls(spec),
+    })
+}
+
+impl Report for Overridden {
+    fn to_text(&self) -> String {
+        let names = |clusters: &[ClusterId]| {
+            Vec::from_iter(clusters.iter().map(ClusterId::as_str)).join(", ")
+        };
+        let part = self
+            .target
+            .part()
+            .map(|part| format!("{part} of "))
+            .unwrap_or_default();
+
+        let mut text = format!(
+            "{part}cluster {} receives {} % of its normal traffic from the clients in {}\n",
+            self.target.cluster,
+            self.percent,
+            names(&self.overridden_in)
+        );
+        if !self.missed.is_empty() {
+            text += &format!("Not changed in: {}\n", names(&self.missed));
+        }
+
+        text + "When the servers are back, run this command again. `isthmus recover` keeps the change.\n"
+    }
+}

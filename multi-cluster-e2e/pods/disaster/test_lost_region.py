@@ -1,0 +1,141 @@
+"""A game day: docs/runbooks/region-lost.md, followed by an engineer who has only a kubeconfig and the recovery key."""
+
+import json
+import shutil
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import yaml
+
+from support import guides, kind, sample
+from support.cli import EAST, WEST, isthmus
+from support.lab import POOL, STATE, SYSTEM, apply, docker_host, kubectl, run, wait_for, wait_ready
+from support.sample import DEMO, FAILED
+
+OPTIONS = ("--clusters", "east,west", "--empty")
+# The image of the lab. A restart of CoreDNS only saves time.
+VALUES = "--set=image.tag=kind,dns.restart=true"
+
+
+def deploy(cluster: str) -> None:
+    """Both clusters run `whoami`. The standby of `checkout` has no pod, and `db` fails over manually."""
+    text = (sample.SAMPLES / "common.yaml").read_text().replace("@CLUSTER@", cluster)
+    apply(*yaml.safe_load_all(text), cluster=cluster)
+
+    for name in ("checkout", "db"):
+        renamed = yaml.safe_load_all(text.replace("whoami", name))
+        pods, service, export = (item for item in renamed if item["metadata"]["name"] == name)
+        if name == "db":
+            export["metadata"]["annotations"] = {"isthmus.dev/failover": "Manual"}
+        elif cluster == "west":
+            pods["spec"]["replicas"] = 0
+        apply(pods, service, export, cluster=cluster)
+
+    for name in ("caller", "whoami", "checkout", "db"):
+        wait_ready(DEMO, name, cluster)
+
+
+def answers(service: str, cluster: str = "west", count: int = 5) -> set[str]:
+    """The clusters that answer a pod without a proxy. Each request has one attempt."""
+    request = f"curl -sSf --max-time 5 http://{sample.imported(service)}/ 2>&1"
+    lines = sample.shell(f'for _ in $(seq {count}); do echo "$({request})"; sleep 0.05; done', cluster).splitlines()
+    return {json.loads(line)["cluster"] if line.startswith("{") else f"{FAILED}: {line}" for line in lines}
+
+
+@contextmanager
+def load(*services: str) -> Iterator[set[str]]:
+    """Yields all answers so far."""
+    seen: set[str] = set()
+    stop = threading.Event()
+
+    def send() -> None:
+        while not stop.is_set():
+            for service in services:
+                seen.update(answers(service, count=20))
+
+    sending = POOL.submit(send)
+    try:
+        yield seen
+    finally:
+        stop.set()
+        sending.result()
+
+
+def cluster_ips() -> str:
+    return kubectl("-n", DEMO, "get", "services", "-o", "jsonpath={range .items[*]}{.metadata.name} {.spec.clusterIP},{end}")
+
+
+def test_operator_follows_the_runbook(lab: kind.Lab, tmp_path: Path) -> None:
+    lab.create(*OPTIONS)
+    isthmus("install", EAST, VALUES)
+    isthmus("join", WEST)
+    for cluster in ("east", "west"):
+        deploy(cluster)
+    wait_for(partial(answers, "db"), {"east"})
+    isthmus("dns", "grant", "www.example.com", "--order=east,west")
+
+    shutil.copy(STATE / "recovery-key", tmp_path)
+    lab_names = {
+        "--context west": WEST,
+        "--context east": f"{EAST} --set=dns.restart=true",
+        "AGENTS=west": "AGENTS=kind-west",
+        "shop/web": "demo/whoami",
+        r"\bshop\b": DEMO,
+    }
+    select_agents, *commands = guides.commands("runbooks/region-lost.md", tmp_path, lab_names)
+
+    def follow(beginning: str, code: int = 0) -> str:
+        """Runs the next command of the runbook."""
+        command = commands.pop(0)
+        assert command.startswith(beginning), command
+        script = f"cd '{tmp_path}'; export ISTHMUS_HOME=$PWD/home; {select_agents}\n{command}"
+        result = run("sh", "-c", script, check=False)
+        print(f"$ {command}\n{result.stderr}{result.stdout}")
+        assert result.returncode == code
+        return result.stdout
+
+    with load("whoami") as seen:
+        isthmus("drain", "west", "--over=2s")
+        wait_for(partial(answers, "whoami"), {"east"})
+    assert seen <= {"east", "west"}
+    addresses = cluster_ips()
+
+    run("env", f"DOCKER_HOST={docker_host()}", "kind", "delete", "cluster", "--name=east")
+    wait_for(partial(answers, "whoami"), {"west"})
+
+    with load("whoami") as seen:
+        assert "no answer" in follow("isthmus status", code=3)
+        assert "last resort" in follow("isthmus explain", code=3)
+        follow("isthmus undrain west")
+        follow("kubectl")
+        wait_for(partial(answers, "checkout"), {"west"})
+        assert "west" not in answers("db", count=1)
+        follow("isthmus promote")
+        wait_for(partial(answers, "db"), {"west"})
+    assert seen == {"west"}
+
+    with load("whoami", "checkout", "db") as seen:
+        assert "Nothing has changed" in follow("isthmus recover")
+        commands.insert(0, commands[0])
+        for _ in ("first run", "repetition"):
+            assert "The new federation server runs" in follow("isthmus recover")
+        assert not kubectl("-n", SYSTEM, "get", "trafficoverrides", "-o", "name")
+
+        follow("isthmus clusters remove east")
+        lab.up(*OPTIONS)
+        follow("isthmus join")
+        deploy("east")
+        wait_for(partial(answers, "whoami", "east"), {"west"})
+        follow("isthmus undrain east")
+        follow("isthmus check")
+    assert seen <= {"west", "east"}
+    assert not commands
+
+    wait_for(partial(answers, "whoami", "east"), {"east"})
+    assert answers("db", "east") == {"west"}
+    assert set(addresses.split(",")) <= set(cluster_ips().split(","))
+    hosts = run("isthmus", "--home", tmp_path / "home", "dns", "hosts").stdout
+    assert "www.example.com" in hosts and "east" in hosts
