@@ -130,7 +130,7 @@ new_cluster() {
 new_images() {
     set -- --profile "$profile" --tag kind ${envoy:+--envoy "$envoy"} ${from:+--from "$from"}
     # The links take isthmus-lab from the image of the sample.
-    [ "$samples$telemetry$wan" = false ] || set -- "$@" --sample
+    [ "$samples$empty$telemetry$wan" = falsefalse ] || set -- "$@" --sample
     "$root/deploy/images/build.sh" "$@" >"$state/images.new"
     [ -n "$envoy" ] || echo isthmus-envoy:kind >>"$state/images.new"
     mv "$state/images.new" "$state/images"

@@ -167,7 +167,15 @@ impl Survivors {
 
         let sources = AgentSource::all(connection, None).await?;
         match Self::read(&sources, Page::Effective).await {
-            Some(survivors) => Ok((survivors, failure.with_kind(Kind::Unreachable))),
+            Some(survivors) if has_no_servers => {
+                let failure =
+                    Failure::new(Kind::Unreachable, "this machine knows no federation server");
+                Ok((
+                    survivors,
+                    failure.hint("if the servers run, use --home, or --servers and --identity"),
+                ))
+            }
+            Some(survivors) => Ok((survivors, failure)),
             None => Err(failure),
         }
     }

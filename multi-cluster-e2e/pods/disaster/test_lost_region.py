@@ -12,7 +12,7 @@ import yaml
 
 from support import guides, kind, sample
 from support.cli import EAST, WEST, isthmus
-from support.lab import POOL, STATE, SYSTEM, apply, docker_host, kubectl, run, wait_for, wait_ready
+from support.lab import DEPLOY, POOL, STATE, SYSTEM, apply, kubectl, run, wait_for, wait_ready
 from support.sample import DEMO, FAILED
 
 OPTIONS = ("--clusters", "east,west", "--empty")
@@ -103,12 +103,12 @@ def test_operator_follows_the_runbook(lab: kind.Lab, tmp_path: Path) -> None:
     assert seen <= {"east", "west"}
     addresses = cluster_ips()
 
-    run("env", f"DOCKER_HOST={docker_host()}", "kind", "delete", "cluster", "--name=east")
+    run(DEPLOY / "setup/kind-cluster.sh", "down", "east", "1", STATE / "config")
     wait_for(partial(answers, "whoami"), {"west"})
 
     with load("whoami") as seen:
         assert "no answer" in follow("isthmus status", code=3)
-        assert "last resort" in follow("isthmus explain", code=3)
+        assert "drained, but no other exporter" in follow("isthmus explain", code=3)
         follow("isthmus undrain west")
         follow("kubectl")
         wait_for(partial(answers, "checkout"), {"west"})

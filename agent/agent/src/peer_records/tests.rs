@@ -1,4 +1,3 @@
-use federation_model::command::Registration;
 use federation_model::testing::{self, parse};
 use federation_model::{Export, ExportScope};
 use tokio::time::advance;
@@ -7,19 +6,7 @@ use super::*;
 
 /// West exports `demo/web` to all clusters, and `demo/secret` to south.
 fn record_for(viewer: &str) -> Bytes {
-    let west = testing::cluster("west");
-    let registration = Registration {
-        cluster: west.id,
-        instance: parse("00000000000000000000000000000001"),
-        network: west.network,
-        region: None,
-        zone: None,
-        trust_domain: west.trust_domain,
-        gateways: Vec::new(),
-        named_gateways: Vec::new(),
-        connectivity: None,
-        ingress_hosts: BTreeMap::new(),
-    };
+    let registration = testing::registration("west", 1);
     let secret = Export {
         scope: ExportScope::Clusters([parse("south")].into()),
         ..testing::export("west", "demo/secret")

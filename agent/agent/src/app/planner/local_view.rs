@@ -29,7 +29,7 @@ impl LocalViewCache {
         Self {
             builder: LocalViewBuilder::new(facts.clone()),
             lister: EndpointLister::default(),
-            active_clusters: ActiveClusters::default(),
+            active_clusters: ActiveClusters::new(facts.cluster.clone()),
             facts,
             source: None,
             view: Arc::default(),

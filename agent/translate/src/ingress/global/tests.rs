@@ -5,6 +5,7 @@ use agent_data_plane::workload_info::WorkloadInfo;
 use agent_ir::Backend;
 use agent_objects::{Document, KINDS, LocalObjects};
 use agent_policy::ByNamespace;
+use agent_policy::health_check::{CheckTarget, Verdict};
 use federation_model::global_host::{HostGrant, IngressHosts};
 use federation_model::link::{Link, LinkMeasurement};
 use federation_model::testing::{self, parse};
@@ -509,6 +510,40 @@ fn host_needs_its_certificate_but_keeps_its_state_until_the_secret_is_read() {
             is_ready(&translation, Probe::Accepted, was_ready),
             expected,
             "{secret}"
+        );
+    }
+}
+
+#[test]
+fn host_is_not_ready_while_its_health_check_fails() {
+    let mut edge = gateway("shop", 2001, &[WWW]);
+    edge["metadata"]["annotations"][HEALTH_CHECK] = "/healthz".into();
+    let translation = translate(&[edge, route(&[forward("web")])]);
+
+    let target = CheckTarget {
+        address: parse(ENVOY),
+        host: WWW.to_owned(),
+        path: "/healthz".to_owned(),
+        is_https: false,
+    };
+    assert_eq!(health::check_targets(&translation), [target.clone()].into());
+
+    for (verdict, expected) in [
+        (Verdict::Passing, true),
+        (Verdict::Rejected(404), true),
+        (Verdict::ServerError(500), false),
+        (Verdict::TimedOut, false),
+    ] {
+        let checks = [(target.clone(), verdict)].into();
+        let observed = Observations {
+            checks: &checks,
+            ..nothing_observed()
+        };
+
+        assert_eq!(
+            ingress_hosts(&translation, observed)[&parse(WWW)].is_ready,
+            expected,
+            "{verdict}"
         );
     }
 }

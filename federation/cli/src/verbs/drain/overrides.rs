@@ -140,9 +140,16 @@ fn plan(survivors: &Survivors, request: &Request) -> Result<TrafficOverride, Fai
 
 /// Returns the cluster if it has accepted the manifest.
 async fn apply(survivor: &Survivor, manifest: &Value) -> Option<ClusterId> {
-    let cluster = survivor.access.as_ref()?.in_namespace(NAMESPACE);
+    let cluster = survivor.access.as_ref()?;
+    let mut objects = vec![manifest.clone()];
+    if cluster.namespace != NAMESPACE {
+        objects.insert(
+            0,
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}),
+        );
+    }
 
-    match cluster.apply(std::slice::from_ref(manifest)).await {
+    match cluster.in_namespace(NAMESPACE).apply(&objects).await {
         Ok(()) => Some(survivor.page.cluster.clone()),
         Err(failure) => {
             note(format_args!("warning: {}", failure.cause()));
@@ -187,12 +194,9 @@ pub(crate) async fn delete(survivors: &Survivors, condition: impl Fn(&TrafficOve
     for Survivor { page, access } in survivors.iter() {
         for found in page.overrides.iter().filter(|it| condition(it)) {
             let name = name(found);
+            let command = ["delete", "trafficoverride", &name];
             let deleted = match access {
-                Some(cluster) => cluster
-                    .in_namespace(NAMESPACE)
-                    .delete(&["trafficoverride", &name])
-                    .await
-                    .is_ok(),
+                Some(cluster) => cluster.in_namespace(NAMESPACE).run(&command).await.is_ok(),
                 None => false,
             };
 
@@ -203,7 +207,8 @@ pub(crate) async fn delete(survivors: &Survivors, condition: impl Fn(&TrafficOve
                 ));
             } else {
                 note(format_args!(
-                    "warning: remove the TrafficOverride {name} in {}",
+                    "warning: remove the TrafficOverride for {} in {}",
+                    found.scope.describe(&found.cluster),
                     page.cluster
                 ));
             }

@@ -1,9 +1,13 @@
 //! The check of a drain. A property test in `agent-imports` compares it with the plans of the
 //! agents.
 
+use std::sync::Arc;
+
 use super::*;
 use crate::drain::{Drain, DrainScope};
+use crate::endpoint_list::{EndpointId, ListedEndpoint};
 use crate::export::{ExportKind, ExportScope, Locality};
+use crate::failover_inputs::{CLUSTER_LABEL, RoutedSubset};
 use crate::item::Item;
 use crate::testing::parse;
 
@@ -119,4 +123,40 @@ fn drains_that_have_just_started_count_as_complete() {
 
     routing.complete_drains([(&parse("east"), &parse("zone=a"), &drain)]);
     assert_eq!(stranded(&routing, "zone=b"), "east south west");
+}
+
+#[test]
+fn drain_strands_the_clients_of_a_subset_or_port_that_only_the_drained_cluster_serves() {
+    let with_pod = |export: &Export, pod: ListedEndpoint| Export {
+        endpoint_list: Some([(EndpointId(1), pod)].into_iter().collect()),
+        ..export.clone()
+    };
+    let v1 = testing::listed_endpoint(&[("version", "v1")]);
+    let mut without_port = v1.clone();
+    Arc::make_mut(&mut without_port.class).ports.clear();
+
+    for (pod_of_west, label, expected) in [
+        (&v1, ("version", "v1"), ""),
+        (&v1, ("version", "v2"), "south"),
+        (&v1, (CLUSTER_LABEL, "east"), "south"),
+        (&without_port, ("version", "v1"), "east south west"),
+    ] {
+        let mut routing = routing(|_, it| *it = with_pod(it, pod_of_west.clone()));
+        let v2 = testing::listed_endpoint(&[("version", "v2")]);
+        routing.view.upsert(Item::Export(
+            with_pod(&testing::export("east", "demo/echo"), v2).into(),
+        ));
+
+        let subset = RoutedSubset {
+            service: parse("demo/echo"),
+            labels: [(label.0.to_owned(), label.1.to_owned())].into(),
+        };
+        let inputs = FailoverInputs {
+            subsets: [subset].into(),
+            ..FailoverInputs::default()
+        };
+        routing.inputs.insert(parse("south"), inputs.into());
+
+        assert_eq!(stranded(&routing, "*"), expected, "{label:?}");
+    }
 }

@@ -29,18 +29,9 @@ fn traffic_of_west(overrides: &[TrafficOverride], is_outdated: bool, seconds: u6
 }
 
 fn record(cluster: &str, exports: impl IntoIterator<Item = Export>) -> ClusterRecord {
-    let known = testing::cluster(cluster);
     let registration = Registration {
-        cluster: known.id,
-        instance: parse("00000000000000000000000000000001"),
-        network: known.network,
         region: Some(parse("elsewhere")),
-        zone: None,
-        trust_domain: known.trust_domain,
-        gateways: Vec::new(),
-        named_gateways: Vec::new(),
-        connectivity: None,
-        ingress_hosts: BTreeMap::new(),
+        ..testing::registration(cluster, 1)
     };
     let exports = exports
         .into_iter()

@@ -148,18 +148,12 @@ async fn watcher_never_goes_back_in_time() {
             revision,
             ..kept.clone()
         };
-        Watcher::open(federation.agent(2, "west"), view)
-            .await
-            .unwrap()
+        Watcher::open(federation.agent(2, "west"), view).await
     };
 
     // No signature proves the later incarnation, and the earlier one belongs to another catalog.
     for (incarnation, expected) in [(later, "behind"), (earlier, "data_lost")] {
-        let refusal = open(incarnation, Revision(1))
-            .await
-            .next_progress()
-            .await
-            .unwrap_err();
+        let refusal = open(incarnation, Revision(1)).await.err().unwrap();
         assert_eq!(
             (refusal.code(), reason(&refusal)),
             (Code::Unavailable, expected)
@@ -167,7 +161,7 @@ async fn watcher_never_goes_back_in_time() {
     }
 
     // A quorum confirms that no server has this revision, so their data was rolled back.
-    let mut watcher = open(kept.incarnation, Revision(u64::MAX)).await;
+    let mut watcher = open(kept.incarnation, Revision(u64::MAX)).await.unwrap();
     watcher.next_progress().await.unwrap();
     assert_eq!((watcher.snapshots, watcher.exports().len()), (1, 1));
     assert!(watcher.view.incarnation > kept.incarnation);

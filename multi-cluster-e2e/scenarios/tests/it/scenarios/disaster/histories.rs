@@ -6,7 +6,7 @@ use std::process::Command;
 
 use federation_testkit::addresses::unused_address;
 use multi_cluster_e2e_lab::launch::add_exporter;
-use multi_cluster_e2e_scenarios::{isthmus_json, run_daemon, stop_lab, wait_status_matches};
+use multi_cluster_e2e_scenarios::{isthmus_json, stop_lab, wait_status_matches};
 
 use super::*;
 
@@ -209,18 +209,14 @@ async fn returning_region_finds_the_new_server_and_stops_the_old_one() -> anyhow
     wait_moved("east").await?;
 
     // The old server stays stopped, also after a restart.
-    let unreachable = async || {
-        let status = run_isthmus(&lab, &["status"]).await?;
-        ensure!(status.code == Some(3), "{status}");
+    lab.stop("server-1", true).await?;
+    lab.start("server-1").await?;
+    retry("the old server to refuse", async || {
+        let drain = run_isthmus(&lab, &["drain", "west", "--force", "--detach"]).await?;
+        ensure!(drain.stderr.contains("has stopped for good"), "{drain}");
         Ok(())
-    };
-    retry("the old server to stop", unreachable).await?;
-    let config = lab.layout().server(1).join("server.toml");
-    let restarted = run_daemon("isthmus-server", &config).await?;
-    assert!(
-        restarted.code != Some(0) && restarted.stderr.contains("replaced"),
-        "{restarted}"
-    );
+    })
+    .await?;
 
     stop_lab(&lab).await
 }
