@@ -1,5 +1,5 @@
-//! Keeps the cluster IP of an import whose last export disappears for some minutes, as after a
-//! mistake in a Git repository. Clients that resolve a name once would otherwise stay broken.
+//! Keeps the cluster IP of an import whose last export disappears for some minutes, as when a
+//! GitOps tool prunes it. Clients that resolve a name once would otherwise stay broken.
 //!
 //! The ServiceImport is deleted at once, as KEP-1645 requires. Before that, its derived Service
 //! loses its owner, so that the garbage collector leaves it. A new leader starts the time again.

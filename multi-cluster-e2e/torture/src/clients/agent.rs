@@ -112,6 +112,11 @@ async fn record_views(
     while handle.watch.changed().await.is_ok() {
         let upstream = handle.watch.borrow_and_update().clone();
         let view = Arc::clone(&handle.view.borrow());
+        // After a restore, such a view has the agent's own copy of some exports.
+        if view.awaits_agents() {
+            continue;
+        }
+
         let revision = upstream.revision.max(view.revision);
         let next = RecordedView::of(&view);
         let mut events = Vec::new();

@@ -27,7 +27,8 @@ const REPLACED: [(&str, &str); 5] = [
 ];
 
 /// Beginnings of commands that cannot run here, with the reason.
-const SKIPPED: [(&str, &str); 9] = [
+const SKIPPED: [(&str, &str); 10] = [
+    ("isthmus promote", "the lab has no Kubernetes"),
     ("isthmus install", "the lab has no Kubernetes"),
     ("isthmus join", "the lab has no Kubernetes"),
     (
@@ -178,6 +179,8 @@ fn runbooks() -> anyhow::Result<Vec<String>> {
         ));
     }
 
+    // A test on kind follows this page.
+    pages.retain(|page| !page.ends_with("region-lost.md"));
     pages.sort();
     Ok(pages)
 }

@@ -1,4 +1,5 @@
-//! An export in `west` creates all objects that pods in `east` need, and its deletion removes them.
+//! An export in `west` creates all objects that pods in `east` need, and its deletion removes
+//! the import.
 
 use multi_cluster_e2e_kube::Kind;
 
@@ -67,6 +68,11 @@ async fn export_creates_imports_until_the_last_export_is_deleted() -> anyhow::Re
     for cluster in [east, west] {
         cluster.wait_deleted(Kind::SERVICE_IMPORT, "echo").await?;
     }
-    east.wait_deleted(Kind::SERVICE, &name).await?;
+    // The derived Service remains for some minutes, so that a new export gets the same cluster IP.
+    west.export("echo").await?;
+    east.wait_import("echo").await?;
+    let again = east.wait_derived_service(&vip, "echo").await?;
+    assert_eq!(again["metadata"]["uid"], derived["metadata"]["uid"]);
+
     federation.stop().await
 }

@@ -58,7 +58,15 @@ async fn load_spills_over_and_drain_is_not_aborted_at_300_ms_and_1_percent_loss(
     // The command also waits for an abort after the last step, and fails if there is one.
     isthmus_json(
         &lab,
-        &["drain", "east", "--over", "3s", "--abort-on-errors", "1%"],
+        &[
+            "drain",
+            "east",
+            "--over",
+            "3s",
+            "--abort-on-errors",
+            "1%",
+            "--connection-errors-only",
+        ],
     )
     .await?;
     try_join_all(loads.iter().map(|load| wait_share(load, "west", 100..=100))).await?;

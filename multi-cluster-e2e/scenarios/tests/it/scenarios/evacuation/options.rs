@@ -67,7 +67,7 @@ async fn remaining_connections_are_reported_and_closed(lab: &Lab) -> anyhow::Res
     // This drain causes no error, so it completes.
     isthmus(
         lab,
-        "drain west --service demo/cart --over 1s --abort-on-errors 1%",
+        "drain west --service demo/cart --over 1s --abort-on-errors 1% --connection-errors-only",
     )
     .await?;
     let are_reported = async || {
