@@ -8,7 +8,7 @@ from pathlib import Path
 from markdown import page
 
 # Options of each command, which only the first section lists.
-GLOBAL = re.compile(r"^ +(?:--servers|--identity|--home|-o, --output|-h, --help)\b.*\n(?:(?: {10}.*)?\n)*", re.MULTILINE)
+GLOBAL = re.compile(r"^ +(?:--servers|--identity|--home|--agents|-o, --output|-h, --help)\b.*\n(?:(?: {10}.*)?\n)*", re.MULTILINE)
 
 
 def output(*command: str | Path) -> str:
