@@ -1,9 +1,10 @@
 //! A running controller with a fake API server.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_mcs::{Input, desired_objects, diff};
+use agent_mcs::{Action, Input, Object, desired_objects, diff};
 use agent_testkit::fake_api::objects::put;
 use federation_kit::drain::{self, DrainTrigger};
 use federation_testkit::eventually;
@@ -12,6 +13,7 @@ use prometheus_client::registry::Registry;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::fixture;
 use crate::apply::fake::{FakeApiServer, key};
@@ -61,7 +63,27 @@ impl Harness {
 
         // The difference is expensive, so compute it last.
         let settled = eventually(LONG, async || {
-            is_idle(&self.status.borrow()) && self.left() == 0
+            if !is_idle(&self.status.borrow()) {
+                return false;
+            }
+
+            let missing = self.missing_writes();
+            if missing.is_empty() {
+                return true;
+            }
+            // These deletions are postponed for minutes.
+            if missing.iter().all(|it| {
+                matches!(
+                    it,
+                    Action::Delete {
+                        object: Object::Derived(_),
+                        ..
+                    }
+                )
+            }) {
+                let _elapsed = timeout(Duration::from_secs(60), pending::<()>()).await;
+            }
+            false
         })
         .await;
 
@@ -75,8 +97,12 @@ impl Harness {
 
     /// The number of missing writes.
     pub(super) fn left(&self) -> usize {
+        self.missing_writes().len()
+    }
+
+    fn missing_writes(&self) -> Vec<Action> {
         let observed = self.fake.edit(|store| store.observe());
-        diff(&desired_objects(&self.input.borrow(), &observed), &observed).len()
+        diff(&desired_objects(&self.input.borrow(), &observed), &observed)
     }
 
     pub(super) fn status(&self) -> Arc<ApplyStatus> {
