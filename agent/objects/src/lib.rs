@@ -39,8 +39,7 @@
 //!            let grant: Self = document.spec()?;
 //!            match grant.from.iter().position(|peer| peer.kind.is_empty()) {
 //!                Some(index) => {
-//!                    Err(Finding::new(FieldPath::of(&["spec", "from"]).index(index).key("kind"),
-//!   "is empty"))
+//!                    Err(Finding::new(FieldPath::of(&["spec", "from"]).index(index).key("kind"), "is empty"))
 //!                }
 //!                None => Ok(grant),
 //!            }
