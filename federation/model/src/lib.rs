@@ -7,17 +7,19 @@
 //! | topic | modules |
 //! |---|---|
 //! | names and addresses | [`ids`], [`trust_domain`], [`spiffe_id`], [`ip_family`], [`vip`] |
-//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`],
-//! [`endpoint`], [`endpoint_list`], [`drain`], [`token`] | | trust | [`bundle`], [`rotation`],
-//! [`revocation`], [`relationship`] (SPIFFE Federation) | | replicated state | [`command`] →
-//! [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] | | lost or restored servers |
-//! [`history`], [`operator_state`] | | what one cluster sees | [`item`], [`view`] | | importing
-//! services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]:
-//! [`link`], [`round_trip`], [`recovery`], [`policy`], [`capacity`] and [`active_cluster`] | |
-//! public names for several clusters | [`global_host`] | | limits for several clusters |
-//! [`request_counts`] | | service graph | [`edge`] → [`graph`] | | measured traffic | [`traffic`],
-//! [`link_traffic`] | | texts for operators | [`reported_status`] | | collections | [`shared_map`],
-//! [`sorted_lookup`], [`turns`] | | sample values for tests | [`testing`] |
+//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`] |
+//! | trust | [`bundle`], [`rotation`], [`revocation`], [`relationship`] (SPIFFE Federation) |
+//! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
+//! | without the servers | [`history`], [`operator_state`], [`traffic_override`], [`active_cluster`] |
+//! | what one cluster sees | [`item`], [`view`] |
+//! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`], and by [`capacity`] |
+//! | public names for several clusters | [`global_host`] |
+//! | limits for several clusters | [`request_counts`] |
+//! | service graph | [`edge`] → [`graph`] |
+//! | measured traffic | [`traffic`], [`link_traffic`] |
+//! | texts for operators | [`reported_status`] |
+//! | collections | [`shared_map`], [`sorted_lookup`], [`turns`] |
+//! | sample values for tests | [`testing`] |
 //!
 //! Unit tests are beside each module. `tests/it` checks [`state::invariants`] after random
 //! sequences of commands.
