@@ -97,8 +97,11 @@ impl State {
 
     /// Advances the revision over an entry without a batch. Each leader begins with such an entry.
     pub fn skip_to(&mut self, revision: Revision) {
+        // A server that loads a snapshot repeats its revision, which must change nothing.
+        if revision > self.revision {
+            self.history.has_new_leader = self.supports_recovery();
+        }
         self.revision = revision;
-        self.history.has_new_leader = self.supports_recovery();
     }
 
     fn apply_command(
