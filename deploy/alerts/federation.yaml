@@ -54,10 +54,20 @@ groups:
             one cluster lags or all clusters of one server do.
           runbook: docs/runbooks/propagation-slow.md
 
+      - alert: IsthmusServerDiskLow
+        # By default, a server rejects changes below 64 MiB.
+        expr: isthmus_raft_disk_free_bytes < 256 * 1024 * 1024
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} is filling up
+          description: It has {{ $value | humanize1024 }}B free. Enlarge the volume, or remove other files from it.
+          runbook: docs/runbooks/servers.md
+
   - name: isthmus-certificates
     rules:
       - alert: IsthmusAuthorityEnding
-        # The clusterset's CA and CAs from files are not replaced automatically.
+        # Servers and agents extend their CAs, so this means a disconnected cluster, or one with release 0.3.
         expr: |
           min by (cluster) (isthmus_cluster_authority_remaining_seconds) < 48 * 3600
           or min by (certificate) (isthmus_certificate_remaining_seconds{certificate="clusterset_authority"}) < 48 * 3600
@@ -67,6 +77,17 @@ groups:
           summary: The CA of {{ if $labels.cluster }}{{ $labels.cluster }}{{ else }}the clusterset{{ end }} expires within 48 hours
           description: >-
             It expires in {{ $value | humanizeDuration }}. After that, the certificates that it signed are rejected. Replace the CA.
+          runbook: docs/runbooks/certificate-ending.md
+
+      - alert: IsthmusCertificateEnding
+        expr: max(isthmus_problems{problem="certificate_ending"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate needs an operator
+          description: >-
+            A certificate has expired, its renewal is overdue, or it expires within 60 days and Isthmus cannot renew it. Run
+            `isthmus check` to see which.
           runbook: docs/runbooks/certificate-ending.md
 
       - alert: IsthmusCertificateNotRenewed

@@ -163,6 +163,9 @@ server:
   # Whether a drained cluster serves clients that have no healthy exporter, unless the drain has --fence. Default: true, but false
   # in clustersets that were created by release 0.3 or earlier.
   drainsAreLastResort: null
+  # A cluster that was off for more days needs a join token. 0: no limit. Default: 0, but 90 in clustersets that were created by
+  # release 0.3 or earlier.
+  maxOfflineDays: null
   # Server addresses (host:port) that agents receive. Default: the members' api addresses.
   advertise: []
   ca:

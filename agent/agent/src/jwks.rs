@@ -33,6 +33,9 @@ const NONE: &str = r#"{"keys":[]}"#;
 /// The last JWK set of each URL. It is empty if there was none yet.
 pub type JwksByUrl = Arc<BTreeMap<String, Arc<str>>>;
 
+/// The URLs whose last fetch has failed, each with a message for operators.
+pub type JwksFailures = watch::Sender<BTreeMap<String, String>>;
+
 /// The URLs in the resources.
 pub fn urls(source: &SourceState) -> BTreeSet<String> {
     let policies = source.objects.request_authentications.values();
@@ -87,6 +90,7 @@ pub async fn follow(
     fetcher: Fetcher,
     mut source: watch::Receiver<Arc<SourceState>>,
     keys: watch::Sender<JwksByUrl>,
+    failures: JwksFailures,
     drain: DrainWatcher,
 ) {
     // Each URL has its own task, so that none waits for a slow server of another one.
@@ -104,6 +108,7 @@ pub async fn follow(
         let fetched = select_urls(named_urls(&state));
         drop(state);
         tasks.retain(|url, _| fetched.contains(url));
+        failures.send_modify(|failures| failures.retain(|url, _| fetched.contains(url)));
 
         keys.send_if_modified(|keys| {
             let is_unused = keys.keys().any(|url| !wanted.contains(url));
@@ -119,7 +124,7 @@ pub async fn follow(
             }
 
             if fetched.contains(&url) {
-                let task = follow_url(fetcher.clone(), url.clone(), keys.clone());
+                let task = follow_url(fetcher.clone(), url.clone(), keys.clone(), failures.clone());
                 tasks.insert(url, AbortOnDropHandle::new(tokio::spawn(task)));
             } else {
                 publish(&keys, &url, None);
@@ -133,13 +138,24 @@ pub async fn follow(
     }
 }
 
-async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl>) {
+async fn follow_url(
+    fetcher: Fetcher,
+    url: String,
+    keys: watch::Sender<JwksByUrl>,
+    failures: JwksFailures,
+) {
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
 
-    let mut is_failing = false;
     loop {
         let fetched = fetcher.fetch(&url).await;
-        let was_failing = std::mem::replace(&mut is_failing, fetched.is_err());
+
+        let was_failing = failures.borrow().contains_key(&url);
+        failures.send_modify(|failures| match &fetched {
+            Ok(_) => drop(failures.remove(&url)),
+            Err(error) => {
+                drop(failures.insert(url.clone(), format!("cannot fetch {url}: {}", chain(error))))
+            }
+        });
 
         let delay = match &fetched {
             Ok(_) => {

@@ -11,6 +11,7 @@ use agent_exports::LocalView;
 use agent_imports::{PlanConfig, imports, policy};
 use agent_xds::{MeshReceiver, XdsStatus};
 use federation_client::{AgentHandle, ItemState};
+use federation_kit::expiry::Certificates;
 use federation_model::named_gateway::HostAddresses;
 use federation_model::{FailoverInputs, FederationView, InstanceId, Rate};
 use serde_json::{Value, json};
@@ -23,6 +24,7 @@ use crate::app::health_checks::HealthCheckResults;
 use crate::ca::ClusterTrust;
 use crate::control::Gateways;
 use crate::control::link_traffic::LinkTraffic;
+use crate::jwks::JwksFailures;
 use crate::load::Loads;
 use crate::metrics::loads::remote_ratio;
 use crate::peer_records::PeerRecords;
@@ -63,6 +65,10 @@ pub struct StatusPage {
     pub trust: watch::Receiver<Arc<ClusterTrust>>,
     /// Why the CA cannot be rotated.
     pub trust_problem: watch::Receiver<Option<String>>,
+    /// The certificates of the agent and its Envoys.
+    pub certificates: Certificates,
+    /// Why each JWKS cannot be fetched.
+    pub jwks_failures: JwksFailures,
     /// The mesh, if it is enabled.
     pub ir: Option<MeshReceiver>,
     /// The gateways of this cluster.

@@ -6,6 +6,7 @@
 
 pub mod gateway_config;
 mod traffic;
+mod validity;
 
 pub use generated::{gateway, node, replica};
 

@@ -77,27 +77,68 @@ impl<K: Ord, I: PartialEq, O: PartialEq> MemoTable<K, I, O> {
 
 /// Results that are computed on demand, and dropped when their common input changes.
 #[derive(Debug)]
-pub struct Cache<I, K, O>(Option<I>, BTreeMap<K, Arc<O>>);
+pub struct Cache<I, K, O> {
+    input: Option<I>,
+    /// The results that the present round of lookups has used.
+    recent: BTreeMap<K, Arc<O>>,
+    /// The other results of the previous round.
+    earlier: BTreeMap<K, Arc<O>>,
+    lookups: usize,
+}
 
-/// Above this number of results, a [`Cache`] is emptied. It then loses those of deleted pods.
-const MAX_CACHED: usize = 8_192;
+/// The number of lookups in a round. A result that a whole round has not used, such as that for a
+/// deleted pod, is dropped.
+const ROUND: usize = 8_192;
 
 impl<I, K, O> Default for Cache<I, K, O> {
     fn default() -> Self {
-        Self(None, BTreeMap::new())
+        Self {
+            input: None,
+            recent: BTreeMap::new(),
+            earlier: BTreeMap::new(),
+            lookups: 0,
+        }
     }
 }
 
 impl<I: PartialEq, K: Ord, O> Cache<I, K, O> {
     /// Calls `compute` if there is no result for this key and input.
     pub fn get(&mut self, input: I, key: K, compute: impl FnOnce(&K) -> O) -> Arc<O> {
-        if self.0.replace(input) != self.0 || self.1.len() > MAX_CACHED {
-            self.1.clear();
+        if self.input.replace(input) != self.input {
+            self.recent.clear();
+            self.earlier.clear();
         }
-        Arc::clone(
-            self.1
-                .entry(key)
-                .or_insert_with_key(|key| Arc::new(compute(key))),
-        )
+
+        self.lookups += 1;
+        if self.lookups > ROUND {
+            self.lookups = 0;
+            self.earlier = std::mem::take(&mut self.recent);
+        }
+
+        let earlier = &mut self.earlier;
+        Arc::clone(self.recent.entry(key).or_insert_with_key(|key| {
+            earlier
+                .remove(key)
+                .unwrap_or_else(|| Arc::new(compute(key)))
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cache_drops_the_results_that_a_round_has_not_used() {
+        let mut cache = Cache::default();
+        let deleted_pod = Arc::downgrade(&cache.get((), 0, |_| "deleted"));
+        let running_pod = Arc::downgrade(&cache.get((), 1, |_| "running"));
+
+        for _ in 0..=2 * ROUND {
+            cache.get((), 1, |_| "computed again");
+        }
+
+        assert_eq!(deleted_pod.upgrade(), None);
+        assert_eq!(running_pod.upgrade().as_deref(), Some(&"running"));
     }
 }

@@ -25,6 +25,8 @@ pub struct Workload {
     pub id: SpiffeId,
     /// Empty while a pod starts, and after its end.
     pub addresses: Vec<IpAddr>,
+    /// Whether they come from the network of the nodes, as with the CNIs of AWS and Azure.
+    pub is_in_node_network: bool,
     /// For an ambient pod, they include the waypoint of its namespace.
     pub labels: Arc<BTreeMap<String, String>>,
     /// How telemetry names it.
@@ -99,6 +101,7 @@ impl Workload {
             service_account: service_account.to_owned(),
             id: SpiffeId::workload(domain, namespace, service_account).ok()?,
             addresses: Vec::new(),
+            is_in_node_network: false,
             labels: Arc::default(),
             info: Arc::default(),
             mode: DataPlaneMode::Outside,
@@ -147,6 +150,7 @@ impl Workload {
 pub struct Workloads {
     by_key: BTreeMap<String, Arc<Workload>>,
     by_address: BTreeMap<IpAddr, Arc<Workload>>,
+    share_node_network: bool,
 }
 
 impl Workloads {
@@ -165,10 +169,16 @@ impl Workloads {
                 }
             }
 
+            all.share_node_network |= workload.is_in_node_network;
             all.by_key.insert(key, workload);
         }
 
         all
+    }
+
+    /// Whether the address of a deleted pod can go to a machine or a load balancer.
+    pub fn share_node_network(&self) -> bool {
+        self.share_node_network
     }
 
     /// The workload `namespace/name`.

@@ -193,6 +193,7 @@ impl Resources {
                             .unwrap()
                             .topology
                     }),
+                    is_in_node_network: Default::default(),
                 };
 
                 if pod.gateway.is_some() {

@@ -111,6 +111,8 @@ pub struct MeshPod {
     pub service_account: String,
     /// Its addresses; none while it starts, and after its end.
     pub addresses: Vec<IpAddr>,
+    /// Whether they come from the network of its node.
+    pub is_in_node_network: bool,
     pub labels: Arc<BTreeMap<String, String>>,
     pub workload: Arc<WorkloadInfo>,
     /// The ports whose connections are redirected to the sidecar.

@@ -62,6 +62,7 @@ pub(crate) fn workloads(
     let workloads = others.chain(&mesh.ambient).filter_map(|(key, pod)| {
         let mut workload = Workload {
             addresses: pod.addresses.clone(),
+            is_in_node_network: pod.is_in_node_network,
             labels: Arc::clone(&pod.labels),
             info: Arc::clone(&pod.workload),
             mode: mode(mesh, key, pod),

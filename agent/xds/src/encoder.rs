@@ -144,8 +144,9 @@ impl EnvoyState {
     }
 
     /// Records the clusters that Envoy requests on demand. Returns whether its resources change.
-    pub fn request_clusters(&mut self, names: &[String]) -> bool {
-        self.node.meta.pod_ips.is_some() && self.destinations.add(names)
+    /// `is_wanted` is false for a cluster that an earlier stream has removed.
+    pub fn request_clusters(&mut self, names: &[String], is_wanted: impl Fn(&str) -> bool) -> bool {
+        self.node.meta.pod_ips.is_some() && self.destinations.add(names, is_wanted)
     }
 
     /// Records Envoy's reaction to its listeners, and returns whether they must change.

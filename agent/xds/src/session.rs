@@ -111,6 +111,11 @@ pub trait Session: Send + 'static {
         Vec::new()
     }
 
+    /// Whether Envoy lacks a cluster that it subscribes to again on a new stream.
+    fn has_dropped_cluster(_request: &Self::Request, _name: &str) -> bool {
+        false
+    }
+
     /// Starts a session with this snapshot.
     fn new(snapshot: Arc<Snapshot>) -> Self;
     /// Moves the resources of a response into one that has no other field.

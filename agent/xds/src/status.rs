@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use federation_model::certificate_kind::{EarliestEnds, keep_earliest};
+use federation_model::{CertificateKind, Lifetime};
 use tokio::sync::watch;
 
 use crate::rejection::RejectedResources;
@@ -41,6 +43,8 @@ pub struct NodeStatus {
     pub self_test_failure: Option<(String, String)>,
     /// When it connected.
     pub connected_at: Option<Instant>,
+    /// The last certificate that it has accepted. For a node proxy, the one that ends first.
+    pub certificate: Option<(CertificateKind, Lifetime)>,
 }
 
 impl NodeStatus {
@@ -124,6 +128,17 @@ impl XdsStatus {
             .filter(|(_, it)| it.status.trusted_sequence < sequence)
             .map(|(node, _)| node.clone())
             .collect()
+    }
+
+    /// The certificates of the connected proxies.
+    pub fn certificates(&self) -> EarliestEnds {
+        let mut ends = EarliestEnds::new();
+        for entry in self.0.borrow().nodes.values() {
+            if let Some((kind, lifetime)) = entry.status.certificate {
+                keep_earliest(&mut ends, kind, lifetime);
+            }
+        }
+        ends
     }
 
     /// The Kubernetes resources that Envoys reject.
@@ -223,6 +238,14 @@ impl StreamStatus {
     pub fn report_self_test(&self, failure: Option<(String, String)>) {
         self.modify(|status| {
             status.self_test_failure = failure;
+            false
+        });
+    }
+
+    /// Records [`NodeStatus::certificate`].
+    pub fn report_certificate(&self, kind: CertificateKind, lifetime: Option<Lifetime>) {
+        self.modify(|status| {
+            status.certificate = lifetime.map(|lifetime| (kind, lifetime));
             false
         });
     }

@@ -146,6 +146,41 @@ tests:
               runbook: docs/runbooks/certificate-ending.md
       - {eval_time: 60m, alertname: IsthmusAuthorityEnding}
 
+  - name: a configured CA certificate is about to expire, then is replaced
+    interval: 5m
+    input_series:
+      - {series: 'isthmus_problems{instance="1",severity="warning",problem="certificate_ending",cluster=""}', values: 1x20 0x10}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: IsthmusCertificateEnding}
+      - eval_time: 70m
+        alertname: IsthmusCertificateEnding
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A certificate needs an operator
+              description: >-
+                A certificate has expired, its renewal is overdue, or it expires within 60 days and Isthmus cannot renew it. Run
+                `isthmus check` to see which.
+              runbook: docs/runbooks/certificate-ending.md
+      - {eval_time: 2h, alertname: IsthmusCertificateEnding}
+
+  - name: the disk of one server fills up, then is enlarged
+    interval: 5m
+    input_series:
+      - {series: 'isthmus_raft_disk_free_bytes{instance="1"}', values: 209715200x6 2097152000x6}
+      - {series: 'isthmus_raft_disk_free_bytes{instance="2"}', values: 943718400x12}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: IsthmusServerDiskLow}
+      - eval_time: 20m
+        alertname: IsthmusServerDiskLow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "1"}
+            exp_annotations:
+              summary: The disk of 1 is filling up
+              description: It has 200MiB free. Enlarge the volume, or remove other files from it.
+              runbook: docs/runbooks/servers.md
+      - {eval_time: 40m, alertname: IsthmusServerDiskLow}
+
   - name: certificates are renewed at half of their lifetime, one of them too late
     interval: 5m
     input_series:

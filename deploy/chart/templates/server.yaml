@@ -19,6 +19,9 @@ data:
     {{- else }}
     data_dir = "/var/lib/isthmus/server"
     {{- end }}
+    {{- if not (kindIs "invalid" .Values.server.maxOfflineDays) }}
+    max_offline_days = {{ int .Values.server.maxOfflineDays }}
+    {{- end }}
     {{- if kindIs "bool" .Values.server.drainsAreLastResort }}
     drains_are_last_resort = {{ .Values.server.drainsAreLastResort }}
     {{- end }}

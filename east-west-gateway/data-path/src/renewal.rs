@@ -1,26 +1,18 @@
-//! Requests a certificate from the agent and renews it after half of its lifetime.
+//! Requests a certificate from the agent, and checks it against the bundles.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use federation_kit::backoff::Backoff;
-use federation_kit::files::FileError;
 use federation_model::CaId;
 use federation_model::spiffe_id::SpiffeId;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::{BundleSet, Identity, PeerError, PrivateKey, SharedBundles, TrustError};
 use rustls_pki_types::{CertificateDer, UnixTime};
-use tokio::time::Instant;
 
 /// Timeout of a certificate request.
 const ISSUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum length of the issued certificate chain.
 const MAX_CHAIN: usize = 8;
-/// Minimum and maximum delay after a failed attempt.
-const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(30));
-/// Maximum interval between two checks, because a sleep does not notice changes of the system
-/// clock.
-const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Why the certificate could not be renewed.
 #[derive(Debug, thiserror::Error)]
@@ -43,75 +35,6 @@ pub enum RenewalError {
     /// It was signed by a CA that is being rotated out.
     #[error("the agent signed with a CA that is being replaced")]
     ReplacedCa,
-    /// It could not be written to disk.
-    #[error("cannot store the certificate")]
-    Store(#[from] FileError),
-}
-
-/// Schedules certificate renewals.
-#[derive(Debug)]
-pub struct RenewalSchedule {
-    backoff: Backoff,
-    /// Earliest next attempt after a failure.
-    not_before: Option<Instant>,
-    /// Random value from 0 to 1, so that proxies do not renew at the same time.
-    jitter: f64,
-}
-
-impl RenewalSchedule {
-    /// Creates a schedule without failures.
-    pub fn new() -> Self {
-        Self {
-            backoff: Backoff::new(RETRY_DELAY.0, RETRY_DELAY.1),
-            not_before: None,
-            jitter: rand::random(),
-        }
-    }
-
-    /// Records a successful renewal.
-    pub fn succeeded(&mut self) {
-        self.backoff.reset();
-        self.not_before = None;
-        self.jitter = rand::random();
-    }
-
-    /// Records a failed attempt.
-    pub fn failed(&mut self) {
-        self.not_before = Some(Instant::now() + self.backoff.next_delay());
-    }
-
-    /// When to check the certificate again.
-    pub fn next(&self, identity: Option<&Identity>, id: &SpiffeId) -> Instant {
-        let wait = self.wait(identity, id, SystemTime::now());
-        let due = Instant::now() + wait.min(MAX_CHECK_INTERVAL);
-        self.not_before.map_or(due, |earliest| due.max(earliest))
-    }
-
-    /// Whether to renew now.
-    pub fn is_due(&self, identity: Option<&Identity>, id: &SpiffeId) -> bool {
-        self.not_before
-            .is_none_or(|earliest| earliest <= Instant::now())
-            && self.wait(identity, id, SystemTime::now()).is_zero()
-    }
-
-    fn wait(&self, identity: Option<&Identity>, id: &SpiffeId, now: SystemTime) -> Duration {
-        let Some(identity) = identity.filter(|identity| identity.id() == id) else {
-            return Duration::ZERO;
-        };
-
-        let half = identity
-            .not_after()
-            .duration_since(identity.renew_at())
-            .unwrap_or_default();
-        let due = identity.renew_at() + half.mul_f64(self.jitter / 10.0);
-        due.duration_since(now).unwrap_or_default()
-    }
-}
-
-impl Default for RenewalSchedule {
-    fn default() -> Self {
-        Self::new()
-    }
 }
 
 /// Generates a key, which never leaves the process. `sign` exchanges its certificate request for a
@@ -180,59 +103,4 @@ fn is_signing_ca(ca_id: CaId, bundles: &BundleSet, domain: &TrustDomain) -> bool
         .get(domain)
         .and_then(<[_]>::first)
         .is_some_and(|first| first.id() == ca_id)
-}
-
-#[cfg(test)]
-mod tests {
-    use federation_trust::{DomainCa, Lifetime, csr, infra};
-
-    use super::*;
-
-    const LIFETIME: Duration = Duration::from_secs(3_600);
-
-    #[test]
-    fn certificate_is_renewed_after_half_of_lifetime() {
-        let now = SystemTime::now();
-        let domain: TrustDomain = "east.lab".parse().unwrap();
-        let ca = DomainCa::create(&domain, Lifetime::starting_at(now, 24 * LIFETIME)).unwrap();
-        let key = PrivateKey::generate().unwrap();
-        let request = csr::verify_csr(&key.csr().unwrap().0).unwrap();
-        let chain = ca.issue(
-            &request,
-            &infra::gateway_id(&domain),
-            Lifetime::starting_at(now, LIFETIME),
-        );
-        let identity = Identity::new(chain.unwrap(), &key).unwrap();
-
-        let started = identity.not_after() - LIFETIME;
-        for jitter in [0.0, 0.5, 1.0] {
-            let schedule = RenewalSchedule {
-                jitter,
-                ..RenewalSchedule::new()
-            };
-
-            let wait = |id, after: f64| {
-                schedule.wait(
-                    id,
-                    &infra::gateway_id(&domain),
-                    started + LIFETIME.mul_f64(after),
-                )
-            };
-
-            assert!(!wait(Some(&identity), 0.0).is_zero());
-            assert!(!wait(Some(&identity), 0.49).is_zero(), "renewed too early");
-
-            // The jitter is at most a tenth of half the lifetime.
-            assert!(wait(Some(&identity), 0.551).is_zero(), "renewed too late");
-            assert!(wait(None, 0.0).is_zero());
-
-            let other_domain = "west.lab".parse().unwrap();
-            assert!(
-                schedule
-                    .wait(Some(&identity), &infra::gateway_id(&other_domain), started)
-                    .is_zero(),
-                "certificate of another cluster"
-            );
-        }
-    }
 }

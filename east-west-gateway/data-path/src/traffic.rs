@@ -14,6 +14,9 @@ use crate::copy::Direction;
 /// Interval of the reports to the agent, while there is traffic.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Further keys are not counted. The keys stay while no agent takes the reports.
+const MAX_KEYS: usize = 20_000;
+
 /// The counters of a proxy.
 #[derive(Debug, Default)]
 pub struct TrafficRecorder(Mutex<BTreeMap<TrafficKey, Arc<Counters>>>);
@@ -41,13 +44,11 @@ pub struct RecordedConnection {
 
 impl TrafficRecorder {
     fn counters(&self, key: TrafficKey) -> Arc<Counters> {
-        Arc::clone(
-            self.0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(key)
-                .or_default(),
-        )
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= MAX_KEYS && !all.contains_key(&key) {
+            return Arc::default();
+        }
+        Arc::clone(all.entry(key).or_default())
     }
 
     /// Records a connection that reached no endpoint.
@@ -227,5 +228,15 @@ mod tests {
             stats.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000,
             "{stats:?}"
         );
+    }
+
+    #[test]
+    fn keys_are_bounded_while_no_agent_takes_them() {
+        let recorder = TrafficRecorder::default();
+        let west = "west".parse().unwrap();
+        for number in 0..=MAX_KEYS {
+            recorder.attempt_failed(&format!("demo/preview-{number}").parse().unwrap(), &west);
+        }
+        assert_eq!(recorder.0.lock().unwrap().len(), MAX_KEYS);
     }
 }

@@ -12,9 +12,10 @@ use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
-use federation_kit::expiry::ExpiryMetrics;
+use federation_kit::expiry::Certificates;
 use federation_kit::file_limit::raise_file_limit;
 use federation_kit::http_proxy::HttpProxy;
+use federation_model::CertificateKind;
 use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -82,10 +83,8 @@ impl Gateway {
         build_info::register(&mut registry, process.name);
         let proxy = Arc::new(proxy_state(config, &addresses, &mut registry));
         let identity = proxy.identity.clone();
-        let expires_at = move || identity.get().map(|identity| identity.not_after());
-        ExpiryMetrics::default()
-            .certificate("gateway", expires_at)
-            .register(&mut registry);
+        Certificates::register(&mut registry)
+            .add(CertificateKind::Gateway, move || identity.lifetime());
 
         let options = egress_options(config);
         let listeners_bound = process.readiness.register("the egress listeners");

@@ -12,13 +12,14 @@ use agent_api::gateway_config::drains::connections_to_wire;
 use agent_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use east_west_gateway_data_path::agent::AgentChannel;
-use east_west_gateway_data_path::renewal::RenewalSchedule;
+
 use east_west_gateway_data_path::traffic::REPORT_INTERVAL;
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
+use federation_kit::renewal::RenewalSchedule;
 use federation_model::drain::DrainScope;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -126,7 +127,7 @@ impl ConfigSource {
             links,
             agent_status: watch::Sender::new(AgentStatus::default()),
             gates,
-            schedule: RenewalSchedule::new(),
+            schedule: RenewalSchedule::default(),
             last_result: None,
             drained_connections: BTreeMap::new(),
         };
@@ -299,7 +300,7 @@ impl ConfigSource {
     }
 
     /// Reports the result of the last configuration after the egress listeners have been updated,
-    /// and again when the result, the signing CA or the number of drained connections changes.
+    /// and again when the result, the certificate or the number of drained connections changes.
     async fn report(
         &self,
         client: &mut AgentClient,
@@ -330,6 +331,7 @@ impl ConfigSource {
             version,
             problems,
             authority: self.signer(),
+            certificate: self.proxy.identity.lifetime().map(Into::into),
             drained_connections: connections_to_wire(&self.drained_connections),
         };
         if reported.as_ref() == Some(&request) {

@@ -8,6 +8,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::peers::traffic::PeerTraffic;
 use crate::probe::link::ProbeResult;
@@ -141,6 +143,8 @@ pub struct Metrics {
     closed: Family<ReasonLabel, Counter>,
     bytes: Family<FlowLabels, Counter>,
     forwarded_bytes: Family<PeerFlowLabels, Counter>,
+    /// The clusters in `forwarded_bytes`.
+    forwarded_clusters: Arc<Mutex<BTreeSet<ClusterId>>>,
     configurations: Family<OutcomeLabel, Counter>,
     /// Failed connection attempts to endpoints and targets. Another attempt may have succeeded.
     pub dial_failures: Counter,
@@ -170,6 +174,7 @@ impl Metrics {
             imports_restricted: Gauge::default(),
             closed: Family::default(),
             bytes: Family::default(),
+            forwarded_clusters: Arc::default(),
             forwarded_bytes: Family::default(),
             configurations: Family::default(),
             dial_failures: Counter::default(),
@@ -360,6 +365,12 @@ impl Metrics {
 
     /// Returns the byte counters of the connections that are forwarded to `cluster`.
     pub fn forwarded_bytes(&self, cluster: &ClusterId) -> Bytes {
+        let mut clusters = self
+            .forwarded_clusters
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        clusters.insert(cluster.clone());
+
         let flow = |flow| {
             self.forwarded_bytes.get_or_create_owned(&PeerFlowLabels {
                 peer: cluster.to_string(),
@@ -370,6 +381,21 @@ impl Metrics {
         Bytes {
             from_client: flow("from_client"),
             to_client: flow("to_client"),
+        }
+    }
+
+    /// Removes the counters of forwarded bytes of the clusters that have left the clusterset.
+    pub fn retain_forwarded(&self, is_member: impl Fn(&ClusterId) -> bool) {
+        let mut clusters = self
+            .forwarded_clusters
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+
+        for cluster in clusters.extract_if(.., |cluster| !is_member(cluster)) {
+            for flow in ["from_client", "to_client"] {
+                let peer = cluster.to_string();
+                self.forwarded_bytes.remove(&PeerFlowLabels { peer, flow });
+            }
         }
     }
 
@@ -437,5 +463,27 @@ pub struct OpenConnection {
 impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.active.dec();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forwarded_bytes_of_a_removed_cluster_lose_their_series() {
+        let mut registry = Registry::default();
+        let metrics = Metrics::new(&mut registry);
+        for name in ["west", "removed"] {
+            metrics.forwarded_bytes(&name.parse().unwrap());
+        }
+        metrics.retain_forwarded(|cluster| cluster.as_str() == "west");
+
+        let mut text = String::new();
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        assert!(
+            text.contains("peer=\"west\"") && !text.contains("peer=\"removed\""),
+            "{text}"
+        );
     }
 }

@@ -191,6 +191,9 @@ impl ProxyState {
             .tracker
             .apply(Arc::clone(&applied), self.bundles.load());
         self.peers.retain(&applied.config);
+        let members = &applied.config.trust.cluster_domains;
+        self.metrics
+            .retain_forwarded(|cluster| members.values().any(|it| it == cluster));
         self.replicas
             .update(&applied.config.paths.internal_addresses);
         tracing::info!(version = applied.version, closed, "configuration applied");

@@ -11,10 +11,11 @@ use agent_api::node::IssueRequest;
 use agent_api::node::node_control_client::NodeControlClient;
 use agent_api::{MAX_LOCAL_MESSAGE_BYTES, NODE_PROTOCOL};
 use east_west_gateway_data_path::agent::{AgentChannel, AgentConnectionError, AgentEndpoint};
-use east_west_gateway_data_path::renewal::{self, RenewalError, RenewalSchedule};
+use east_west_gateway_data_path::renewal::{self, RenewalError};
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
-use federation_trust::{BundleSet, PeerError};
+use federation_kit::renewal::RenewalSchedule;
+use federation_trust::{BundleSet, Lifetime, PeerError};
 use futures::StreamExt;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until};
@@ -143,8 +144,11 @@ impl Session<'_> {
                 .certificates
                 .values()
                 .all(|it| it.is_current || it.is_revoked);
-            self.node
-                .report(|report| report.sequence = if is_complete { sequence } else { None });
+            let certificate = self.earliest_certificate();
+            self.node.report(|report| {
+                report.sequence = if is_complete { sequence } else { None };
+                report.certificate = certificate.map(Into::into);
+            });
             self.configured
                 .send_modify(|configured| *configured |= is_complete);
         }
@@ -178,6 +182,16 @@ impl Session<'_> {
         self.node.update_pods();
     }
 
+    /// The certificate that ends first. That of a revoked pod is meant to end.
+    fn earliest_certificate(&self) -> Option<Lifetime> {
+        let pods = self.node.pods.borrow();
+        self.certificates
+            .iter()
+            .filter(|(_, certificate)| !certificate.is_revoked)
+            .filter_map(|(uid, _)| pods.get(uid)?.identity.lifetime())
+            .min_by_key(|lifetime| lifetime.not_after)
+    }
+
     /// Requests the certificates that are due, and returns the time of the next one.
     async fn renew(&mut self, client: &mut Client) -> Option<Instant> {
         let bundles = &self.node.bundles;
@@ -197,15 +211,18 @@ impl Session<'_> {
             };
 
             let id = pod.access.borrow().member.id.clone();
-            *is_current = pod
-                .identity
-                .get()
-                .is_some_and(|it| *is_current || renewal::is_current(&it, &bundles.load()));
+            *is_current = pod.identity.get().is_some_and(|it| {
+                *it.id() == id && (*is_current || renewal::is_current(&it, &bundles.load()))
+            });
+            let usable_lifetime = |is_current: bool| {
+                if is_current {
+                    pod.identity.lifetime()
+                } else {
+                    None
+                }
+            };
 
-            let current_identity =
-                |is_current: bool| if is_current { pod.identity.get() } else { None };
-
-            if schedule.is_due(current_identity(*is_current).as_deref(), &id) {
+            if schedule.is_due(usable_lifetime(*is_current)) {
                 let client = &mut *client;
                 let sign = |csr| async move {
                     Ok(client
@@ -220,9 +237,10 @@ impl Session<'_> {
 
                 match renewal::issue(&id, bundles, sign).await {
                     Ok(identity) => {
+                        schedule.succeeded(identity.lifetime());
                         pod.identity.set(identity);
-                        schedule.succeeded();
                         *is_current = true;
+                        *is_revoked = false;
                     }
                     Err(error) => {
                         tracing::warn!(pod = pod.name, error = %chain(&error), "cannot get a certificate, retrying");
@@ -232,7 +250,7 @@ impl Session<'_> {
                 }
             }
 
-            next.push(schedule.next(current_identity(*is_current).as_deref(), &id));
+            next.push(schedule.next_check(usable_lifetime(*is_current)));
         }
 
         next.into_iter().min()

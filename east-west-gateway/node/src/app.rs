@@ -13,7 +13,9 @@ use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
+use federation_kit::expiry::Certificates;
 use federation_kit::tasks::Tasks;
+use federation_model::CertificateKind;
 use federation_trust::SharedBundles;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
@@ -31,6 +33,16 @@ use crate::state::Node;
 /// Minimum drain time. A TCP handshake that began before the next process took over still arrives
 /// here.
 const MIN_DRAIN: Duration = Duration::from_secs(5);
+
+fn register_certificates(node: &Node, registry: &mut Registry) {
+    let kind = match node.settings.host {
+        Host::Kubernetes(_) => CertificateKind::AmbientPod,
+        Host::Machine(_) => CertificateKind::Machine,
+    };
+
+    let report = node.report.subscribe();
+    Certificates::register(registry).add(kind, move || report.borrow().certificate.map(Into::into));
+}
 
 pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Failure> {
     let admin = AdminServer::bind(settings.http_listen, process.readiness.clone()).await?;
@@ -63,6 +75,8 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         connections: Tasks::new(),
         budgets: Default::default(),
     });
+    register_certificates(&node, &mut registry);
+
     let drain = process.drain.clone();
     let page = Arc::clone(&node);
     let (configured, is_configured) = watch::channel(false);

@@ -30,6 +30,7 @@ mod recovery;
 pub mod registration;
 pub mod request_counts;
 pub mod service_id;
+pub mod time;
 pub mod traffic;
 pub mod vip;
 

@@ -1,5 +1,6 @@
 //! Calls the federation servers and turns errors into failures with a next step.
 
+pub(crate) mod certificate;
 mod failover;
 
 use std::collections::BTreeMap;
@@ -51,7 +52,7 @@ pub struct Client {
     pub admin: AdminClient,
     /// The TLS settings of `admin`, used to find out why a connection failed.
     pub(crate) tls: Arc<ClientConfig>,
-    certificate: OperatorCertificate,
+    pub(crate) certificate: OperatorCertificate,
     /// The forwarded ports that `admin` uses.
     tunnels: Vec<Arc<ForwardedPort>>,
     /// The cluster of each server in `--home`, by its address.
@@ -132,6 +133,7 @@ impl Client {
 
         let identity = Identity::from_pem(&read(dir, "cert.pem")?, &read(dir, "key.pem")?)
             .map_err(|error| unusable("cert.pem or key.pem", &error))?;
+        let identity = certificate::renewed(dir, identity);
         let bundle = bundle_from_pem(identity.id().trust_domain(), &read(dir, "ca.pem")?)
             .map_err(|error| unusable("ca.pem", &error))?;
         let certificate = OperatorCertificate {
@@ -143,7 +145,7 @@ impl Client {
             Failure::new(Kind::Usage, format!("invalid --servers: {error}"))
                 .hint("use --servers HOST:PORT,HOST:PORT")
         })?;
-        let (bundles, _) = BundleSet::from_bundles([&bundle]);
+        let bundles = BundleSet::of_clusterset(&bundle);
 
         let tls = client_config(ClientTls {
             identity: Some(SharedIdentity::new(identity.clone())),

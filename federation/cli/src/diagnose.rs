@@ -17,6 +17,7 @@ use federation_trust::peer_error::explain_tls;
 use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, StreamOwned};
 use rustls_pki_types::ServerName;
 
+use crate::client::certificate;
 use crate::failure::{Failure, Kind};
 
 /// Timeout of each step with one server.
@@ -63,6 +64,9 @@ pub(crate) fn tls_failure(error: &rustls::Error, own: &OperatorCertificate) -> F
     let date = |time| format_unix_seconds(unix_seconds(time));
 
     let folder = own.folder.display();
+    let issue = certificate::issue_command(&own.folder, &own.identity);
+    let renew = format!("if that clock is right, issue a new certificate {issue}");
+
     let (cause, hint) = match error {
         rustls::Error::AlertReceived(AlertDescription::UnknownCA)
         | rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => (
@@ -77,7 +81,7 @@ pub(crate) fn tls_failure(error: &rustls::Error, own: &OperatorCertificate) -> F
                 date(own.identity.not_after()),
                 date(SystemTime::now())
             ),
-            "check the clocks of this machine and the servers, or issue a new certificate: isthmus ca admin",
+            renew.as_str(),
         ),
         rustls::Error::AlertReceived(alert) => (
             format!("the servers rejected the operator's certificate ({alert:?})"),

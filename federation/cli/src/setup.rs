@@ -9,6 +9,7 @@ pub(crate) mod admission;
 pub(crate) mod agent;
 pub(crate) mod balancers;
 pub(crate) mod checks;
+mod clocks;
 pub(crate) mod cluster_ca;
 pub(crate) mod crds;
 pub(crate) mod facts;

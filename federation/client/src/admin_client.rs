@@ -92,7 +92,7 @@ impl AdminClient {
         bundle: &Bundle,
         timing: Timing,
     ) -> Result<Self, ClientError> {
-        let (bundles, _) = BundleSet::from_bundles([bundle]);
+        let bundles = BundleSet::of_clusterset(bundle);
         let tls = mutual_tls(
             SharedIdentity::new(identity),
             SharedBundles::new(bundles),

@@ -187,7 +187,7 @@ pub(crate) fn check_certificate(
         )));
     }
 
-    let (bundles, _) = BundleSet::from_bundles([bundle]);
+    let bundles = BundleSet::of_clusterset(bundle);
     identity
         .verify(&bundles, now())
         .map_err(|error| invalid(error.to_string()))?;

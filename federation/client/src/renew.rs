@@ -1,14 +1,15 @@
 //! Renews the agent's certificate before it expires.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use federation_api::federation as wire;
-use federation_kit::backoff::Backoff;
+
 use federation_kit::channel::wait_until;
+use federation_kit::renewal::RenewalSchedule;
 use federation_model::{Bundle, TrustDomain};
 use federation_trust::{BundleSet, Identity, PrivateKey, SharedBundles, SharedIdentity};
-use rand::Rng;
+
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -31,7 +32,7 @@ pub struct RenewedIdentity {
     pub servers: Vec<String>,
 }
 
-/// Renews a certificate with a new key after half of its lifetime, and when the CAs or servers of
+/// Renews a certificate with a new key when it is due, and when the CAs or servers of
 /// the clusterset change.
 #[derive(Debug)]
 pub(crate) struct Renewer {
@@ -45,8 +46,9 @@ pub(crate) struct Renewer {
 
 impl Renewer {
     pub(crate) async fn run(&mut self) {
-        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
-        while let Some(identity) = self.identity.get() {
+        let mut schedule = RenewalSchedule::default();
+
+        loop {
             // Servers disagree while they are restarted one by one.
             let earliest = Instant::now() + MIN_INTERVAL;
             let has_changes = |lease: &LeaseStatus| {
@@ -68,9 +70,14 @@ impl Renewer {
             };
 
             // Either reason starts a renewal.
-            let has_changed = tokio::time::timeout(delay_until_renewal(&identity), changed)
-                .await
-                .is_ok();
+            let has_changed = tokio::select! {
+                () = changed => true,
+                () = schedule.due(self.identity.lifetime()) => false,
+
+            };
+            let Some(identity) = self.identity.get() else {
+                return;
+            };
 
             // Another server may answer the renewal with other addresses, which would start the
             // next one.
@@ -79,7 +86,7 @@ impl Renewer {
 
             match self.renew(&identity, reported).await {
                 Ok(renewed) => {
-                    backoff.reset();
+                    schedule.succeeded(renewed.identity.lifetime());
                     tracing::info!(id = %renewed.identity.id(), "agent certificate renewed");
                     self.renewed.send_replace(Some(Arc::new(renewed)));
                 }
@@ -88,7 +95,7 @@ impl Renewer {
                         error = error.chain(),
                         "cannot renew the agent certificate, will retry"
                     );
-                    backoff.wait().await;
+                    schedule.failed();
                 }
             }
         }
@@ -132,8 +139,7 @@ impl Renewer {
         .await?;
 
         renewed.servers = servers.unwrap_or(renewed.servers);
-        self.bundles
-            .set(BundleSet::from_bundles([&renewed.bundle]).0);
+        self.bundles.set(BundleSet::of_clusterset(&renewed.bundle));
         self.identity.set(renewed.identity.clone());
         self.connector.servers.set(renewed.servers.clone())?;
         Ok(renewed)
@@ -151,18 +157,6 @@ fn servers_since(lease: &LeaseStatus, earliest: Instant) -> &[String] {
 /// Servers of earlier releases report empty lists.
 fn differs<T: PartialEq>(reported: &[T], known: &[T]) -> bool {
     !reported.is_empty() && reported != known
-}
-
-/// Up to 10 % earlier than half of the lifetime, so that agents that joined together do not renew
-/// together. At least one second, in case a server issues certificates that are due for renewal
-/// already.
-fn delay_until_renewal(identity: &Identity) -> Duration {
-    let left = identity
-        .renew_at()
-        .duration_since(SystemTime::now())
-        .unwrap_or(Duration::ZERO);
-    left.mul_f64(rand::rng().random_range(0.9..=1.0))
-        .max(Duration::from_secs(1))
 }
 
 #[cfg(test)]

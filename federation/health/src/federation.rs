@@ -8,6 +8,7 @@ use super::call_problem::CallProblem;
 use super::history::HistoryHealth;
 use super::local_failure::{LocalFailure, LocalFailures};
 use super::problem::Problem;
+use super::time::TimeHealth;
 
 /// A server that lags by more entries than this has a problem.
 const MAX_LAG: u64 = 1_000;
@@ -45,6 +46,8 @@ pub struct FederationHealth {
     pub proxies: Vec<ProxyProblems>,
     /// Whether the agents follow this catalog.
     pub history: HistoryHealth,
+    /// Clocks, rotations and returning clusters.
+    pub time: TimeHealth,
 }
 
 /// What needs attention in a cluster: its proxies, and the failures that its agent reports.
@@ -126,6 +129,7 @@ impl FederationHealth {
         problems.extend(self.mixed_versions());
         problems.extend(self.cluster_problems());
         problems.extend(self.history.problems());
+        problems.extend(self.time.problems());
 
         let quorum = self.quorum_problem();
         // Servers without a quorum refuse the agents, which is no second problem.

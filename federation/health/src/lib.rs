@@ -17,6 +17,7 @@ pub mod local_failure;
 pub mod measurements;
 pub mod paths;
 pub mod problem;
+pub mod time;
 
 pub use call_problem::{CallProblem, ClustersetCalls};
 pub use calls::{CallHealth, CallerView, Cause, HealthState};
@@ -26,3 +27,4 @@ pub use federation::{
 pub use history::HistoryHealth;
 pub use local_failure::{FailureKind, LocalFailure, LocalFailures};
 pub use problem::{Finding, Problem, Severity};
+pub use time::{StalledRotation, TimeHealth};

@@ -39,11 +39,13 @@ pub enum FailureKind {
     HealthCheckFailing,
     /// Links to other clusters keep losing packets.
     LinkLossy,
+    /// The agent cannot fetch a JWKS, and keeps its last keys.
+    JwksUnavailable,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -56,6 +58,7 @@ impl FailureKind {
         Self::TrafficOverridden,
         Self::HealthCheckFailing,
         Self::LinkLossy,
+        Self::JwksUnavailable,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -73,6 +76,7 @@ impl FailureKind {
             Self::TrafficOverridden => "traffic_overridden",
             Self::HealthCheckFailing => "health_check_failing",
             Self::LinkLossy => "link_lossy",
+            Self::JwksUnavailable => "jwks_unavailable",
         }
     }
 
@@ -102,6 +106,9 @@ impl FailureKind {
             Self::EnvoyUntested => format!("{cluster} runs an untested release of Envoy"),
             Self::TrafficOverridden => format!("{cluster} overrides the drains of the catalog"),
             Self::HealthCheckFailing => format!("health checks fail in {cluster}"),
+            Self::JwksUnavailable => {
+                format!("{cluster} verifies tokens with keys that may be outdated")
+            }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }
     }

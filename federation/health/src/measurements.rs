@@ -6,6 +6,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_model::capacity::Rate;
+use federation_model::certificate_kind::EarliestEnds;
 use federation_model::drain::DrainScope;
 use federation_model::failover_inputs::FailoverInputs;
 use federation_model::ids::{ClusterId, ServiceId, UnixMillis};
@@ -69,6 +70,10 @@ pub struct Measurements {
     /// The connections that its east-west gateways still have to the endpoints of each completed
     /// drain.
     pub drained_connections: BTreeMap<DrainScope, u32>,
+    /// The certificates of the agent and its proxies.
+    pub certificates: EarliestEnds,
+    /// The milliseconds by which the agent's wall clock is ahead of the clusterset's clock.
+    pub clock_offset_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

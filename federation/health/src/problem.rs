@@ -9,6 +9,7 @@ use super::call_problem::CallProblem;
 use super::calls::HealthState;
 use super::federation::RefusedAgent;
 use super::local_failure::LocalFailure;
+use super::time::StalledRotation;
 
 /// How urgent a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -138,6 +139,8 @@ pub enum Problem {
     /// An agent was refused, because its cluster belongs to another agent or has another trust
     /// domain.
     AgentRefused(RefusedAgent),
+    /// A cluster was off for longer than the servers allow.
+    TokenNeeded { cluster: String },
     /// The lease of a cluster has expired.
     ClusterExpired {
         cluster: String,
@@ -178,7 +181,16 @@ pub enum Problem {
         /// The error of the first one.
         error: String,
     },
-    /// A certificate expires within 48 hours or has expired.
+    /// A wall clock differs from the clusterset's clock by more than a minute.
+    ClockDiffers {
+        /// A cluster, a server, or the machine of the operator.
+        owner: String,
+        /// Negative if the wall clock is behind.
+        offset_millis: i64,
+    },
+    /// A step of a CA rotation has lasted for more than an hour.
+    RotationStalled(StalledRotation),
+    /// A certificate has expired, its renewal is overdue, or an operator must renew it soon.
     #[serde(rename = "certificate_ending")]
     CertificateExpiring {
         /// A description of the certificate.
@@ -205,6 +217,7 @@ impl Problem {
             | Self::AgentOutdated { .. }
             | Self::SharedCa { .. }
             | Self::DiskFull { .. }
+            | Self::TokenNeeded { .. }
             | Self::ClusterExpired { .. } => true,
             Self::Calls(calls) => calls.state == HealthState::Down,
             Self::CertificateExpiring { seconds, .. } => *seconds < 0,
@@ -218,6 +231,8 @@ impl Problem {
             | Self::PodsWithoutSidecar { .. }
             | Self::PolicyNotEnforced { .. }
             | Self::ConfigurationRejected { .. }
+            | Self::ClockDiffers { .. }
+            | Self::RotationStalled(_)
             | Self::Local(_)
             | Self::MixedVersions { .. } => false,
         };
@@ -252,6 +267,9 @@ impl Problem {
             Self::PodsWithoutSidecar { .. } => "pods_without_sidecar",
             Self::PolicyNotEnforced { .. } => "policy_not_enforced",
             Self::ConfigurationRejected { .. } => "configuration_rejected",
+            Self::TokenNeeded { .. } => "token_needed",
+            Self::ClockDiffers { .. } => "clock_differs",
+            Self::RotationStalled(_) => "rotation_stalled",
             Self::CertificateExpiring { .. } => "certificate_ending",
             Self::MixedVersions { .. } => "mixed_versions",
             Self::Local(failure) => failure.kind.code(),
@@ -271,6 +289,7 @@ impl Problem {
             | Self::ServerLagging { server, .. }
             | Self::ServerStalled { server }
             | Self::DiskFull { server } => format!("server {server}"),
+            Self::ClockDiffers { owner, .. } => owner.clone(),
             Self::CertificateExpiring { what, .. } => what.clone(),
             Self::AgentRefused(agent) => format!("{} {}", agent.cluster, agent.instance),
             Self::DrainLost { cluster, scope } => format!("{cluster} {scope}"),
@@ -287,6 +306,8 @@ impl Problem {
             Self::SharedCa { clusters } => clusters.clone(),
             Self::AgentRefused(RefusedAgent { cluster, .. })
             | Self::Local(LocalFailure { cluster, .. })
+            | Self::RotationStalled(StalledRotation { cluster, .. })
+            | Self::TokenNeeded { cluster }
             | Self::ClusterExpired { cluster, .. }
             | Self::DrainLost { cluster, .. }
             | Self::AgentOutdated { cluster, .. }
@@ -302,6 +323,7 @@ impl Problem {
             | Self::ServerLagging { .. }
             | Self::DiskFull { .. }
             | Self::ConflictingExports { .. }
+            | Self::ClockDiffers { .. }
             | Self::CertificateExpiring { .. }
             | Self::DataLost { .. }
             | Self::RolledBack { .. }

@@ -1,72 +1,83 @@
-//! A metric with the remaining lifetime of certificates.
+//! The certificates of a process, for its metrics and reports.
 
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
+use federation_model::certificate_kind::{EarliestEnds, keep_earliest};
+
+use federation_model::{CertificateKind, Lifetime, UnixMillis};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
 
-type ExpiryFn = Box<dyn Fn() -> Option<SystemTime> + Send + Sync>;
+struct Source {
+    kind: CertificateKind,
+    read: Box<dyn Fn() -> Option<Lifetime> + Send + Sync>,
+}
 
-/// `isthmus_certificate_remaining_seconds{certificate}`. The value is computed for each scrape, is
-/// negative after expiry, and is absent while the certificate does not exist.
-#[derive(Default)]
-pub struct ExpiryMetrics(Vec<(&'static str, ExpiryFn)>);
+/// Exports `isthmus_certificate_remaining_seconds{certificate}`, with the earliest end of each kind.
+/// The value is negative after the end, and absent without a certificate. Clones share the list.
+#[derive(Clone, Default)]
+pub struct Certificates(Arc<Mutex<Vec<Source>>>);
 
-impl ExpiryMetrics {
-    /// Adds a certificate. `until` returns its expiry time.
-    #[must_use]
-    pub fn certificate(
-        mut self,
-        certificate: &'static str,
-        until: impl Fn() -> Option<SystemTime> + Send + Sync + 'static,
-    ) -> Self {
-        self.0.push((certificate, Box::new(until)));
-        self
+impl Certificates {
+    /// Creates an empty list, and registers its metric.
+    pub fn register(registry: &mut Registry) -> Self {
+        let certificates = Self::default();
+        registry.register_collector(Box::new(certificates.clone()));
+        certificates
     }
 
-    /// Registers the metric.
-    pub fn register(self, registry: &mut Registry) {
-        registry.register_collector(Box::new(self));
+    /// Adds a certificate for the life of the process. `read` returns its current dates.
+    pub fn add(
+        &self,
+        kind: CertificateKind,
+        read: impl Fn() -> Option<Lifetime> + Send + Sync + 'static,
+    ) {
+        let read = Box::new(read);
+        let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        sources.push(Source { kind, read });
+    }
+
+    pub fn earliest_ends(&self) -> EarliestEnds {
+        let mut ends = EarliestEnds::new();
+        for source in &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+            if let Some(lifetime) = (source.read)() {
+                keep_earliest(&mut ends, source.kind, lifetime);
+            }
+        }
+        ends
     }
 }
 
-/// Seconds from now until `until`; negative if `until` is in the past.
+/// Seconds from `now` until the end of `lifetime`; negative after it.
 #[must_use]
-pub fn remaining(until: SystemTime) -> f64 {
-    let now = SystemTime::now();
-    match until.duration_since(now) {
-        Ok(left) => left.as_secs_f64(),
-        Err(elapsed) => -elapsed.duration().as_secs_f64(),
-    }
+pub fn remaining(lifetime: Lifetime, now: SystemTime) -> f64 {
+    lifetime.not_after as f64 - UnixMillis::of(now).0 as f64 / 1_000.0
 }
 
-impl Collector for ExpiryMetrics {
+impl Collector for Certificates {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let name = "isthmus_certificate_remaining";
-        let help = "Remaining lifetime of a certificate of this process";
+        let help = "Remaining lifetime of the certificate of each kind that ends first";
         let mut family =
             encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
 
-        for (certificate, until) in &self.0 {
-            if let Some(until) = until() {
-                let labels = [("certificate", *certificate)];
-                ConstGauge::new(remaining(until)).encode(family.encode_family(&labels)?)?;
-            }
+        for (kind, lifetime) in self.earliest_ends() {
+            let labels = [("certificate", kind.code())];
+            let seconds = remaining(lifetime, SystemTime::now());
+            ConstGauge::new(seconds).encode(family.encode_family(&labels)?)?;
         }
-
         Ok(())
     }
 }
 
-impl fmt::Debug for ExpiryMetrics {
+impl fmt::Debug for Certificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list()
-            .entries(self.0.iter().map(|(certificate, _)| certificate))
-            .finish()
+        f.debug_struct("Certificates").finish_non_exhaustive()
     }
 }
 
@@ -77,35 +88,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expiry_metric_is_negative_after_expiry() {
-        let mut registry = Registry::default();
-        let now = SystemTime::now();
-        let expiries = ExpiryMetrics::default()
-            .certificate("long", move || Some(now + Duration::from_secs(1_000_000)))
-            .certificate("expired", move || {
-                Some(now - Duration::from_secs(1_000_000))
-            })
-            .certificate("none", || None);
+    fn metric_has_the_earliest_end_of_each_kind() {
+        let day = Duration::from_secs(86_400);
+        let valid = Lifetime::starting_at(SystemTime::now(), day);
+        let expired = Lifetime::starting_at(SystemTime::now() - 2 * day, day);
 
-        expiries.register(&mut registry);
+        let mut registry = Registry::default();
+        let certificates = Certificates::register(&mut registry);
+        certificates.add(CertificateKind::Agent, move || Some(valid));
+        certificates.add(CertificateKind::Envoy, move || Some(valid));
+        certificates.add(CertificateKind::Envoy, move || Some(expired));
+        certificates.add(CertificateKind::Webhook, || None);
+
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-
-        let value = |certificate: &str| {
-            let start =
-                format!("isthmus_certificate_remaining_seconds{{certificate=\"{certificate}\"}} ");
-            let line = text.lines().find_map(|line| line.strip_prefix(&start));
-            line.map(|number| number.parse::<f64>().unwrap())
+        let value = |kind: &str| -> Option<f64> {
+            let prefix =
+                format!("isthmus_certificate_remaining_seconds{{certificate=\"{kind}\"}} ");
+            text.lines()
+                .find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
         };
 
-        assert!(
-            value("long").is_some_and(|left| (999_000.0..1_000_001.0).contains(&left)),
-            "{text}"
-        );
-        assert!(
-            value("expired").is_some_and(|left| left < -999_000.0),
-            "{text}"
-        );
-        assert_eq!(value("none"), None);
+        assert!(value("agent").unwrap() > 0.0, "{text}");
+        assert!(value("envoy").unwrap() < 0.0, "{text}");
+        assert_eq!(value("webhook"), None);
     }
 }

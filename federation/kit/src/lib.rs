@@ -29,6 +29,7 @@ pub mod metrics;
 #[cfg(target_os = "linux")]
 pub mod netns;
 pub mod readiness;
+pub mod renewal;
 pub mod request_headers;
 pub mod signal;
 pub mod tasks;

@@ -104,7 +104,9 @@ pub enum Change {
     },
     /// The VIP ranges were changed.
     VipsConfigured,
-    /// An operator requested a CA rotation, or skipped clusters in one.
+    /// The leader has set the clusterset's clock.
+    ClockStepped { by_ms: i64 },
+    /// An operator requested a CA rotation, or clusters were skipped in one.
     #[serde(rename = "RotationAsked")]
     RotationRequested {
         /// The cluster whose CA is rotated.
@@ -255,6 +257,7 @@ impl Change {
             Self::HostGranted { clusters, .. } if clusters.is_empty() => "host_revoked",
             Self::HostGranted { .. } => "host_granted",
             Self::GatewayDrainRequested { .. } => "gateway_drain_asked",
+            Self::ClockStepped { .. } => "clock_stepped",
             Self::ClusterRemoved { .. } => "cluster_removed",
             Self::ServerOperation(Operation::BackupSaved) => "backup_saved",
             Self::ServerOperation(Operation::Restored { .. }) => "restored",
@@ -286,6 +289,7 @@ impl Change {
                 cluster,
                 trust_domain,
             } => format!("{trust_domain} to {cluster}"),
+            Self::ClockStepped { by_ms } => format!("by {:+} s", by_ms / 1_000),
             Self::DrainRequested { cluster, to } => format!("{cluster} to {to}"),
             Self::PartialDrainRequested { cluster, scope, to } => {
                 format!("{} to {to}", scope.describe(cluster))

@@ -31,7 +31,8 @@ use crate::vip::{Vip, VipRanges};
 /// The commands of one Raft log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// When the leader proposed the entry. `State::apply` keeps time from going back.
+    /// When the leader proposed the entry, without the steps of the clock. `State::apply` keeps it
+    /// from going back.
     pub at: UnixMillis,
     /// Commands in order. Each is accepted or rejected on its own.
     pub commands: Vec<Command>,
@@ -342,6 +343,20 @@ pub enum Command {
         /// The session of the agent.
         session: SessionNumber,
     },
+    /// Changes the clusterset's time. Proposed by the leader. Since [`AGEING_COMMAND_SET`].
+    StepClock {
+        /// The sum of all earlier steps. With another sum, the command has no effect.
+        from_offset_ms: i64,
+        by_ms: i64,
+    },
+    /// Lets a CA rotation continue after its deadline. Proposed by the leader. Since
+    /// [`AGEING_COMMAND_SET`].
+    SkipInRotation {
+        /// The cluster whose CA is rotated.
+        cluster: ClusterId,
+        /// Disconnected clusters that need not confirm.
+        without: BTreeSet<ClusterId>,
+    },
     /// Records an operation on the servers in the audit log.
     #[serde(rename = "Operated")]
     RecordOperation {
@@ -353,7 +368,7 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all
 /// members know it, because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 8;
+pub const COMMAND_SET: u32 = 9;
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
 /// catalog.
 pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
@@ -374,6 +389,10 @@ pub const ADDRESS_PATCHES_COMMAND_SET: u32 = 7;
 /// The first set whose servers store timelines, the decisions of operators, the schedules of drains
 /// and the active clusters of services.
 pub const RECOVERY_COMMAND_SET: u32 = 8;
+
+/// The first set whose servers step the clock, give rotations a deadline, and forget old
+/// revocations and removals.
+pub const AGEING_COMMAND_SET: u32 = 9;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a

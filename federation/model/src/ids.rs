@@ -358,6 +358,24 @@ impl SessionNumber {
 }
 
 impl UnixMillis {
+    /// The time that is `millis` later, or earlier if that is negative.
+    #[must_use]
+    pub fn shifted(self, millis: i64) -> Self {
+        Self(self.0.saturating_add_signed(millis))
+    }
+
+    /// Milliseconds by which this time is ahead of `other`; negative if it is behind.
+    pub fn offset_from(self, other: Self) -> i64 {
+        let distance = i64::try_from(self.0.abs_diff(other.0)).unwrap_or(i64::MAX);
+        if self < other { -distance } else { distance }
+    }
+
+    /// Converts a reading of the wall clock.
+    pub fn of(time: impl Into<time::OffsetDateTime>) -> Self {
+        let millis = time.into().unix_timestamp_nanos() / 1_000_000;
+        Self(u64::try_from(millis).unwrap_or(0))
+    }
+
     /// Adds `millis`, saturating.
     #[must_use]
     pub fn plus(self, millis: u64) -> Self {

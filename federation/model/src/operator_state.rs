@@ -34,8 +34,9 @@ pub struct OperatorState {
     /// SHA-256 of the CA certificate, so that agents replace their copy when the CA changes.
     pub ca_sha256: [u8; 32],
     pub vip_ranges: VipRanges,
-    /// The default of new drains.
-    pub drains_are_last_resort: bool,
+    /// See [`State::has_new_defaults`](crate::State::has_new_defaults).
+    #[serde(rename = "drains_are_last_resort")]
+    pub has_new_defaults: bool,
     pub decisions: Arc<Decisions>,
 }
 
@@ -216,6 +217,31 @@ impl Decisions {
         let excess = tombstones.len().saturating_sub(MAX_TOMBSTONES);
         for (_, subject) in tombstones.into_iter().take(excess) {
             self.0.remove(&subject);
+        }
+    }
+
+    /// Forgets the membership and the drains of a cluster.
+    pub(crate) fn forget_cluster(&mut self, cluster: &ClusterId) {
+        self.0.retain(|subject, _| match subject {
+            Subject::Member(of) | Subject::Drain(of, _) | Subject::GatewayDrains(of) => {
+                of != cluster
+            }
+            Subject::Revocation(..) | Subject::Relationship(_) | Subject::Grant(_) => true,
+        });
+    }
+
+    /// Calls `change` for each drain. A changed decision outdates its copies.
+    pub(crate) fn change_drains(&mut self, change: impl Fn(&mut Drain)) {
+        for dated in self.0.values_mut() {
+            let before = dated.decision.clone();
+            match &mut dated.decision {
+                Decision::Drain { drain, .. } => change(drain),
+                Decision::GatewayDrains { drains, .. } => drains.values_mut().for_each(&change),
+                _ => {}
+            }
+            if dated.decision != before {
+                dated.at = dated.at.plus(1);
+            }
         }
     }
 

@@ -58,6 +58,8 @@ impl Recovery {
         match (self, healthy) {
             (Self::Down { .. }, true) => Self::Recovered { since: now },
             (Self::Stable | Self::Recovered { .. }, false) => Self::Down { since: now },
+            // The clock has stepped back.
+            (Self::Recovered { since }, true) if since > now => Self::Recovered { since: now },
             (unchanged, _) => unchanged,
         }
     }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::spiffe_id::SpiffeId;
 
-/// Maximum number of revocations in one trust domain. If more are needed, rotate the CA.
+/// Maximum number of revocations in one trust domain. A CA rotation removes those of single
+/// certificates.
 pub const MAX_REVOKED: usize = 1_024;
 /// Longest serial number of a certificate, in bytes (RFC 5280 section 4.1.2.2).
 const MAX_SERIAL: usize = 20;

@@ -16,8 +16,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Lease};
 use crate::ids::{ClusterId, Revision, UnixMillis};
+use crate::lifetime::Lifetime;
+use crate::revocation::Revoked;
+
+/// The longest time for which a step waits for a disconnected cluster: 30 days.
+const MAX_WAIT_MS: u64 = 30 * 24 * 3_600 * 1_000;
 
 /// The current step of a rotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -93,10 +98,12 @@ pub struct Rotation {
     pub at: UnixMillis,
     /// Clusters that confirmed the step.
     pub confirmed: BTreeSet<ClusterId>,
-    /// Clusters that an operator skips: the rotation does not wait for them while their lease is
-    /// expired.
+    /// Clusters that the rotation does not wait for while their lease is expired.
     #[serde(rename = "excused")]
     pub skipped: BTreeSet<ClusterId>,
+    /// The certificates that were revoked before the new CA existed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub old_revocations: BTreeSet<Revoked>,
 }
 
 impl Rotation {
@@ -117,6 +124,7 @@ impl Rotation {
             at,
             confirmed: BTreeSet::new(),
             skipped,
+            old_revocations: BTreeSet::new(),
         }
     }
 
@@ -138,6 +146,18 @@ impl Rotation {
             let skipped = !cluster.lease.is_held() && self.skipped.contains(&cluster.id);
             !owner_acts && !skipped && !self.confirmed.contains(&cluster.id)
         })
+    }
+
+    /// Whether the step has waited long enough for a disconnected cluster: a quarter of the last
+    /// third of `old_ca`, in which rotations begin. The time is not read from the CA's end, because a
+    /// wrong clock would then skip all clusters.
+    pub fn has_waited_enough(&self, cluster: &Cluster, old_ca: Lifetime, now: UnixMillis) -> bool {
+        let Lease::Expired { at } = cluster.lease else {
+            return false;
+        };
+
+        let limit_ms = (old_ca.length() / 12).unsigned_abs().saturating_mul(1_000);
+        now.since(at.max(self.at)) >= limit_ms.min(MAX_WAIT_MS)
     }
 
     /// The next step once all clusters confirmed; `None` if the rotation is complete.

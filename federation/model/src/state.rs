@@ -5,6 +5,7 @@ mod assigned_domains;
 mod audit_record;
 mod bundles;
 pub mod changes;
+mod clock;
 mod decisions;
 mod drains;
 mod exports;
@@ -18,6 +19,7 @@ mod owners;
 mod query;
 mod rebuild;
 mod registration;
+mod removed_clusters;
 mod trust;
 mod vips;
 
@@ -30,6 +32,7 @@ use serde::{Deserialize, Serialize};
 pub use apply::{Applied, Outcome};
 pub use changes::{Change, ChangeLog, ChangeLogTail, Position};
 pub use rebuild::Remains;
+pub use removed_clusters::MAX_REMOVED_CLUSTERS;
 pub use trust::RemovedCluster;
 
 use crate::audit::Audit;
@@ -60,6 +63,9 @@ pub struct State {
     /// The latest time of all log entries. Zero in a state from before this field existed.
     #[serde(default)]
     now: UnixMillis,
+    /// What `now` is ahead of the time in log entries.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    clock_offset_ms: i64,
     #[serde(default)]
     incarnation: Incarnation,
     /// The commands that all servers know; zero before set 2.
@@ -125,9 +131,10 @@ pub struct State {
     /// When operators last changed each member, revocation, drain and grant.
     #[serde(default, skip_serializing_if = "Decisions::is_empty")]
     decisions: Arc<Decisions>,
-    /// The default of new drains. It is true for installations that began with this field.
+    /// Whether the installation began after release 0.3. Older installations keep their defaults.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    drains_are_last_resort: bool,
+    #[serde(rename = "drains_are_last_resort")]
+    has_new_defaults: bool,
 }
 
 impl State {
@@ -137,8 +144,8 @@ impl State {
     }
 }
 
-fn is_zero(number: &u64) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 /// Serializes values as a list, because keys that are not strings are not possible in every format.

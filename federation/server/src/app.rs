@@ -17,10 +17,10 @@ use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
-use federation_kit::expiry::ExpiryMetrics;
+use federation_kit::expiry::Certificates;
 use federation_kit::grpc::TlsIncoming;
 
-use federation_model::Command;
+use federation_model::{CertificateKind, Command};
 use federation_raft::{
     Clock, DiskSpace, Leadership, ListenError, Node, NodeConfig, PeerListener, StartError,
     StoreError,
@@ -39,7 +39,7 @@ use crate::metrics::{ClusterCollector, Metrics, NodeCollector, WatchCollector};
 use crate::revocation;
 use crate::services::{Context, DashboardAddresses, Replacement};
 use crate::trust::Trust;
-use crate::{command_set, unused_vips};
+use crate::{clock, command_set, rotation_deadlines, unused_vips};
 
 /// How long a stopping leader waits for another server to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -212,6 +212,7 @@ impl App {
         let mut context = Context::new(node, trust, metrics, advertised, config.limits, drain);
         context.replacement = Replacement::load(&config.data_dir);
         context.drains_are_last_resort = config.drains_are_last_resort;
+        context.max_offline_days = config.max_offline_days;
 
         // This port has neither TLS nor a login, so it serves the dashboard on a loopback address
         // only.
@@ -317,14 +318,13 @@ fn register_collectors(context: &Context, registry: &mut Registry) {
     registry.register_collector(Box::new(CaExpiryCollector(context.node.clone())));
     registry.register_collector(Box::new(HealthCollector(context.health.clone())));
 
+    let certificates = Certificates::register(registry);
     let identity = context.trust.identity();
-    let ca_not_after = context.trust.ca_not_after();
-    ExpiryMetrics::default()
-        .certificate("server", move || {
-            identity.get().map(|identity| identity.not_after())
-        })
-        .certificate("clusterset_authority", move || Some(ca_not_after))
-        .register(registry);
+    certificates.add(CertificateKind::Server, move || identity.lifetime());
+    let trust = Arc::clone(&context.trust);
+    certificates.add(CertificateKind::ClustersetCa, move || {
+        Some(trust.ca_lifetime())
+    });
 
     let lags = Arc::clone(&context.watch.lags);
     registry.register_collector(Box::new(WatchCollector(context.node.clone(), lags)));
@@ -352,6 +352,9 @@ fn start_maintenance(
 
     let raise = command_set::raise(context.node.clone());
     spawn_until_drained(process, "command set", raise);
+    spawn_until_drained(process, "clock", clock::correct(Arc::clone(context)));
+    let deadlines = rotation_deadlines::enforce(context.node.clone());
+    spawn_until_drained(process, "rotation deadlines", deadlines);
 
     let shared = Arc::clone(context);
     let health = async move { shared.health.clone().run(&shared, history).await };

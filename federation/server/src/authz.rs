@@ -5,7 +5,7 @@
 
 use federation_api::REASON;
 use federation_kit::grpc::TlsPeer;
-use federation_model::{ClusterId, Owner, UnixMillis};
+use federation_model::{ClusterId, Lifetime, Owner};
 use federation_trust::infra::{Role, role};
 use federation_trust::owner::read_owner;
 use federation_trust::svid::lifetime_of;
@@ -15,7 +15,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use tonic::{Code, Extensions, Status};
 
 use crate::services::Context;
-use crate::trust::Trust;
 
 /// A status with a machine-readable reason in its metadata.
 pub fn status_with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
@@ -33,8 +32,8 @@ pub struct Caller {
     pub peer: VerifiedPeer,
     /// Its role in this clusterset.
     pub role: Role,
-    /// When the certificate was issued.
-    pub issued: UnixMillis,
+    /// The dates of its certificate.
+    pub lifetime: Lifetime,
     /// For an agent, the join from which its certificate descends.
     pub owner: Owner,
 }
@@ -48,7 +47,7 @@ impl Caller {
     ) -> Result<Self, PeerError> {
         Ok(Self {
             role: role(&peer.id, Some(context.trust.clusterset())),
-            issued: Trust::issued_at(lifetime_of(leaf)?),
+            lifetime: lifetime_of(leaf)?,
             owner: read_owner(leaf)?,
             peer,
         })
@@ -63,7 +62,7 @@ pub fn require_agent(
     as_agent(context, authenticate(context, extensions, verify_peer)?)
 }
 
-/// Requires an agent whose certificate is valid or can still be renewed; returns its cluster.
+/// Requires an agent whose certificate has any dates; returns its cluster.
 pub fn require_renewing_agent(
     context: &Context,
     extensions: &Extensions,

@@ -85,7 +85,7 @@ struct Bundles {
 
 impl Bundles {
     fn clusterset_bundle(&self) -> Bundle {
-        self.trust.bundle().clone()
+        self.trust.bundle()
     }
 
     fn bundle_of(&self, domain: &TrustDomain) -> Option<Bundle> {

@@ -1,117 +1,147 @@
-//! Certificates that expire soon: the clusterset CA, the certificate of this server, and the CAs of
-//! the clusters.
+//! The certificates of the clusterset: those of this server, the CAs in the catalog, and those that
+//! the agents report. They are judged by this server's wall clock, as in a handshake.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use federation_api::convert::time::certificate_to_wire;
 use federation_api::federation as wire;
 use federation_kit::expiry::remaining;
-use federation_model::{State, TrustDomain, UnixMillis};
+use federation_model::lifetime::unix_seconds;
+use federation_model::{CertificateKind, Lifetime, State, TrustDomain};
 use federation_raft::Node;
 use federation_trust::BundleSet;
-use federation_trust::lifetime::system_time;
+use federation_trust::bundle_set::Anchor;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Unit;
 
-use crate::trust::Trust;
+use crate::services::Context;
 
-/// Certificates with less than this many seconds left are reported to operators.
-const SOON_SECONDS: i64 = 48 * 3_600;
-
-/// When the signing CA of each cluster expires.
-fn cluster_cas(state: &State) -> Vec<(String, SystemTime)> {
-    let expires = |domain: &TrustDomain| {
-        let bundle = state.bundle(domain)?;
-        let (bundles, _) = BundleSet::from_bundles([bundle]);
-        bundles
-            .get(domain)?
-            .first()
-            .map(|signer| system_time(signer.lifetime().not_after))
-    };
-
-    let of_cluster = |cluster: &federation_model::Cluster| {
-        Some((cluster.id.to_string(), expires(&cluster.trust_domain)?))
-    };
-    state.clusters().filter_map(of_cluster).collect()
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct KnownCertificate {
+    kind: CertificateKind,
+    /// The cluster or the federated trust domain; empty for the servers.
+    holder: String,
+    lifetime: Lifetime,
 }
 
-/// Whether a certificate should have been renewed: half of the time between `renew_at` and `until`
-/// is over.
-fn overdue(renew_at: SystemTime, until: SystemTime, now: SystemTime) -> bool {
-    let margin = until.duration_since(renew_at).unwrap_or_default();
-    now >= renew_at + margin / 2
+/// When the CA of `cluster` expires, in seconds since 1970.
+pub(crate) fn ca_end(cas: &[KnownCertificate], cluster: &str) -> Option<i64> {
+    let is_its_ca =
+        |it: &&KnownCertificate| it.kind == CertificateKind::ClusterCa && it.holder == cluster;
+    Some(cas.iter().find(is_its_ca)?.lifetime.not_after)
 }
 
-/// When the CA of each cluster expires, in seconds since 1970.
-pub(crate) fn cluster_ca_expiry(state: &State) -> Vec<(String, i64)> {
-    cluster_cas(state)
-        .into_iter()
-        .map(|(cluster, until)| (cluster, seconds(until)))
+/// The CAs of a trust domain, the signing one first.
+pub(crate) fn ca_lifetimes(state: &State, domain: &TrustDomain) -> Vec<Lifetime> {
+    let (bundles, _) = BundleSet::from_bundles(state.bundle(domain));
+    let anchors = bundles.get(domain).unwrap_or_default();
+    anchors.iter().map(Anchor::lifetime).collect()
+}
+
+/// The signing CA of each cluster, and the CA of each federated trust domain that ends last.
+pub(crate) fn catalog_cas(state: &State) -> Vec<KnownCertificate> {
+    let mut cas = Vec::new();
+
+    for cluster in state.clusters() {
+        let signing = ca_lifetimes(state, &cluster.trust_domain).first().copied();
+        cas.extend(signing.map(|lifetime| KnownCertificate {
+            kind: CertificateKind::ClusterCa,
+            holder: cluster.id.to_string(),
+            lifetime,
+        }));
+    }
+
+    for domain in state.relationships().keys() {
+        let last = ca_lifetimes(state, domain)
+            .into_iter()
+            .max_by_key(|it| it.not_after);
+        cas.extend(last.map(|lifetime| KnownCertificate {
+            kind: CertificateKind::FederatedCa,
+            holder: domain.to_string(),
+            lifetime,
+        }));
+    }
+
+    cas
+}
+
+/// All certificates. `cas` is the result of [`catalog_cas`].
+pub(crate) fn all_certificates(
+    context: &Context,
+    cas: &[KnownCertificate],
+) -> Vec<KnownCertificate> {
+    let own = [
+        (
+            CertificateKind::ClustersetCa,
+            Some(context.trust.ca_lifetime()),
+        ),
+        (CertificateKind::Server, context.trust.identity().lifetime()),
+    ];
+
+    let mut all = cas.to_vec();
+    for (kind, lifetime) in own {
+        let holder = String::new();
+        all.extend(lifetime.map(|lifetime| KnownCertificate {
+            kind,
+            holder,
+            lifetime,
+        }));
+    }
+
+    // An agent whose certificate has expired keeps its open streams, but cannot send measurements.
+    for (cluster, measurements) in context.health.live.last_of_connected_clusters() {
+        for (&kind, &lifetime) in &measurements.certificates {
+            // The bundle shows what other clusters trust.
+            if kind != CertificateKind::ClusterCa {
+                let holder = cluster.to_string();
+                all.push(KnownCertificate {
+                    kind,
+                    holder,
+                    lifetime,
+                });
+            }
+        }
+    }
+
+    all
+}
+
+/// The certificates that an operator must know about: description, and remaining seconds. Clients
+/// print the descriptions.
+pub(crate) fn ending(all: &[KnownCertificate], now: SystemTime) -> Vec<(String, i64)> {
+    let now = unix_seconds(now);
+
+    // The agent extends the anchor in time, so only the configured certificate needs attention.
+    let is_extended = |ca: &KnownCertificate| {
+        ca.kind == CertificateKind::ClusterCa
+            && all
+                .iter()
+                .any(|it| it.kind == CertificateKind::ConfiguredCa && it.holder == ca.holder)
+    };
+
+    all.iter()
+        .filter(|it| it.kind.is_ending(it.lifetime, now) && !is_extended(it))
+        .map(|it| (it.kind.describe(&it.holder), it.lifetime.remaining(now)))
         .collect()
 }
 
-/// When the clusterset CA expires, and this server's certificate if its renewal is overdue, in
-/// seconds since 1970.
-///
-/// The names are part of the API: clients print them.
-pub(crate) fn own_expiry(trust: &Trust) -> Vec<(&'static str, i64)> {
-    let now = SystemTime::now();
-    let server = trust
-        .identity()
-        .get()
-        .filter(|own| overdue(own.renew_at(), own.not_after(), now));
+/// For each kind, the certificate that ends first.
+pub(crate) fn earliest_of_each_kind(all: &[KnownCertificate]) -> Vec<wire::CertificateDates> {
+    let mut earliest = BTreeMap::new();
+    for certificate in all {
+        let known = earliest.entry(certificate.kind).or_insert(certificate);
+        if certificate.lifetime.not_after < known.lifetime.not_after {
+            *known = certificate;
+        }
+    }
 
-    let server = server.map(|own| ("certificate of this server", own.not_after()));
-    let ca = ("authority of the clusterset", trust.ca_not_after());
-    std::iter::once(ca)
-        .chain(server)
-        .map(|(what, until)| (what, seconds(until)))
-        .collect()
-}
-
-/// The certificates that expire soon or have expired, with the seconds left.
-pub(crate) fn expiring(
-    own: &[(&str, i64)],
-    clusters: &[(String, i64)],
-    now: UnixMillis,
-) -> Vec<(String, i64)> {
-    let now = i64::try_from(now.0 / 1_000).unwrap_or(i64::MAX);
-    let clusters = clusters
-        .iter()
-        .map(|(cluster, until)| (format!("authority of {cluster}"), *until));
-    let all = own
-        .iter()
-        .map(|(what, until)| ((*what).to_owned(), *until))
-        .chain(clusters);
-
-    all.map(|(what, until)| (what, until.saturating_sub(now)))
-        .filter(|(_, left)| *left < SOON_SECONDS)
-        .collect()
-}
-
-fn seconds(until: SystemTime) -> i64 {
-    until
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| {
-            i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-        })
-}
-
-/// The certificates that expire soon or have expired, for the Admin service.
-#[must_use]
-pub fn expiring_certificates(node: &Node, trust: &Trust) -> Vec<wire::EndingCertificate> {
-    let clusters = node.read(|state, _| cluster_ca_expiry(state));
-    let now = UnixMillis(seconds(SystemTime::now()).unsigned_abs() * 1_000);
-    let to_wire = |(what, remaining_seconds)| wire::EndingCertificate {
-        what,
-        remaining_seconds,
-    };
-
-    expiring(&own_expiry(trust), &clusters, now)
-        .into_iter()
-        .map(to_wire)
+    earliest
+        .into_values()
+        .map(|it| certificate_to_wire(it.kind, it.lifetime, &it.holder))
         .collect()
 }
 
@@ -125,11 +155,15 @@ impl Collector for CaExpiryCollector {
         let help = "Remaining lifetime of a cluster's CA certificate";
         let mut family =
             encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
-        for (cluster, until) in self.0.read(|state, _| cluster_cas(state)) {
-            let labels = [("cluster", cluster.as_str())];
-            ConstGauge::new(remaining(until)).encode(family.encode_family(&labels)?)?;
+        let cas = self.0.read(|state, _| catalog_cas(state));
+        for ca in cas
+            .iter()
+            .filter(|ca| ca.kind == CertificateKind::ClusterCa)
+        {
+            let labels = [("cluster", ca.holder.as_str())];
+            let seconds = remaining(ca.lifetime, SystemTime::now());
+            ConstGauge::new(seconds).encode(family.encode_family(&labels)?)?;
         }
-
         Ok(())
     }
 }
@@ -140,15 +174,50 @@ mod tests {
 
     use super::*;
 
+    const DAY: Duration = Duration::from_secs(86_400);
+
     #[test]
-    fn renewal_is_overdue_after_three_quarters_of_the_lifetime() {
-        let at = |hour: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(hour * 3_600);
-        for (hour, expected) in [(0, false), (12, false), (17, false), (18, true), (30, true)] {
-            assert_eq!(
-                overdue(at(12), at(24), at(hour)),
-                expected,
-                "after {hour} hours"
-            );
-        }
+    fn overdue_renewals_and_ending_cas_are_reported() {
+        use CertificateKind::{Agent, ClusterCa, ClustersetCa, ConfiguredCa, FederatedCa};
+
+        let issued = SystemTime::UNIX_EPOCH + 20_000 * DAY;
+        let certificate = |kind, holder: &str, days: u32| KnownCertificate {
+            kind,
+            holder: holder.to_owned(),
+            lifetime: Lifetime::starting_at(issued, days * DAY),
+        };
+        let all = [
+            certificate(ClustersetCa, "", 100),
+            certificate(Agent, "east", 120),
+            certificate(Agent, "west", 100),
+            certificate(ClusterCa, "east", 100),
+            certificate(ConfiguredCa, "east", 100),
+            certificate(ClusterCa, "west", 100),
+            certificate(ClusterCa, "south", 3_650),
+            certificate(FederatedCa, "partner.example", 79),
+        ];
+
+        let days_left: Vec<(String, i64)> = ending(&all, issued + 80 * DAY)
+            .into_iter()
+            .map(|(what, seconds)| (what, seconds / 86_400))
+            .collect();
+        let expected = [
+            ("certificate of the agent of west", 20),
+            ("configured CA certificate of east", 20),
+            ("authority of west", 20),
+            ("CA of the federated trust domain partner.example", -1),
+        ];
+        assert_eq!(
+            days_left,
+            expected.map(|(what, days)| (what.to_owned(), days))
+        );
+
+        let earliest = earliest_of_each_kind(&all);
+        assert_eq!(earliest.len(), 5);
+        assert!(
+            earliest
+                .iter()
+                .any(|it| it.kind == "agent" && it.holder == "west")
+        );
     }
 }

@@ -136,7 +136,7 @@ async fn refresh(
 #[must_use]
 pub fn known_bundle(node: &Node, trust: &Trust, domain: &TrustDomain) -> Option<Bundle> {
     if domain == trust.clusterset() {
-        return Some(trust.bundle().clone());
+        return Some(trust.bundle());
     }
     node.read(|state, _| state.bundle(domain).cloned())
 }

@@ -14,6 +14,7 @@ pub(crate) mod monitor;
 pub(crate) mod report;
 mod rooms;
 mod routing;
+pub(crate) mod time;
 
 pub use live::LiveMeasurements;
 pub use monitor::HealthMonitor;

@@ -149,6 +149,10 @@ impl History {
             })
             .await;
 
+            if time.0 / MINUTE_MILLIS + 1 < minute {
+                self.blocking(&files, time, Self::restart).await;
+            }
+
             if time.0 / MINUTE_MILLIS != minute {
                 minute = time.0 / MINUTE_MILLIS;
 
@@ -159,10 +163,24 @@ impl History {
                     history.rates().expire(now);
                     history.demand().expire(now);
                     history.failovers().expire(now);
+                    history.links().expire(now);
                 })
                 .await;
             }
         }
+    }
+
+    /// Drops what lies in the future after the clusterset's clock has stepped back.
+    fn restart(&self, files: &HistoryFiles, now: UnixMillis) {
+        *self.links() = LinkHistory::default();
+        *self.rates() = RateWindows::default();
+        *self.demand() = DemandWindows::default();
+        *self.failovers() = Failovers::default();
+        self.error_watches().clear();
+
+        let mut traffic = TrafficHistory::default();
+        traffic.restore(files.load_traffic(now));
+        *self.traffic() = traffic;
     }
 
     async fn blocking(

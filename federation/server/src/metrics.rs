@@ -270,6 +270,13 @@ impl Collector for NodeCollector {
         }
 
         let disk_status = *self.0.disk_status().borrow();
+        if let Some(free) = disk_status.free {
+            let name = "isthmus_raft_disk_free_bytes";
+            let help = "Free space on the disk of the data directory";
+            let free = gauge(free);
+            free.encode(encoder.encode_descriptor(name, help, None, free.metric_type())?)?;
+        }
+
         let disk_full = gauge(u64::from(disk_status.low));
         let name = "isthmus_raft_disk_full";
         let help = "1 if free disk space is below the minimum: the server rejects writes";

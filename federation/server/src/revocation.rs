@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use federation_model::state::RemovedCluster;
-use federation_model::{ClusterId, Owner, Revoked, State, TrustDomain, UnixMillis};
+use federation_model::{ClusterId, Owner, Revoked, State, TrustDomain};
 use federation_raft::Node;
 use federation_trust::infra::Role;
 use tokio::sync::watch;
 
 use crate::authz::Caller;
+use crate::trust::Trust;
 
 /// Why a certificate is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -58,10 +59,17 @@ pub fn check(state: &State, caller: &Caller) -> Result<(), Revocation> {
     };
     match (state.owners().get(cluster), state.removed_cluster(cluster)) {
         (Some(owner), _) if *owner == caller.owner => Ok(()),
-        (_, Some(removed)) if predates_rejoin(removed, caller.issued) => {
+        // Both are refusals. The dates only choose the advice.
+        (Some(_), Some(removed)) if predates_rejoin(removed, caller) => {
             Err(Revocation::ClusterRemoved)
         }
         (Some(_), _) => Err(Revocation::OtherOwner),
+        (None, Some(removed)) if predates_rejoin(removed, caller) => {
+            Err(Revocation::ClusterRemoved)
+        }
+        (None, None) if state.may_have_forgotten_removals() && state.cluster(cluster).is_none() => {
+            Err(Revocation::ClusterRemoved)
+        }
         (None, _) => Ok(()),
     }
 }
@@ -85,9 +93,10 @@ impl RevokedIdentities {
 }
 
 /// Whether a certificate was issued before its removed cluster joined again, or the cluster never
-/// did.
-fn predates_rejoin(removed: &RemovedCluster, issued: UnixMillis) -> bool {
-    !removed.rejoined || issued <= removed.at
+/// did. Only a cluster that has joined again through a server of release 0.3 has no owner, and needs
+/// this comparison until its agent connects.
+fn predates_rejoin(removed: &RemovedCluster, caller: &Caller) -> bool {
+    !removed.rejoined || Trust::issued_at(caller.lifetime) <= removed.at
 }
 
 /// Copies the revocations from the catalog whenever they change, forever.

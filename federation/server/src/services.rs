@@ -108,6 +108,8 @@ pub struct Context {
     pub replacement: Replacement,
     /// Replaces the default of new drains in the catalog, if it is configured.
     pub drains_are_last_resort: Option<bool>,
+    /// Replaces the default of the catalog, if it is configured. Zero: no limit.
+    pub max_offline_days: Option<u32>,
     joins: join::JoinLimits,
     started: Instant,
 }
@@ -153,6 +155,7 @@ impl Context {
             health: HealthMonitor::default(),
             replacement: Replacement::default(),
             drains_are_last_resort: None,
+            max_offline_days: None,
             joins,
             started,
         }
@@ -221,7 +224,7 @@ impl Context {
     /// Whether a new drain leaves its cluster as the last resort, unless the operator chooses.
     pub(crate) fn drains_are_last_resort(&self) -> bool {
         self.node.read(|state, _| {
-            let stored = state.drains_are_last_resort();
+            let stored = state.has_new_defaults();
             state.supports_recovery() && self.drains_are_last_resort.unwrap_or(stored)
         })
     }
@@ -377,7 +380,7 @@ impl Federation for FederationService {
         request: Request<wire::RenewRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
         let (cluster, caller) = authz::require_renewing_agent(&self.0, request.extensions())?;
-        renew::renew(&self.0, &cluster, caller.owner, &request.into_inner())
+        renew::renew(&self.0, &cluster, &caller, &request.into_inner())
             .await
             .map(Response::new)
     }

@@ -1,15 +1,20 @@
 //! The clusterset CA. It signs the certificates of this server and of all agents.
 
+mod authority;
+
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_kit::files::read_bounded;
+use federation_kit::renewal::RenewalSchedule;
 use federation_model::bundle::CaCertificate;
+use federation_model::ids::format_unix_seconds;
 use federation_model::{Bundle, ClusterId, Owner, ServerId, State, TrustDomain, UnixMillis};
 use federation_trust::bundle_set::bundle_from_pem;
 use federation_trust::csr::{VerifiedCsr, verify_csr};
-use federation_trust::lifetime::system_time;
+
 use federation_trust::pem::text_of_file;
 use federation_trust::shared_ca::clusters_with_same_ca_key;
 use federation_trust::{
@@ -18,6 +23,7 @@ use federation_trust::{
 };
 use zeroize::Zeroizing;
 
+use self::authority::Authority;
 use crate::config::Config;
 
 /// Every certificate starts at least this many seconds before it was issued. Releases up to the
@@ -25,20 +31,14 @@ use crate::config::Config;
 const MIN_BACK_DATING: u64 = 60;
 /// Lifetime of the issued certificates.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
-/// Delay after a failed renewal.
-const RENEWAL_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// Longest sleep before the clock is read again, so that a clock that jumped ahead is noticed.
-const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Largest PEM file that is read, in bytes.
 pub(crate) const MAX_PEM: u64 = 256 * 1024;
-/// `spiffe_refresh_hint` of the clusterset's bundle, in seconds.
-const REFRESH_HINT: u32 = 300;
 
 /// The clusterset CA, and the certificate of this server.
 pub struct Trust {
     server: ServerId,
-    ca: DomainCa,
-    bundle: Bundle,
+    clusterset: TrustDomain,
+    authority: Mutex<Arc<Authority>>,
     identity: SharedIdentity,
     bundles: SharedBundles,
 }
@@ -77,23 +77,15 @@ impl Trust {
     pub fn new(
         server: ServerId,
         ca: DomainCa,
-        mut trusted: Vec<CaCertificate>,
+        trusted: Vec<CaCertificate>,
     ) -> Result<Self, TrustError> {
-        trusted.retain(|other| *other != ca.ca_certificate());
-        trusted.insert(0, ca.ca_certificate());
-
-        let bundle = Bundle::new(ca.domain().clone(), trusted, 1, REFRESH_HINT);
-        let (set, unusable) = BundleSet::from_bundles([&bundle]);
-        for (domain, error) in unusable {
-            tracing::error!(%domain, error = %chain(&error), "the certificate of the clusterset CA is not usable");
-        }
-
+        let authority = Authority::new(&ca, trusted, SystemTime::now())?;
         let trust = Self {
             server,
-            ca,
-            bundle,
+            clusterset: ca.domain().clone(),
             identity: SharedIdentity::empty(),
-            bundles: SharedBundles::new(set),
+            bundles: SharedBundles::new(BundleSet::of_clusterset(&authority.bundle)),
+            authority: Mutex::new(Arc::new(authority)),
         };
 
         trust.renew_server_certificate()?;
@@ -102,7 +94,30 @@ impl Trust {
 
     /// Name of the clusterset, which is its trust domain.
     pub fn clusterset(&self) -> &TrustDomain {
-        self.ca.domain()
+        &self.clusterset
+    }
+
+    /// The CA, extended if the present time requires that.
+    fn authority(&self) -> Arc<Authority> {
+        let mut current = self
+            .authority
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+
+        match current.extended(SystemTime::now()) {
+            Ok(None) => {}
+            Ok(Some(extended)) => {
+                let until = format_unix_seconds(extended.ca.signing_lifetime().not_after);
+                tracing::info!(until, "extended the clusterset CA");
+                self.bundles.set(BundleSet::of_clusterset(&extended.bundle));
+                *current = Arc::new(extended);
+            }
+            Err(error) => {
+                tracing::error!(error = %chain(&error), "cannot extend the clusterset CA")
+            }
+        }
+
+        Arc::clone(&current)
     }
 
     /// The certificate of this server.
@@ -116,18 +131,18 @@ impl Trust {
     }
 
     /// The bundle of the clusterset.
-    pub fn bundle(&self) -> &Bundle {
-        &self.bundle
+    pub fn bundle(&self) -> Bundle {
+        self.authority().bundle.clone()
     }
 
-    /// When the certificate of the clusterset CA expires.
-    pub fn ca_not_after(&self) -> SystemTime {
-        system_time(self.ca.lifetime().not_after)
+    /// The period in which the clusterset CA signs.
+    pub fn ca_lifetime(&self) -> Lifetime {
+        self.authority().ca.signing_lifetime()
     }
 
-    /// SHA-256 of the CA certificate, for join tokens.
+    /// SHA-256 of the configured CA certificate, for join tokens.
     pub fn ca_sha256(&self) -> [u8; 32] {
-        self.ca.fingerprint()
+        self.authority().ca.fingerprint()
     }
 
     /// Issues a certificate chain to the agent of `cluster`, leaf first. The caller has
@@ -160,9 +175,10 @@ impl Trust {
                 .max(earliest.saturating_sub_unsigned(MIN_BACK_DATING));
         }
 
-        let chain = self
-            .ca
-            .issue_described(csr, &id, Some(&owner.to_string()), lifetime)?;
+        let chain =
+            self.authority()
+                .ca
+                .issue_described(csr, &id, Some(&owner.to_string()), lifetime)?;
         Ok(chain
             .into_iter()
             .map(|certificate| certificate.to_vec())
@@ -183,39 +199,38 @@ impl Trust {
         )
     }
 
-    fn renew_server_certificate(&self) -> Result<(), TrustError> {
+    fn renew_server_certificate(&self) -> Result<Lifetime, TrustError> {
         let key = PrivateKey::generate()?;
         let csr = verify_csr(&key.csr()?.0).map_err(TrustError::Csr)?;
         let id = infra::server_id(self.clusterset(), self.server);
 
-        let chain = self.ca.issue(
+        let chain = self.authority().ca.issue(
             &csr,
             &id,
             Lifetime::starting_at(SystemTime::now(), CERTIFICATE_LIFETIME),
         )?;
 
-        self.identity.set(Identity::new(chain, &key)?);
-        Ok(())
+        let identity = Identity::new(chain, &key)?;
+        let lifetime = identity.lifetime();
+        self.identity.set(identity);
+        Ok(lifetime)
     }
 
-    /// Renews the server certificate after half of its lifetime, forever.
+    /// Renews the server certificate whenever it is due, forever.
     pub async fn keep_renewed(&self) {
-        loop {
-            let due = self.identity.get().map(|identity| identity.renew_at());
-            let wait = due
-                .and_then(|due| due.duration_since(SystemTime::now()).ok())
-                .unwrap_or_default();
-            tokio::time::sleep(wait.min(CLOCK_CHECK_INTERVAL)).await;
+        let mut schedule = RenewalSchedule::default();
 
-            if due.is_some_and(|due| due > SystemTime::now()) {
-                continue;
-            }
+        loop {
+            schedule.due(self.identity.lifetime()).await;
 
             match self.renew_server_certificate() {
-                Ok(()) => tracing::info!("server certificate renewed"),
+                Ok(lifetime) => {
+                    schedule.succeeded(lifetime);
+                    tracing::info!("server certificate renewed");
+                }
                 Err(error) => {
-                    tracing::error!(error = %chain(&error), "server certificate could not be renewed; retrying in a minute");
-                    tokio::time::sleep(RENEWAL_RETRY_DELAY).await;
+                    schedule.failed();
+                    tracing::error!(error = %chain(&error), "cannot renew the server certificate, retrying");
                 }
             }
         }

@@ -252,6 +252,20 @@ impl BundleSet {
         (set, problems)
     }
 
+    /// The set for servers, agents and operators, from the bundle of their clusterset. The dates of
+    /// its first CA do not count: the servers extend that CA, and a client may have been off for any
+    /// time.
+    pub fn of_clusterset(bundle: &Bundle) -> Self {
+        let (mut set, _unusable) = Self::from_bundles([bundle]);
+
+        for domain in set.domains.values_mut() {
+            if let Some(signing) = Arc::make_mut(&mut domain.anchors).first_mut() {
+                signing.lifetime = Lifetime::UNLIMITED;
+            }
+        }
+        set
+    }
+
     /// The CAs of a trust domain, the one that currently signs first. `None` if the trust domain is
     /// unknown.
     pub fn get(&self, domain: &TrustDomain) -> Option<&[Anchor]> {

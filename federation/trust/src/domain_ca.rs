@@ -22,7 +22,7 @@ use crate::csr::{VerifiedCsr, verify_csr};
 use crate::error::TrustError;
 use crate::infra::gateway_id;
 use crate::key::PrivateKey;
-use crate::lifetime::Lifetime;
+use crate::lifetime::{Lifetime, dates};
 use crate::names::issued_by;
 use crate::pem;
 use crate::verify::verify_peer;
@@ -30,11 +30,13 @@ use crate::verify::verify_peer;
 /// Signs the leaf certificates of one trust domain. Its own certificate is self-signed or signed by
 /// a root that several trust domains share. In both cases the domain's bundle contains this CA and
 /// not the root.
+#[derive(Clone)]
 pub struct DomainCa {
     domain: TrustDomain,
     id: CaId,
     chain: CaChain,
     lifetime: Lifetime,
+    signing_lifetime: Lifetime,
     key: PrivateKey,
 }
 
@@ -116,6 +118,7 @@ impl DomainCa {
             domain: domain.clone(),
             id,
             lifetime,
+            signing_lifetime: lifetime,
             chain,
             key,
         })
@@ -134,6 +137,11 @@ impl DomainCa {
     /// Validity period of the CA certificate.
     pub fn lifetime(&self) -> Lifetime {
         self.lifetime
+    }
+
+    /// The period in which it signs: that of its certificate, or of [its anchor](Self::with_anchor).
+    pub fn signing_lifetime(&self) -> Lifetime {
+        self.signing_lifetime
     }
 
     /// The CA certificate.
@@ -174,7 +182,7 @@ impl DomainCa {
     /// Issues a certificate for `id` and the key of the request. Returns the leaf, this CA, and its
     /// issuers without the root.
     ///
-    /// The leaf never outlives the CA. The caller must verify that the requester owns `id`.
+    /// The leaf lies within [`Self::signing_lifetime`]. The caller must verify that the requester owns `id`.
     ///
     /// # Errors
     /// If `id` belongs to another trust domain, or the CA is not valid at any time of `lifetime`.
@@ -209,10 +217,8 @@ impl DomainCa {
         let expired = || TrustError::CaExpired {
             domain: self.domain.clone(),
         };
-        let (not_before, not_after) = lifetime
-            .within(self.lifetime)
-            .ok_or_else(expired)?
-            .dates()?;
+        let (not_before, not_after) =
+            dates(lifetime.within(self.signing_lifetime).ok_or_else(expired)?)?;
 
         let mut params = CertificateParams::default();
         params.not_before = not_before;
@@ -259,7 +265,7 @@ pub(crate) fn ca_params(
     lifetime: Lifetime,
     below: u8,
 ) -> Result<CertificateParams, TrustError> {
-    let (not_before, not_after) = lifetime.dates()?;
+    let (not_before, not_after) = dates(lifetime)?;
     let mut params = CertificateParams::default();
     params.not_before = not_before;
     params.not_after = not_after;

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::error::TrustError;
 use crate::key::PrivateKey;
-use crate::lifetime::{BACK_DATING, Lifetime, system_time};
+use crate::lifetime::{Lifetime, system_time};
 use crate::pem;
 use crate::svid::Svid;
 use crate::verify;
@@ -88,23 +88,9 @@ impl Identity {
         system_time(self.lifetime.not_after)
     }
 
-    /// When to renew the certificate: after half of its lifetime. The caller adds jitter.
-    ///
-    /// The time of [`BACK_DATING`] does not count. Otherwise a short-lived certificate would be due
-    /// as soon as it is issued.
-    pub fn renew_at(&self) -> SystemTime {
-        let Lifetime {
-            not_before,
-            not_after,
-        } = self.lifetime;
-
-        let issued = not_before.saturating_add_unsigned(BACK_DATING.as_secs());
-        let start = if issued < not_after {
-            issued
-        } else {
-            not_before
-        };
-        system_time(start.midpoint(not_after))
+    /// The validity period.
+    pub fn lifetime(&self) -> Lifetime {
+        self.lifetime
     }
 
     /// Verifies the chain as a peer with `bundles` would at `now`. Call this before new credentials

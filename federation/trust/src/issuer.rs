@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use federation_model::{CaId, SpiffeId, TrustDomain};
 
 use crate::csr::{self, VerifiedCsr};
+use crate::lifetime::system_time;
 use crate::{DomainCa, Identity, Lifetime, PrivateKey, TrustError};
 
 /// A certificate could not be issued.
@@ -122,10 +123,15 @@ impl CertificateIssuer for LocalCa {
         id: &SpiffeId,
         description: Option<&str>,
     ) -> Result<Vec<Vec<u8>>, IssueError> {
-        let lifetime = Lifetime::starting_at(SystemTime::now(), self.lifetime.min(at_most));
-        let chain = self
-            .ca
-            .load()
+        let ca = self.ca.load();
+        let now = SystemTime::now();
+
+        // The back-dating must fit the real length, from which holders derive the renewal.
+        let ca_end = system_time(ca.signing_lifetime().not_after);
+        let remaining = ca_end.duration_since(now).unwrap_or(Duration::MAX);
+        let lifetime = Lifetime::starting_at(now, self.lifetime.min(at_most).min(remaining));
+
+        let chain = ca
             .issue_described(csr, id, description, lifetime)
             .map_err(IssueError::Ca)?;
 

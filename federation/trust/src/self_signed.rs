@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 use crate::error::TrustError;
 use crate::identity::certified_key;
 use crate::key::PrivateKey;
-use crate::lifetime::Lifetime;
+use crate::lifetime::{Lifetime, dates};
 use crate::pem::read_certificates;
 use crate::svid::lifetime_of;
 
@@ -33,7 +33,7 @@ impl SelfSigned {
     pub fn create(name: &str, lifetime: Lifetime) -> Result<Self, TrustError> {
         let key = PrivateKey::generate()?;
         let mut params = CertificateParams::new([name.to_owned()]).map_err(TrustError::Issue)?;
-        (params.not_before, params.not_after) = lifetime.dates()?;
+        (params.not_before, params.not_after) = dates(lifetime)?;
         let certificate = params
             .self_signed(&*key.pair())
             .map_err(TrustError::Issue)?;

@@ -16,14 +16,10 @@ use crate::bundle_set::{Anchor, BundleSet};
 use crate::infra::{Role, role};
 use crate::peer_error::PeerError;
 use crate::provider::provider;
-use crate::svid::{Svid, lifetime_of, parse_certificate};
+use crate::svid::{Svid, parse_certificate};
 
 /// Maximum number of certificates that a peer may present, including the leaf.
 pub const MAX_CHAIN: usize = 8;
-/// How long after its expiry the certificate of an agent can be renewed, so that a cluster that was
-/// off needs no new token.
-pub const RENEWAL_GRACE: Duration = Duration::from_secs(90 * 86_400);
-
 /// The identity of a peer whose certificate chain was verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifiedPeer {
@@ -74,8 +70,8 @@ pub fn verify_peer(
     }
 }
 
-/// Like [`verify_peer`], but the certificate of an agent may have expired up to [`RENEWAL_GRACE`]
-/// ago. Such a certificate is good only for its renewal.
+/// Like [`verify_peer`], but the dates of an agent's certificate do not count. Such a certificate is
+/// good only for its renewal: its cluster may have been off, or a clock was wrong.
 ///
 /// # Errors
 /// See [`verify_peer`].
@@ -85,19 +81,15 @@ pub fn verify_for_renewal(
     now: UnixTime,
 ) -> Result<VerifiedPeer, PeerError> {
     let (leaf, _) = split(chain)?;
-    let id = Svid::parse(leaf)?.id;
-    let not_after = u64::try_from(lifetime_of(leaf)?.not_after).unwrap_or_default();
+    let Svid { id, lifetime, .. } = Svid::parse(leaf)?;
     let is_agent = matches!(role(&id, Some(id.trust_domain())), Role::Agent(_));
-    let is_in_grace = now
-        .as_secs()
-        .checked_sub(not_after)
-        .is_some_and(|ago| ago <= RENEWAL_GRACE.as_secs());
-
-    let at = if is_agent && is_in_grace {
+    let at = if is_agent && !lifetime.contains(seconds(now)) {
+        let not_after = u64::try_from(lifetime.not_after).unwrap_or_default();
         UnixTime::since_unix_epoch(Duration::from_secs(not_after))
     } else {
         now
     };
+
     verify_peer(chain, bundles, at)
 }
 
@@ -123,8 +115,7 @@ pub fn verify_pinned(
         0,
     );
 
-    let (bundles, _unusable) = BundleSet::from_bundles([&bundle]);
-    verify_peer(chain, &bundles, now)
+    verify_peer(chain, &BundleSet::of_clusterset(&bundle), now)
 }
 
 /// Reads the SPIFFE id from a chain that was verified earlier, during the handshake.
@@ -149,12 +140,9 @@ fn verify_path(
     domain: &TrustDomain,
     now: UnixTime,
 ) -> Result<CaId, PeerError> {
-    let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-
     // RFC 5280 leaves the dates of trust anchors to the application. Expired CAs are not trusted
     // here.
-    let is_valid =
-        |a: &&Anchor| (a.lifetime().not_before..=a.lifetime().not_after).contains(&seconds);
+    let is_valid = |a: &&Anchor| a.lifetime().contains(seconds(now));
     let anchors: Vec<&Anchor> = anchors.iter().filter(is_valid).collect();
     if anchors.is_empty() {
         return Err(PeerError::NoValidCa(domain.clone()));
@@ -183,6 +171,10 @@ fn verify_path(
         .find(|anchor| is_end_of(anchor, &path))
         .map(|anchor| anchor.id());
     found.ok_or_else(|| PeerError::UnknownIssuer(domain.clone()))
+}
+
+fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
 fn is_end_of(anchor: &Anchor, path: &VerifiedPath<'_>) -> bool {
@@ -241,8 +233,6 @@ impl ExtendedKeyUsageValidator for BothSidesOfTls {
 /// it. An invalid signature comes from a foreign CA with the same name.
 fn convert_error(error: webpki::Error, domain: &TrustDomain) -> PeerError {
     use webpki::Error as E;
-
-    let seconds = |time: UnixTime| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
 
     match error {
         E::CertExpired { time, not_after } => PeerError::Expired {

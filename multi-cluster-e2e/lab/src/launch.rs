@@ -65,7 +65,7 @@ pub(crate) async fn start_all(
         "starting {servers} federation server{}",
         if servers == 1 { "" } else { "s" }
     ));
-    start_servers(lab).await?;
+    start_servers(lab, &spec.server_environment).await?;
     progress("creating a one-time join token for each cluster");
     create_join_tokens(lab).await?;
     progress(&format!(
@@ -169,7 +169,7 @@ fn start_daemon(
     .map(drop)
 }
 
-async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
+async fn start_servers(lab: &Lab, environment: &[(String, String)]) -> anyhow::Result<()> {
     let topology = lab.topology();
     for server in &topology.servers {
         let dir = lab.layout().server(server.id);
@@ -182,7 +182,7 @@ async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
             "isthmus-server",
             &dir.join("server.toml"),
             &config,
-            &[],
+            environment,
         )?;
     }
 

@@ -49,6 +49,8 @@ pub struct LabSpec {
     pub relays: Vec<ClusterId>,
     /// Further environment variables for the agent and the gateway of a cluster.
     pub environment: BTreeMap<ClusterId, Vec<(String, String)>>,
+    /// The same for the servers.
+    pub server_environment: Vec<(String, String)>,
     /// Which ports to try first.
     pub ports: PortChoice,
     /// One port for the APIs of all servers and for all gateways, each of which then has its own IP
@@ -81,6 +83,7 @@ impl Default for LabSpec {
             real_nat: false,
             relays: Vec::new(),
             environment: BTreeMap::new(),
+            server_environment: Vec::new(),
             ports: PortChoice::Defaults,
             published_port: None,
             binaries: None,

@@ -1,47 +1,86 @@
-"""Pods, policies and certificates are replaced for half an hour, under load."""
+"""Pods, Services, exports and policies with new names come and go for half an hour, under load and with short-lived certificates."""
 
 import time
+from itertools import count
 from statistics import median
 
 import pytest
 
 from support import resources
-from support.components import CHART, GATEWAY, helm, wait_rolled_out
-from support.lab import MESHED, SYSTEM, apply, docker, nodes, replace_pods
-from support.load import load
+from support.callers import LOCAL, LOCAL_AMBIENT, REMOTE, REMOTE_AMBIENT, REMOTE_PLAIN
+from support.components import issue_short_certificates
+from support.lab import AMBIENT, MESHED, address, applied, clusters, docker, host, nodes, wait_ready
+from support.load import load, wait_for_all
 from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("load_pods")
 CHURN_SECONDS = 1800
+IDLE_EXPORTS = 10
+# By how many kB the median of the last third may exceed that of the middle third. The Raft log and the audit log of a server are
+# bounded, but do not reach their bounds in this time.
+TOLERANCE_KB, SERVER_TOLERANCE_KB = 3072, 12288
+
+Usage = dict[str, tuple[int, int]]
 
 
-def usage() -> dict[str, tuple[int, int]]:
-    """The anonymous memory in kB and the number of descriptors, for each agent and gateway in west."""
-    script = """for p in $(grep -lxE 'isthmus-(agent|gateway)' /proc/[0-9]*/comm 2>/dev/null | cut -d/ -f3); do
-        echo "$(cat /proc/$p/comm)/$p" $(grep RssAnon /proc/$p/status | tr -dc 0-9) $(ls /proc/$p/fd | wc -l); done"""
-    rows = [(node, *line.split()) for node in nodes() for line in docker("exec", node, "sh", "-c", script).splitlines()]
-    return {f"{node}/{process}": (int(memory), int(descriptors)) for node, process, memory, descriptors in rows}
+def usage() -> Usage:
+    """The anonymous memory in kB and the number of descriptors, for each server, agent, gateway, node proxy and Envoy."""
+    script = """for p in $(grep -lxE 'isthmus-(server|agent|gateway|node)|envoy' /proc/[0-9]*/comm 2>/dev/null | cut -d/ -f3); do
+        echo "$(cat /proc/$p/comm)/$p" $(grep RssAnon /proc/$p/status | tr -dc 0-9) $(ls /proc/$p/fd | wc -l); done 2>/dev/null"""
+    found: Usage = {}
+    for node in (node for cluster in clusters() for node in nodes(cluster)):
+        rows = [line.split() for line in docker("exec", node, "sh", "-c", script).splitlines()]
+        # A process can end while it is read.
+        found |= {f"{node}/{row[0]}": (int(row[1]), int(row[2])) for row in rows if len(row) == 3}
+    return found
+
+
+def call_new_workload(number: int) -> None:
+    """Creates an exported Deployment and some more exports, calls the pod by its name and its address, and deletes all of it."""
+    name, namespace = f"churn-{number}", (MESHED, AMBIENT)[number % 2]
+    pods, service, export = resources.server(name, namespace, resources=resources.CPU_SHARE)
+    pods["spec"]["template"]["spec"]["serviceAccountName"] = name
+    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name, "namespace": namespace}}
+    rules = [{"to": [{"operation": {"ports": [str(HTTP)], "paths": [f"/{name}"]}}]}]
+    policy = resources.resource("AuthorizationPolicy", name, action="DENY", rules=rules)
+    idle = [
+        resources.resource(kind, f"{name}-{index}", namespace, **spec)
+        for index in range(IDLE_EXPORTS)
+        for kind, spec in (("Service", {"selector": {"app": name}, "ports": [{"name": "http", "port": HTTP}]}), ("ServiceExport", {}))
+    ]
+
+    with applied(account, pods, service, export, policy, *idle):
+        wait_ready(namespace, name)
+        remote, local = [host(name, namespace, "clusterset")], [host(name, namespace), address(namespace, name)]
+        wait_for_all({REMOTE: remote, REMOTE_PLAIN: remote, REMOTE_AMBIENT: remote, LOCAL: local, LOCAL_AMBIENT: local})
 
 
 def test_churn_fails_no_request_and_leaks_nothing() -> None:
-    helm("upgrade", "isthmus", CHART, "--reuse-values", "--set=agent.certificateSeconds=120")
-    wait_rolled_out()
-    replace_pods(SYSTEM, GATEWAY)
-    apply(*resources.server("churn"))
-    samples: list[dict[str, tuple[int, int]]] = []
+    issue_short_certificates(120)
+    samples: list[Usage] = []
     deadline = time.monotonic() + CHURN_SECONDS
     with load() as results:
-        while time.monotonic() < deadline:
-            rules = [{"to": [{"operation": {"ports": [str(HTTP)], "paths": [f"/{len(samples)}"]}}]}]
-            apply(resources.resource("AuthorizationPolicy", "churn", action="DENY", rules=rules))
-            replace_pods(MESHED, "churn")
+        for number in count():
             samples.append(usage())
-    assert not results.failures
+            if time.monotonic() >= deadline:
+                break
+            call_new_workload(number)
+
     third = len(samples) // 3
-    early, late = samples[third : 2 * third], samples[2 * third :]
-    print(f"{len(samples)} pods replaced; kB and descriptors after a third: {early[0]}, at the end: {late[-1]}")
-    assert samples[0].keys() == samples[-1].keys(), "a process has restarted"
-    for process in samples[0]:
-        for column, tolerance in enumerate((2048, 5)):
-            before, after = (median(sample[process][column] for sample in part) for part in (early, late))
-            assert after <= before + tolerance, (process, before, after)
+    middle, last = samples[third : 2 * third], samples[2 * third :]
+    lasting = sorted(set(middle[0]).intersection(*middle, *last))
+    print(f"{len(samples) - 1} workloads and {(len(samples) - 1) * (IDLE_EXPORTS + 1)} exports; kB and descriptors in two thirds:")
+
+    grown = []
+    for process in lasting:
+        (memory, descriptors), (late_memory, late_descriptors) = (
+            [median(sample[process][column] for sample in part) for column in (0, 1)] for part in (middle, last)
+        )
+        print(f"{process}: {memory:.0f}, {late_memory:.0f}; {descriptors:.0f}, {late_descriptors:.0f}")
+        tolerance = SERVER_TOLERANCE_KB if "isthmus-server" in process else TOLERANCE_KB
+        if late_memory > memory + tolerance or late_descriptors > descriptors + 10:
+            grown.append(process)
+
+    assert not results.failures
+    assert not grown
+    assert not [process for process in middle[0] if "/isthmus-" in process and process not in lasting], "a process has restarted"

@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from http.client import HTTPConnection
 
-from support.lab import DEPLOY, ENVIRONMENT, SYSTEM, clusters, docker, kubectl, nodes, run, stopped, wait_for, wait_ready
+from support.lab import DEPLOY, ENVIRONMENT, SYSTEM, clusters, docker, kubectl, nodes, replace_pods, run, stopped, wait_for, wait_ready
 
 AGENT, GATEWAY, SERVER = "isthmus-agent", "isthmus-gateway", "isthmus-server"
 API_SERVER = "/etc/kubernetes/manifests/kube-apiserver.yaml"
@@ -73,6 +73,15 @@ def wait_rolled_out(cluster: str = "west") -> None:
         wait_ready(SYSTEM, name, cluster)
     terminating = ("-l", f"app.kubernetes.io/name in ({AGENT},{GATEWAY})", "-o", "jsonpath={..deletionTimestamp}")
     wait_for(partial(kubectl, "-n", SYSTEM, "get", "pods", *terminating, cluster=cluster), "", 120)
+
+
+def issue_short_certificates(seconds: int) -> None:
+    """Sets the lifetime of the certificates of proxies and gateways in all clusters. Envoys and gateways then have one."""
+    for cluster in clusters():
+        helm("upgrade", "isthmus", CHART, "--reuse-values", f"--set=agent.certificateSeconds={seconds}", cluster=cluster)
+    for cluster in clusters():
+        wait_rolled_out(cluster)
+        replace_pods(SYSTEM, GATEWAY, cluster)
 
 
 def images(*names: str) -> set[str]:

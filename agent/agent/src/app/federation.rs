@@ -81,7 +81,7 @@ impl FederationTask {
 
         self.identity.set(membership.identity.clone());
 
-        let bundles = SharedBundles::new(BundleSet::from_bundles([&membership.bundle]).0);
+        let bundles = SharedBundles::new(BundleSet::of_clusterset(&membership.bundle));
         let config = AgentConfig {
             servers: joining::servers(&self.config),
             identity: self.identity.clone(),
@@ -115,7 +115,7 @@ impl FederationTask {
             Arc::clone(&self.data),
             Arc::clone(&self.config),
             self.identity.clone(),
-            bundles,
+            bundles.clone(),
             drain.clone(),
         );
         tasks.spawn("membership of the leader", restored);
@@ -129,6 +129,7 @@ impl FederationTask {
             Arc::clone(&self.data),
             Arc::clone(&self.config),
             self.identity,
+            bundles,
             &self.leadership,
             process,
         );
@@ -171,7 +172,7 @@ impl FederationTask {
                 if let Some(joined) = run_while(&mut role, Role::writes, self.join()).await {
                     return joined;
                 }
-            } else if let Some(membership) = joining::valid_membership(&self.data, &self.config)? {
+            } else if let Some(membership) = joining::stored_membership(&self.data, &self.config)? {
                 return Ok(membership);
             } else {
                 tokio::select! {
@@ -214,6 +215,7 @@ fn follow_join_tokens(
     data: Arc<DataDir>,
     config: Arc<Config>,
     identity: SharedIdentity,
+    bundles: SharedBundles,
     leadership: &Leadership,
     process: &Process,
 ) {
@@ -222,6 +224,7 @@ fn follow_join_tokens(
             Arc::clone(&data),
             Arc::clone(&config),
             identity.clone(),
+            bundles.clone(),
             drain,
         )
     });
@@ -270,9 +273,9 @@ async fn follow_restores(
 ) {
     let mut restores = data.identity_restores();
     loop {
-        match joining::valid_membership(&data, &config) {
+        match joining::stored_membership(&data, &config) {
             Ok(Some(membership)) => {
-                bundles.set(BundleSet::from_bundles([&membership.bundle]).0);
+                bundles.set(BundleSet::of_clusterset(&membership.bundle));
                 identity.set(membership.identity);
                 // Invalid addresses were reported at the start, or by the leader.
                 let _ = config.servers.set(membership.servers);
@@ -290,8 +293,8 @@ async fn follow_restores(
     }
 }
 
-/// Saves every renewed certificate. After a failure the agent uses the new certificate anyway; the
-/// one on disk remains valid for half of its lifetime.
+/// Saves every renewed certificate. After a failure the agent uses the new certificate anyway, and
+/// renews the one on disk after a restart.
 async fn save_renewals(
     mut renewed: watch::Receiver<Option<Arc<RenewedIdentity>>>,
     data: Arc<DataDir>,

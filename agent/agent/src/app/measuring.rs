@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use agent_xds::status::Nodes;
 use agent_xds::{NodeStatus, TrafficCollector};
@@ -12,12 +12,14 @@ use federation_health::measurements::{GatewayState, Measurements, ProxyState};
 use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
+use federation_model::certificate_kind::{EarliestEnds, keep_earliest};
 use federation_model::traffic::TrafficReport;
-use federation_model::{DrainScope, FailoverInputs, Link};
+use federation_model::{CertificateKind, DrainScope, FailoverInputs, Link, UnixMillis};
 use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::peer_health::DISCONNECTED_AFTER;
 use super::replicas::Replicas;
 use crate::control::GatewayStatus;
 use crate::control::probes::{Probes, link_samples};
@@ -113,6 +115,30 @@ impl Measuring {
         }
     }
 
+    /// The certificates of this replica, and of the gateways and proxies that are connected to it.
+    fn certificates(&self, gateways: &BTreeMap<String, GatewayStatus>) -> EarliestEnds {
+        let mut ends = self.status.certificates.earliest_ends();
+        ends.extend(self.status.xds.certificates());
+
+        for gateway in gateways.values() {
+            if let Some(lifetime) = gateway.certificate
+                && gateway.open_watches > gateway.remote_watches
+            {
+                keep_earliest(&mut ends, CertificateKind::Gateway, lifetime);
+            }
+        }
+        ends
+    }
+
+    /// `None` unless a server has just told the time.
+    fn clock_offset_ms(&self) -> Option<i64> {
+        let watch = self.status.client.get()?.watch.borrow();
+        if watch.last_message_at?.elapsed() > DISCONNECTED_AFTER {
+            return None;
+        }
+        Some(UnixMillis::of(SystemTime::now()).offset_from(watch.now()?))
+    }
+
     /// The measurements of this replica, without the demand. Resets the counts of the traffic.
     fn measure(
         &self,
@@ -175,6 +201,8 @@ impl Measuring {
                 .unwrap_or_default(),
             demand: BTreeMap::new(),
             drained_connections: drained_connections(statuses),
+            certificates: self.certificates(statuses),
+            clock_offset_ms: self.clock_offset_ms(),
         }
     }
 }

@@ -47,6 +47,7 @@ pub(super) fn start(
     data: &Arc<DataDir>,
     source: &watch::Receiver<Arc<SourceState>>,
     objects: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
+    jwks_failures: jwks::JwksFailures,
     Process { tasks, drain, .. }: &Process,
 ) -> Result<Option<(MeshPlanner, MeshChannels)>, Failure> {
     let Some(settings) = config.mesh_settings() else {
@@ -70,6 +71,7 @@ pub(super) fn start(
             Fetcher::new().or_exit(Exit::Internal)?,
             source.clone(),
             keys,
+            jwks_failures,
             drain.clone(),
         ),
     );

@@ -9,7 +9,7 @@ mod returning;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use agent_imports::policy::Policies;
 use agent_imports::{FailoverContext, policy};
@@ -45,17 +45,8 @@ pub(crate) struct ClustersetClock(pub(crate) Arc<OnceLock<AgentHandle>>);
 
 impl ClustersetClock {
     pub(crate) fn now(&self) -> UnixMillis {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let leader_time = self.0.get().and_then(|client| client.watch.borrow().now());
-
-        let local_time = || {
-            UnixMillis(
-                SystemTime::now()
-                    .duration_since(UNIX_EPOCH)
-                    .map_or(0, millis),
-            )
-        };
-        leader_time.unwrap_or_else(local_time)
+        leader_time.unwrap_or_else(|| UnixMillis::of(SystemTime::now()))
     }
 }
 

@@ -54,7 +54,7 @@ pub(super) struct SidecarTasks {
     /// The listen address for virtual machines.
     pub(super) machines: Option<SocketAddr>,
     source: watch::Receiver<Arc<SourceState>>,
-    certificate: WebhookCertificate,
+    pub(super) certificate: WebhookCertificate,
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
 }

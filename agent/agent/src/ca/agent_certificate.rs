@@ -2,15 +2,14 @@
 //! over TLS.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
-use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
+use federation_kit::renewal::RenewalSchedule;
 use federation_model::SpiffeId;
 use federation_trust::infra::cluster_agent_id;
 use federation_trust::{CertificateIssuer, IssueError, SharedIdentity};
-use rand::Rng;
+
 use tokio::sync::watch;
 
 use crate::ca::ClusterTrust;
@@ -43,52 +42,36 @@ impl AgentCertificate {
         self.identity.clone()
     }
 
-    /// Renews the certificate after half of its lifetime, with jitter, and whenever `trust`
-    /// changes, until the drain.
+    /// Renews the certificate when it is due and whenever `trust` changes, until the drain.
     pub async fn run(self, mut trust: watch::Receiver<Arc<ClusterTrust>>, drain: DrainWatcher) {
-        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
+        let mut schedule = RenewalSchedule::default();
+
         loop {
             tokio::select! {
-                () = tokio::time::sleep(self.until_renewal()) => {}
+                () = schedule.due(self.identity.lifetime()) => {}
                 Ok(()) = trust.changed() => {}
                 () = drain.wait() => return,
             }
 
             match self.issuer.issue_identity(&self.id) {
                 Ok(identity) => {
-                    backoff.reset();
+                    schedule.succeeded(identity.lifetime());
                     self.identity.set(identity);
                     tracing::info!(id = %self.id, "renewed the agent certificate");
                 }
                 Err(error) => {
+                    schedule.failed();
                     tracing::error!(error = %chain(&error), id = %self.id, "agent certificate not renewed, retrying");
-                    tokio::select! {
-                        () = backoff.wait() => {}
-                        () = drain.wait() => return,
-                    }
                 }
             }
         }
-    }
-
-    /// At least one second, and up to 10% less than the time until half of the lifetime.
-    fn until_renewal(&self) -> Duration {
-        let at = self
-            .identity
-            .get()
-            .map_or(SystemTime::UNIX_EPOCH, |identity| identity.renew_at());
-        let remaining = at
-            .duration_since(SystemTime::now())
-            .unwrap_or(Duration::ZERO);
-
-        remaining
-            .mul_f64(rand::rng().random_range(0.9..=1.0))
-            .max(Duration::from_secs(1))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, SystemTime};
+
     use federation_model::{Bundle, TrustDomain};
     use federation_trust::{DomainCa, Lifetime, LocalCa};
 

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use federation_kit::channel::send_if_changed;
 use federation_kit::exit::chain;
 use federation_model::rotation::{RotationTarget, Step};
-use federation_model::{Bundle, CaId, TrustDomain};
+use federation_model::{Bundle, CaId, Lifetime, TrustDomain};
 use federation_trust::DomainCa;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -38,6 +38,7 @@ pub struct CaManager {
     rotation: CaRotation,
     trust: watch::Sender<Arc<ClusterTrust>>,
     problem: watch::Sender<Option<String>>,
+    configured_lifetime: watch::Sender<Option<Lifetime>>,
     /// Since when no certificate of the removed CA is in use.
     retiring_since: Option<Instant>,
     /// A failed action is not repeated before.
@@ -67,11 +68,6 @@ impl CaManager {
     ) -> Result<Self, CaError> {
         let (current, next) = store::load(&data, domain)?;
 
-        // Certificates of an expired CA are trusted nowhere, so it is replaced at once instead of
-        // by a rotation.
-        let now = i64::try_from(unix_seconds()).unwrap_or(i64::MAX);
-        let current = current.filter(|current| current.ca.lifetime().not_after > now);
-
         let current = match (current, source) {
             (Some(current), _) => current,
             (None, CaSource::Files { cert, key }) => {
@@ -81,7 +77,7 @@ impl CaManager {
                 };
                 let ca = CaPem::read(cert, key)?
                     .ok_or_else(missing)?
-                    .parse(domain, cert)?;
+                    .parse_unexpired(domain, cert)?;
                 CaSlot::Current.store(&data, ca)?
             }
             (None, CaSource::SelfSigned) => {
@@ -102,6 +98,7 @@ impl CaManager {
             rotation,
             trust,
             problem: watch::Sender::new(None),
+            configured_lifetime: watch::Sender::new(None),
             retiring_since: None,
             retry_at: Instant::now(),
             files_problem: None,
@@ -119,6 +116,35 @@ impl CaManager {
     /// Why the CA cannot be rotated; `None` if there is no problem.
     pub fn problem(&self) -> watch::Receiver<Option<String>> {
         self.problem.subscribe()
+    }
+
+    /// The dates of the newest CA certificate; `None` if the agent has signed it itself.
+    pub fn configured_lifetime(&self) -> watch::Receiver<Option<Lifetime>> {
+        self.configured_lifetime.subscribe()
+    }
+
+    /// Extends the anchors that need it. Returns whether there was one.
+    fn extend_anchors(&mut self) -> Result<bool, CaError> {
+        let _lock = self.data.lock_identity();
+        let CaRotation { current, next, .. } = &mut self.rotation;
+
+        let mut is_extended = false;
+        for (slot, stored) in [
+            (CaSlot::Current, Some(current)),
+            (CaSlot::Next, next.as_mut()),
+        ] {
+            if let Some(stored) = stored
+                && let Some(extended) = slot.extend(&self.data, stored)?
+            {
+                *stored = extended;
+                is_extended = true;
+            }
+        }
+
+        if is_extended {
+            self.data.identity_changed();
+        }
+        Ok(is_extended)
     }
 
     /// Performs the next action. Returns how long to wait if the action must be delayed. File
@@ -238,8 +264,9 @@ impl CaManager {
         let next = match &self.source {
             CaSource::SelfSigned => store::create(&self.data, &self.domain)?,
             CaSource::Command(command) => command.create_ca(&self.domain).await?,
-            CaSource::Files { cert, key } => self
-                .read_configured(cert, key)?
+            CaSource::Files { cert, key } => CaPem::read(cert, key)?
+                .map(|pem| pem.parse_unexpired(&self.domain, cert))
+                .transpose()?
                 .filter(|configured| configured.id() != current)
                 .ok_or_else(|| CaError::NotReplaced(cert.clone()))?,
         };

@@ -113,8 +113,11 @@ impl CaRotation {
             return (&self.current, None);
         };
 
-        let is_trusted =
-            |ca: &StoredCa| published.is_some_and(|bundle| bundle.authorities.contains(&ca.anchor));
+        // By id, because an extension changes the anchor.
+        let trusted = BundleSet::from_bundles(published)
+            .0
+            .ca_ids(next.ca.domain());
+        let is_trusted = |stored: &StoredCa| trusted.contains(&stored.ca.id());
 
         match published.and_then(|published| published.rotation) {
             Some(Progress {

@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use std::{fmt, io};
 
-use federation_kit::exit::{Exit, Failure};
+use federation_kit::exit::{Exit, Failure, chain};
 use federation_kit::files::{self, FileError};
 use federation_model::TrustDomain;
 use federation_model::bundle::CaCertificate;
+use federation_model::ids::format_unix_seconds;
+use federation_model::lifetime::unix_seconds;
 use federation_trust::pem::{read_certificates, text_of_file, write_certificates};
-use federation_trust::svid::lifetime_of;
+
 use federation_trust::{DomainCa, Lifetime, TrustError};
+use rustls_pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
 use super::source::SigningError;
@@ -40,6 +43,21 @@ pub struct StoredCa {
     /// The self-signed certificate of the CA in the bundle. Stored, because re-signing produces a
     /// different certificate.
     pub anchor: CaCertificate,
+}
+
+impl StoredCa {
+    /// `path` appears in errors only.
+    fn new(ca: &DomainCa, anchor: &CertificateDer<'_>, path: &Path) -> Result<Self, CaError> {
+        let ca = ca.with_anchor(anchor).map_err(|source| CaError::Trust {
+            path: path.to_owned(),
+            source,
+        })?;
+
+        Ok(Self {
+            ca: Arc::new(ca),
+            anchor: CaCertificate(anchor.to_vec()),
+        })
+    }
 }
 
 /// The CA cannot be loaded, created or stored.
@@ -121,6 +139,24 @@ impl CaPem {
         }
     }
 
+    /// Like [`Self::parse`], for a CA that is about to be adopted.
+    ///
+    /// # Errors
+    /// Also if its certificate has expired.
+    pub fn parse_unexpired(&self, domain: &TrustDomain, path: &Path) -> Result<DomainCa, CaError> {
+        let ca = self.parse(domain, path)?;
+        if ca.lifetime().remaining(unix_seconds(SystemTime::now())) >= 0 {
+            return Ok(ca);
+        }
+
+        Err(CaError::Trust {
+            path: path.to_owned(),
+            source: TrustError::CaExpired {
+                domain: domain.clone(),
+            },
+        })
+    }
+
     /// Parses and verifies a CA of `domain`. `path` appears in errors only.
     ///
     /// # Errors
@@ -154,26 +190,33 @@ impl CaSlot {
             return Ok(None);
         };
 
-        let ca = Arc::new(pem.parse(domain, &cert)?);
+        let ca = pem.parse(domain, &cert)?;
         let stored =
             read_text(&anchor)?.and_then(|text| read_certificates(&text).ok()?.into_iter().next());
 
-        // A damaged anchor, or the anchor of another CA or of an earlier certificate, is created
-        // again.
-        let is_current = |anchor: &_| {
-            lifetime_of(anchor).is_ok_and(|own| own.not_after >= ca.lifetime().not_after)
+        // A damaged anchor, or the anchor of another CA, is created again.
+        let stored = match stored.filter(|anchor| ca.matches_anchor(anchor)) {
+            Some(stored) => StoredCa::new(&ca, &stored, &anchor)?,
+            None => create_anchor(&ca, &anchor)?,
         };
+        Ok(Some(self.extend(data, &stored)?.unwrap_or(stored)))
+    }
 
-        match stored.filter(|anchor| ca.matches_anchor(anchor) && is_current(anchor)) {
-            Some(anchor) => Ok(Some(StoredCa {
-                ca,
-                anchor: CaCertificate(anchor.to_vec()),
-            })),
-            None => Ok(Some(StoredCa {
-                anchor: create_anchor(&ca, &anchor)?,
-                ca,
-            })),
+    /// Replaces the anchor of the CA in this slot, if it ends too early or is not valid now. The key
+    /// and the certificate stay. Blocking.
+    ///
+    /// # Errors
+    /// If the key cannot sign.
+    pub fn extend(self, data: &DataDir, stored: &StoredCa) -> Result<Option<StoredCa>, CaError> {
+        if !stored.ca.needs_extension(SystemTime::now()) {
+            return Ok(None);
         }
+
+        let [_, _, anchor] = self.files(data);
+        let extended = create_anchor(&stored.ca, &anchor)?;
+        let until = format_unix_seconds(extended.ca.signing_lifetime().not_after);
+        tracing::info!(ca = %extended.ca.id(), until, "extended the CA of this cluster");
+        Ok(Some(extended))
     }
 
     /// Stores a CA in this slot. After a crash, [`load`] completes that for the current CA.
@@ -192,12 +235,9 @@ impl CaSlot {
             source,
         })?;
 
-        let anchor = create_anchor(&ca, &anchor)?;
+        let stored = create_anchor(&ca, &anchor)?;
         data.identity_changed();
-        Ok(StoredCa {
-            ca: Arc::new(ca),
-            anchor,
-        })
+        Ok(stored)
     }
 
     /// Removes the files of this slot, the key last. Blocking.
@@ -222,7 +262,7 @@ pub fn promote(data: &DataDir, next: &StoredCa) -> Result<StoredCa, CaError> {
     let [cert, key, anchor] = CaSlot::Current.files(data);
     files::write_atomic(&key, next.ca.key_pem().as_bytes(), 0o600)?;
     files::write_atomic(&cert, next.ca.chain().to_pem().as_bytes(), 0o644)?;
-    let der = rustls_pki_types::CertificateDer::from(next.anchor.0.as_slice());
+    let der = CertificateDer::from(next.anchor.0.as_slice());
     files::write_atomic(&anchor, write_certificates([&der]).as_bytes(), 0o644)?;
     CaSlot::Next.clear(data)?;
     Ok(next.clone())
@@ -286,14 +326,18 @@ pub fn create(data: &DataDir, domain: &TrustDomain) -> Result<DomainCa, CaError>
     Ok(ca)
 }
 
-fn create_anchor(ca: &DomainCa, path: &Path) -> Result<CaCertificate, CaError> {
+/// A full disk does not stop the CA: without the file, the next start creates another anchor.
+fn create_anchor(ca: &DomainCa, path: &Path) -> Result<StoredCa, CaError> {
     let anchor = ca.anchor(SystemTime::now());
     let anchor = anchor.map_err(|source| CaError::Trust {
         path: path.to_owned(),
         source,
     })?;
-    files::write_atomic(path, write_certificates([&anchor]).as_bytes(), 0o644)?;
-    Ok(CaCertificate(anchor.to_vec()))
+
+    if let Err(error) = files::write_atomic(path, write_certificates([&anchor]).as_bytes(), 0o644) {
+        tracing::warn!(error = %chain(&error), "cannot store the trust anchor; it is in use");
+    }
+    StoredCa::new(ca, &anchor, path)
 }
 
 fn read_text(path: &Path) -> Result<Option<Zeroizing<String>>, CaError> {

@@ -2,20 +2,17 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::files::{self, FileError};
-use federation_model::{Bundle, SpiffeId, TrustDomain};
+use federation_kit::renewal::RenewalSchedule;
+use federation_model::{Bundle, Lifetime, SpiffeId, TrustDomain};
 use federation_trust::bundle_set::bundle_to_pem;
 use federation_trust::{CertificateIssuer, Identity, IssueError};
 use tokio::sync::watch;
 
 use crate::ca::ClusterTrust;
-
-/// A failed renewal is retried after this time.
-const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A workload that reads its certificate from a directory: `cert.pem` (chain, leaf first),
 /// `key.pem` (mode 0600) and `bundle.pem` (the CA certificates of the cluster's trust domain).
@@ -37,32 +34,35 @@ enum WorkloadError {
 }
 
 impl FileWorkload {
-    /// Writes the files at start, after half of the certificate's lifetime, and whenever the trust
-    /// configuration changes, until the drain.
+    /// Writes the files at start, when the certificate is due, and whenever the trust configuration
+    /// changes, until the drain. `written` receives the dates of the certificate in the files.
     pub async fn maintain_files(
         self,
         issuer: Arc<dyn CertificateIssuer>,
         mut trust: watch::Receiver<Arc<ClusterTrust>>,
+        written: watch::Sender<Option<Lifetime>>,
         drain: DrainWatcher,
     ) {
+        let mut schedule = RenewalSchedule::default();
+
         loop {
             let bundle = trust.borrow_and_update().bundle.clone();
-            let wait = match self.write(&*issuer, &bundle) {
+            let current = match self.write(&*issuer, &bundle) {
                 Ok(identity) => {
                     tracing::info!(id = %self.id, directory = %self.directory.display(), "wrote workload certificate");
-                    identity
-                        .renew_at()
-                        .duration_since(SystemTime::now())
-                        .unwrap_or(RETRY_DELAY)
+                    schedule.succeeded(identity.lifetime());
+                    written.send_replace(Some(identity.lifetime()));
+                    Some(identity.lifetime())
                 }
                 Err(error) => {
                     tracing::error!(id = %self.id, error = %chain(&error), "workload certificate not written, retrying");
-                    RETRY_DELAY
+                    schedule.failed();
+                    None
                 }
             };
 
             tokio::select! {
-                () = tokio::time::sleep(wait) => {}
+                () = schedule.due(current) => {}
                 Ok(()) = trust.changed() => {}
                 () = drain.wait() => return,
             }
@@ -100,6 +100,8 @@ pub fn workload_id(
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, SystemTime};
+
     use std::os::unix::fs::PermissionsExt;
 
     use federation_trust::{BundleSet, DomainCa, Lifetime, LocalCa};
@@ -133,7 +135,12 @@ mod tests {
             directory: directory.path().to_owned(),
         };
         let (trigger, drain) = federation_kit::drain::channel();
-        let task = tokio::spawn(workload.maintain_files(Arc::clone(&issuer) as _, receiver, drain));
+        let task = tokio::spawn(workload.maintain_files(
+            Arc::clone(&issuer) as _,
+            receiver,
+            watch::Sender::default(),
+            drain,
+        ));
 
         let issued_by = async |trust: &ClusterTrust| {
             let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).ok();

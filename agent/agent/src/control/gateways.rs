@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent_api::gateway::WatchRequest;
 use agent_api::gateway_config::drains::connections_from_wire;
 use agent_api::replica::ConnectedGateway;
-use federation_model::{CaId, DrainScope};
+use federation_model::{CaId, DrainScope, Lifetime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -50,6 +50,8 @@ pub struct GatewayStatus {
     pub applied_sequence: u64,
     /// The CA that issued its certificate.
     pub ca: Option<CaId>,
+    /// The dates of its certificate.
+    pub certificate: Option<Lifetime>,
 }
 
 /// The state of all gateways by name. Cheap to clone.
@@ -109,6 +111,7 @@ impl Gateways {
         version: String,
         problems: Vec<String>,
         ca: Option<CaId>,
+        certificate: Option<Lifetime>,
         drained_connections: BTreeMap<DrainScope, u32>,
     ) -> bool {
         let truncate = |problem: String| problem.chars().take(MAX_PROBLEM_CHARS).collect();
@@ -122,6 +125,7 @@ impl Gateways {
             status.version = Some(version);
             status.problems = problems;
             status.ca = ca;
+            status.certificate = certificate;
             status.drained_connections = drained_connections;
         })
     }

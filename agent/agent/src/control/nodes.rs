@@ -17,6 +17,7 @@ use agent_ir::Topology;
 use agent_xds::config::PublishedIr;
 use agent_xds::status::Nodes;
 use agent_xds::{MeshReceiver, ProxyAccount, XdsStatus};
+use federation_model::CertificateKind;
 use federation_model::traffic::TrafficReport;
 use federation_trust::csr;
 use futures::stream::{self, BoxStream};
@@ -183,8 +184,15 @@ impl NodeControlService {
             .status
             .add_stream(&name, Some(shorten(&report.version)))?;
 
+        let kind = if is_machine(proxy) {
+            CertificateKind::Machine
+        } else {
+            CertificateKind::AmbientPod
+        };
+
         loop {
             status.report(report.sequence, report.problem.as_ref().map(shorten));
+            status.report_certificate(kind, report.certificate.map(Into::into));
             let failure = report.self_test_failure.as_ref();
             status.report_self_test(failure.map(|cause| (self.node_name(proxy), shorten(cause))));
             last.send_replace(report);

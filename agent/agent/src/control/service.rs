@@ -200,6 +200,7 @@ impl GatewayControl for GatewayControlService {
             version,
             problems,
             authority,
+            certificate,
             drained_connections,
         } = request.into_inner();
 
@@ -225,11 +226,14 @@ impl GatewayControl for GatewayControlService {
             );
         }
 
-        if self
-            .reports
-            .gateways
-            .report(&name, version, problems, ca, drained)
-        {
+        if self.reports.gateways.report(
+            &name,
+            version,
+            problems,
+            ca,
+            certificate.map(Into::into),
+            drained,
+        ) {
             Ok(Response::new(wire::ReportResponse {}))
         } else {
             Err(too_many_gateways())

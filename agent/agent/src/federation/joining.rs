@@ -3,15 +3,17 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use federation_client::{ClientError, JoinedCluster, Servers, Timing, join_as_owner};
+use federation_client::{ClientError, JoinedCluster, Servers, Timing, join, join_as_owner};
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, chain};
 use federation_kit::files::{self, FileError};
 use federation_trust::pem::decode_text;
-use federation_trust::{Identity, JoinTokenText, PrivateKey, SharedIdentity, TrustError};
+use federation_trust::{
+    BundleSet, JoinTokenText, PrivateKey, SharedBundles, SharedIdentity, TrustError,
+};
 
 use super::Membership;
 use super::membership::MembershipError;
@@ -37,11 +39,6 @@ pub enum JoinError {
         "this agent has not joined yet and join.token_file is not set; create a token with `isthmus token create`"
     )]
     NoToken,
-    /// The certificate expired too long ago for a renewal, and there is no new token.
-    #[error(
-        "the certificate of this agent has expired; create a token with `isthmus token create` and set join.token_file"
-    )]
-    Expired,
     /// The token file cannot be read.
     #[error("join token")]
     TokenFile(#[source] FileError),
@@ -91,7 +88,6 @@ impl JoinError {
     pub fn needs_token(&self) -> bool {
         match self {
             Self::NoToken
-            | Self::Expired
             | Self::TokenFile(_)
             | Self::InvalidToken { .. }
             | Self::OtherCluster { .. }
@@ -107,7 +103,6 @@ impl From<JoinError> for Failure {
     fn from(error: JoinError) -> Self {
         let exit = match &error {
             JoinError::NoToken
-            | JoinError::Expired
             | JoinError::TokenFile(_)
             | JoinError::InvalidToken { .. }
             | JoinError::OtherCluster { .. }
@@ -126,26 +121,18 @@ impl From<JoinError> for Failure {
 /// # Errors
 /// If the data directory cannot be read or written.
 pub fn prepare(data: &DataDir, config: &Config) -> Result<bool, JoinError> {
-    match valid_membership(data, config)? {
+    match stored_membership(data, config)? {
         Some(_) if new_token(data, config).is_none() => Ok(false),
         _ => join_key(data).map(|_| true),
     }
 }
 
-/// The stored membership, if its certificate is valid or can be renewed. Blocking.
+/// The stored membership. Its certificate may have expired. Blocking.
 ///
 /// # Errors
 /// If the file is unreadable or invalid.
-pub fn valid_membership(data: &DataDir, config: &Config) -> Result<Option<Membership>, JoinError> {
-    let found = Membership::load(data, &config.clusterset, &config.cluster)?;
-    Ok(found.filter(|found| found.is_usable_at(SystemTime::now())))
-}
-
-/// The stored identity, even if it has expired. It proves to the servers that this agent owns the
-/// cluster.
-fn previous_identity(data: &DataDir, config: &Config) -> Result<Option<Identity>, JoinError> {
-    let found = Membership::load(data, &config.clusterset, &config.cluster)?;
-    Ok(found.map(|membership| membership.identity))
+pub fn stored_membership(data: &DataDir, config: &Config) -> Result<Option<Membership>, JoinError> {
+    Ok(Membership::load(data, &config.clusterset, &config.cluster)?)
 }
 
 /// The token in the token file, if it was not used before.
@@ -173,18 +160,18 @@ fn hash(token: &JoinTokenText) -> String {
         .collect()
 }
 
-/// Returns the stored membership if it is valid and there is no new token. Otherwise joins, and
+/// Returns the stored membership if there is no new token. Otherwise joins, and
 /// retries until a server responds.
 ///
 /// # Errors
 /// If the agent cannot join without action by an operator.
 pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership, JoinError> {
-    if let Some(membership) = valid_membership(data, config)? {
+    if let Some(membership) = stored_membership(data, config)? {
         let Some(token) = new_token(data, config) else {
             return Ok(membership);
         };
 
-        // One attempt is enough, because the present membership is still valid.
+        // One attempt is enough, because `follow_new_tokens` repeats it.
         return match join_again(data, config, &token).await {
             Err(JoinError::Rejected(error)) => {
                 let error = error.chain();
@@ -198,28 +185,9 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
         };
     }
 
-    let previous = previous_identity(data, config)?;
-    let expired = previous.is_some();
-    let Some(path) = &config.token_file else {
-        return Err(if expired {
-            JoinError::Expired
-        } else {
-            JoinError::NoToken
-        });
-    };
-
+    let path = config.token_file.as_ref().ok_or(JoinError::NoToken)?;
     let token = read_token(path, config)?;
-    if expired && is_used(data, &token) == Some(true) {
-        return Err(JoinError::Expired);
-    }
-
-    let joined = join_with_retries(
-        &servers(config),
-        &token,
-        &join_key(data)?,
-        previous.as_ref(),
-    )
-    .await?;
+    let joined = join_with_retries(&servers(config), &token, &join_key(data)?).await?;
     store_joined(data, config, &token, joined)
 }
 
@@ -237,7 +205,8 @@ async fn join_again(
     config: &Config,
     token: &JoinTokenText,
 ) -> Result<Membership, JoinError> {
-    let previous = previous_identity(data, config)?;
+    // It proves that this agent owns the cluster.
+    let previous = stored_membership(data, config)?.map(|membership| membership.identity);
     let joined = join_as_owner(
         &servers(config),
         token,
@@ -251,12 +220,13 @@ async fn join_again(
 }
 
 /// Joins again whenever the token file contains a new token: an operator has removed the cluster
-/// and wants it back, or the certificate has expired. The client uses the new identity for its next
+/// and wants it back, or the certificate has expired. The client uses the new identity and CAs for its next
 /// connection.
 pub async fn follow_new_tokens(
     data: Arc<DataDir>,
     config: Arc<Config>,
     identity: SharedIdentity,
+    bundles: SharedBundles,
     drain: DrainWatcher,
 ) {
     let mut refused = None;
@@ -269,7 +239,10 @@ pub async fn follow_new_tokens(
         let new = new_token(&data, &config).filter(|token| refused != Some(token.secret_hash()));
         let Some(token) = new else { continue };
         match join_again(&data, &config, &token).await {
-            Ok(membership) => identity.set(membership.identity),
+            Ok(membership) => {
+                bundles.set(BundleSet::of_clusterset(&membership.bundle));
+                identity.set(membership.identity);
+            }
             Err(error) => {
                 tracing::warn!(error = %chain(&error), "cannot join with the new token");
                 if !matches!(&error, JoinError::Rejected(error) if !error.is_final()) {
@@ -309,11 +282,10 @@ async fn join_with_retries(
     servers: &Servers,
     token: &JoinTokenText,
     key: &PrivateKey,
-    previous: Option<&Identity>,
 ) -> Result<JoinedCluster, JoinError> {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
     loop {
-        match join_as_owner(servers, token, key, previous, &Timing::default()).await {
+        match join(servers, token, key, &Timing::default()).await {
             Ok(joined) => return Ok(joined),
             Err(error) if error.is_final() => return Err(JoinError::Rejected(error)),
             Err(error) => {

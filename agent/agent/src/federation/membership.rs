@@ -2,15 +2,14 @@
 //! the server addresses.
 
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
 
 use federation_client::{JoinedCluster, RenewedIdentity};
 use federation_model::{Bundle, ClusterId, TrustDomain};
 use federation_trust::bundle_set::{bundle_from_pem, bundle_to_pem};
 use federation_trust::infra::agent_id;
-use federation_trust::verify::verify_for_renewal;
-use federation_trust::{BundleSet, Identity, TrustError};
-use rustls::pki_types::UnixTime;
+
+use federation_trust::{Identity, TrustError};
+
 use serde::{Deserialize, Serialize};
 
 use crate::storage::data_dir::{DataDir, DataDirError, read_json, write_json};
@@ -78,8 +77,8 @@ impl Membership {
     /// Loads the membership; `None` if the agent never joined. Blocking.
     ///
     /// # Errors
-    /// If the file is unreadable or invalid. Expired certificates are not an error: see
-    /// [`Membership::is_usable_at`].
+    /// If the file is unreadable or invalid. The dates of the certificate do not count: the
+    /// servers decide whether to renew it.
     pub fn load(
         data: &DataDir,
         clusterset: &TrustDomain,
@@ -139,22 +138,6 @@ impl Membership {
         write_json(&data.file(FILE), &on_disk)?;
         data.identity_changed();
         Ok(())
-    }
-
-    /// Whether the certificate is signed by a CA of the bundle, and is valid at `now` or can still
-    /// be renewed.
-    pub fn is_usable_at(&self, now: SystemTime) -> bool {
-        let (bundles, _) = BundleSet::from_bundles([&self.bundle]);
-        let since = now
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or(Duration::ZERO);
-
-        verify_for_renewal(
-            self.identity.chain(),
-            &bundles,
-            UnixTime::since_unix_epoch(since),
-        )
-        .is_ok()
     }
 }
 

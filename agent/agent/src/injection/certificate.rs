@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use agent_kubernetes::secrets::Entries;
-use federation_trust::lifetime::system_time;
+use federation_trust::lifetime::{system_time, unix_seconds};
 use federation_trust::self_signed::SelfSigned;
 use federation_trust::{Lifetime, TrustError};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -19,7 +19,13 @@ const RENEWAL: Duration = Duration::from_secs(30 * 86_400);
 /// The age at which it replaces its predecessor. All API servers trust it by then.
 const ACTIVATION: Duration = Duration::from_secs(3_600);
 
-/// The valid certificates, the oldest first.
+/// How often the certificates are checked for the next step of their overlap.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+/// Three are valid at a time. The fourth place lets a replica with a wrong clock add a certificate
+/// without removing one that the others need.
+const MAX_CERTIFICATES: usize = 4;
+
+/// The stored certificates, the oldest first.
 #[derive(Debug)]
 pub struct Certificates {
     all: Vec<SelfSigned>,
@@ -27,8 +33,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the certificates that are valid at `now`. Adds one for the DNS name `name` if a
-    /// renewal is due.
+    /// Reads the certificates. Adds one for the DNS name `name` if a renewal is due.
     ///
     /// # Errors
     /// If no key can be created.
@@ -41,19 +46,36 @@ impl Certificates {
         let all = stored
             .iter()
             .filter_map(|(file, content)| read((file, content)));
-        let mut all: Vec<_> = all
-            .filter(|certificate| age(certificate, now) < LIFETIME)
-            .collect();
-        all.sort_by_key(|certificate| certificate.lifetime.not_after);
+        let mut certificates = Self {
+            all: all.collect(),
+            now,
+        };
 
-        if all.last().is_none_or(|newest| age(newest, now) >= RENEWAL) {
-            all.push(SelfSigned::create(
-                name,
-                Lifetime::starting_at(now, LIFETIME),
-            )?);
+        if certificates.valid().all(|it| age(it, now) >= RENEWAL) {
+            let lifetime = Lifetime::starting_at(now, LIFETIME);
+            certificates.all.push(SelfSigned::create(name, lifetime)?);
         }
 
-        Ok(Self { all, now })
+        // The number removes certificates, and not the date, which can be wrong.
+        let distance = |it: &SelfSigned| it.lifetime.not_before.abs_diff(unix_seconds(now));
+        certificates.all.sort_by_key(distance);
+        certificates.all.truncate(MAX_CERTIFICATES);
+        certificates.all.sort_by_key(|it| it.lifetime.not_after);
+
+        Ok(certificates)
+    }
+
+    /// The certificates that are valid now, and until the next check.
+    fn valid(&self) -> impl DoubleEndedIterator<Item = &SelfSigned> {
+        let times = [self.now, self.now + 2 * CHECK_INTERVAL].map(unix_seconds);
+        self.all
+            .iter()
+            .filter(move |it| times.iter().all(|time| it.lifetime.contains(*time)))
+    }
+
+    /// The dates of the newest valid certificate.
+    pub fn newest(&self) -> Option<Lifetime> {
+        self.valid().next_back().map(|it| it.lifetime)
     }
 
     /// The content of the Secret.
@@ -75,10 +97,9 @@ impl Certificates {
 
     /// The certificate to present.
     pub fn active(&self) -> Option<&SelfSigned> {
-        self.all
-            .iter()
+        self.valid()
             .rfind(|certificate| age(certificate, self.now) >= ACTIVATION)
-            .or_else(|| self.all.first())
+            .or_else(|| self.valid().next())
     }
 
     /// The next `caBundle` of a webhook. Only the leader removes certificates: while none leads, an
@@ -102,22 +123,25 @@ fn age(certificate: &SelfSigned, now: SystemTime) -> Duration {
 
 /// The certificate that the server presents. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct WebhookCertificate(Arc<RwLock<Option<Arc<CertifiedKey>>>>);
+pub struct WebhookCertificate(Arc<RwLock<Option<SelfSigned>>>);
 
 impl WebhookCertificate {
     /// Uses the active certificate for new connections.
     pub fn set(&self, certificates: &Certificates) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) =
-            certificates.active().map(|active| Arc::clone(&active.key));
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = certificates.active().cloned();
+    }
+
+    /// The dates of the presented certificate.
+    pub fn lifetime(&self) -> Option<Lifetime> {
+        let active = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        active.as_ref().map(|active| active.lifetime)
     }
 }
 
 impl ResolvesServerCert for WebhookCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        let active = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        active.as_ref().map(|active| Arc::clone(&active.key))
     }
 }
 
@@ -144,11 +168,47 @@ mod tests {
 
         let next = active(&after(&both, RENEWAL + ACTIVATION));
         assert_eq!(both.ca_bundle("", true), active(&first) + &next);
-        assert_eq!(
-            after(&both, LIFETIME * 2).all.len(),
-            1,
-            "expired certificates are replaced at once"
-        );
+    }
+
+    #[test]
+    fn wrong_clock_adds_a_certificate_and_removes_none() {
+        let start = SystemTime::now();
+        let at = |stored: &Certificates, now| {
+            Certificates::renewed(&stored.entries(), "agent", now).unwrap()
+        };
+        let first = Certificates::renewed(&Entries::new(), "agent", start).unwrap();
+
+        for wrong_time in [start + 4 * LIFETIME, start - 4 * LIFETIME] {
+            let wrong = at(&first, wrong_time);
+            assert!(
+                wrong
+                    .active()
+                    .unwrap()
+                    .lifetime
+                    .contains(unix_seconds(wrong_time))
+            );
+
+            let corrected = at(&wrong, start);
+            assert_eq!(corrected.active().unwrap().pem, first.all[0].pem);
+            assert_eq!(
+                corrected.entries(),
+                wrong.entries(),
+                "replicas with different clocks agree"
+            );
+        }
+    }
+
+    #[test]
+    fn number_of_certificates_is_bounded() {
+        let start = SystemTime::now();
+        let mut certificates = Certificates::renewed(&Entries::new(), "agent", start).unwrap();
+
+        for month in 1..12 {
+            certificates =
+                Certificates::renewed(&certificates.entries(), "agent", start + month * RENEWAL)
+                    .unwrap();
+        }
+        assert_eq!(certificates.all.len(), MAX_CERTIFICATES);
     }
 
     #[test]

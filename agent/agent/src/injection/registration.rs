@@ -1,24 +1,22 @@
 //! Keeps the certificates of the webhook in their Secret and in the webhook configurations.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use agent_kubernetes::changes::Changes;
 use agent_kubernetes::secrets::{SecretError, SecretStore, Versioned};
 use agent_kubernetes::webhook_ca::{self, CONFIGURATIONS};
 use agent_kubernetes::write_errors::ErrorReporter;
 use agent_kubernetes::{Client, RequestError};
-use federation_kit::backoff::Backoff;
+
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
-use federation_trust::TrustError;
+use federation_kit::renewal::RenewalSchedule;
+use federation_trust::{Lifetime, TrustError};
 use futures::future::{OptionFuture, join_all};
 use tokio::sync::watch;
 
-use super::certificate::{Certificates, WebhookCertificate};
-
-/// How often the age of the certificates is checked.
-const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+use super::certificate::{CHECK_INTERVAL, Certificates, WebhookCertificate};
 
 #[derive(Debug, thiserror::Error)]
 enum RegistrationError {
@@ -48,7 +46,7 @@ pub struct Registration {
 impl Registration {
     /// Runs until the drain.
     pub async fn run(mut self, client: Client, errors: ErrorReporter, drain: DrainWatcher) {
-        let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
+        let mut schedule = RenewalSchedule::default();
         let [mut mutating, mut validating] =
             CONFIGURATIONS.map(|name| webhook_ca::changes(&client, name));
         let mut secret = self.secret.as_ref().map(SecretStore::changes);
@@ -59,24 +57,26 @@ impl Registration {
                 let result = self.update(&client, &mut stored).await;
                 errors.set(result.as_ref().err().map(|error| chain(error)));
 
-                let wait = match result {
-                    Ok(()) => {
-                        backoff.reset();
-                        CHECK_INTERVAL
-                    }
+                let newest = match result {
+                    Ok(newest) => newest,
                     Err(error) => {
                         tracing::warn!(error = %chain(&error), "cannot configure the admission webhooks, retrying");
-                        backoff.next_delay()
+                        None
                     }
                 };
+                match newest {
+                    Some(lifetime) => schedule.succeeded(lifetime),
+                    None => schedule.failed(),
+                }
 
                 tokio::select! {
-                    () = tokio::time::sleep(wait) => {}
-                    () = mutating.next() => {}
-                    () = validating.next() => {}
-                    Some(()) = OptionFuture::from(secret.as_mut().map(Changes::next)) => {}
-                    Ok(()) = self.is_leader.changed() => {}
-                }
+                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                () = schedule.due(newest) => {}
+                () = mutating.next() => {}
+                                () = validating.next() => {}
+                                Some(()) = OptionFuture::from(secret.as_mut().map(Changes::next)) => {}
+                                Ok(()) = self.is_leader.changed() => {}
+                            }
             }
         };
 
@@ -86,11 +86,12 @@ impl Registration {
         }
     }
 
+    /// Returns the dates of the newest certificate.
     async fn update(
         &mut self,
         client: &Client,
         stored: &mut Versioned,
-    ) -> Result<(), RegistrationError> {
+    ) -> Result<Option<Lifetime>, RegistrationError> {
         let certificates = loop {
             if let Some(secret) = &self.secret {
                 *stored = secret.load_versioned().await?;
@@ -122,8 +123,9 @@ impl Registration {
         // Also after an error: an operator may have deleted a configuration, and DNS must still
         // work.
         self.ready = None;
-        Ok(results
+        results
             .into_iter()
-            .try_for_each(|result| result.map(drop))?)
+            .try_for_each(|result| result.map(drop))?;
+        Ok(certificates.newest())
     }
 }

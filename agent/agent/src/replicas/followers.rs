@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use federation_health::measurements::{AgentReplica, MAX_AGENTS, Measurements};
 use federation_model::Revision;
+use federation_model::certificate_kind::keep_earliest;
 use tokio::time::Instant;
 
 use crate::report_limits;
@@ -118,6 +119,10 @@ impl Followers {
                 for (kind, causes) in &measurements.failures {
                     let all = merged.failures.entry(*kind).or_default();
                     *all = report_limits::causes(all.iter().chain(causes).cloned());
+                }
+
+                for (kind, lifetime) in &measurements.certificates {
+                    keep_earliest(&mut merged.certificates, *kind, *lifetime);
                 }
 
                 for (pod, proxy) in &measurements.proxies {

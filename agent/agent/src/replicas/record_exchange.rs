@@ -47,6 +47,9 @@ impl RecordExchange {
 
     fn take_new(&mut self) -> Option<PeerRecord> {
         let received = self.received.borrow_and_update();
+        self.sent
+            .retain(|cluster, _| received.contains_key(cluster));
+
         let (cluster, record) = received.iter().find(|(cluster, record)| {
             record.replica.as_ref() != Some(&self.peer)
                 && record.answered_at.elapsed() < ANSWER_LIFETIME

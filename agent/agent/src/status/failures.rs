@@ -79,6 +79,10 @@ impl StatusPage {
             ),
             (FailureKind::LinkLossy, self.lossy_links()),
             (
+                FailureKind::JwksUnavailable,
+                self.jwks_failures.borrow().values().cloned().collect(),
+            ),
+            (
                 FailureKind::CaUnmanaged,
                 self.trust_problem
                     .borrow()

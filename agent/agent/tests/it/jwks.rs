@@ -71,7 +71,13 @@ async fn keys_are_fetched_until_no_policy_needs_them() {
     let (source, source_seen) = watch::channel(state(&[document]));
     let (keys, mut keys_seen) = watch::channel(JwksByUrl::default());
     let (trigger, watcher) = drain::channel();
-    let task = tokio::spawn(follow(Fetcher::new().unwrap(), source_seen, keys, watcher));
+    let task = tokio::spawn(follow(
+        Fetcher::new().unwrap(),
+        source_seen,
+        keys,
+        Default::default(),
+        watcher,
+    ));
     let have_keys = |keys: &JwksByUrl| keys.len() == 2 && keys.values().all(|keys| &**keys == KEYS);
     within_deadline(keys_seen.wait_for(have_keys))
         .await

@@ -390,6 +390,48 @@ async fn connections_to_addresses_of_pods_use_mtls() {
 }
 
 #[tokio::test]
+async fn sidecar_loses_the_cluster_of_a_deleted_pod_until_another_pod_gets_the_address() {
+    let east = Ca::new("east");
+    let agent = start(&east, ANY).await;
+    agent.api.config.set(config([("east", &east)]));
+
+    let set_pods = |node: &str, job: Option<&str>| {
+        let mut pods = vec![pod("web", "web", "10.1.0.1", json!({}))];
+        pods.extend(job.map(|name| pod(name, "web", "10.1.0.2", json!({}))));
+        for pod in &mut pods {
+            pod["status"]["hostIP"] = node.into();
+        }
+        publish(&agent.mesh, &pods, config([("east", &east)]));
+    };
+    let connect = async || {
+        Sidecar::connect(&agent, &east, &["workload"])
+            .await
+            .unwrap()
+    };
+
+    let overlay = "172.18.0.2";
+    set_pods(overlay, Some("job-1"));
+    let mut sidecar = connect().await;
+    sidecar.next().await;
+    let names = ["10.1.0.2:80"];
+    assert_eq!(
+        sidecar.subscribe(ResourceType::Cluster, &names).await,
+        names
+    );
+
+    set_pods(overlay, None);
+    assert_eq!(sidecar.next().await, ["-10.1.0.2:80"]);
+
+    // Envoy does not ask again.
+    set_pods(overlay, Some("job-2"));
+    assert_eq!(sidecar.next().await, names);
+
+    // A database of the cloud could get the address, so a small cluster replaces that of the pod.
+    set_pods("10.1.200.9", None);
+    assert_eq!(sidecar.next().await, names);
+}
+
+#[tokio::test]
 async fn sidecars_get_the_pods_of_headless_services_ahead() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;

@@ -418,6 +418,17 @@ pub struct ReportRequest {
     /// One entry for each of `GatewayConfig.drains`. Empty from earlier releases. A change alone causes at most one report per second.
     #[prost(message, repeated, tag = "5")]
     pub drained_connections: ::prost::alloc::vec::Vec<DrainedConnections>,
+    /// Absent without a certificate, and from earlier releases.
+    #[prost(message, optional, tag = "6")]
+    pub certificate: ::core::option::Option<Validity>,
+}
+/// The validity period of a certificate.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Validity {
+    #[prost(int64, tag = "1")]
+    pub not_before_unix_seconds: i64,
+    #[prost(int64, tag = "2")]
+    pub not_after_unix_seconds: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainedConnections {

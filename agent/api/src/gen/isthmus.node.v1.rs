@@ -54,6 +54,9 @@ pub struct NodeReport {
     /// Why the self-test of the node fails, with the next step.
     #[prost(string, optional, tag = "5")]
     pub self_test_failure: ::core::option::Option<::prost::alloc::string::String>,
+    /// The certificate of a pod that ends first.
+    #[prost(message, optional, tag = "6")]
+    pub certificate: ::core::option::Option<crate::gateway::Validity>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IssueRequest {

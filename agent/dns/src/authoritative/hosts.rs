@@ -93,6 +93,14 @@ impl HostTable {
     }
 }
 
+impl Hosts {
+    /// Whether `cluster` has a share of any host.
+    pub(super) fn has_target(&self, cluster: &ClusterId) -> bool {
+        let mut targets = self.entries.values().flat_map(|host| &host.targets);
+        targets.any(|target| target.cluster == *cluster)
+    }
+}
+
 impl Host {
     /// Selects one of the usable clusters, in proportion to their shares.
     pub(super) fn select(

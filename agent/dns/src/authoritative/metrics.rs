@@ -1,5 +1,8 @@
 //! Metrics of the authoritative name server.
 
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+
 use federation_model::ClusterId;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
@@ -51,6 +54,8 @@ struct AnswerLabels {
 pub struct AuthoritativeMetrics {
     queries: Family<QueryLabels, Counter>,
     answers: Family<AnswerLabels, Counter>,
+    /// The clusters in `answers`.
+    clusters: Arc<Mutex<BTreeSet<ClusterId>>>,
 }
 
 impl AuthoritativeMetrics {
@@ -76,12 +81,33 @@ impl AuthoritativeMetrics {
             .inc();
     }
 
-    pub(super) fn count_answer(&self, cluster: &ClusterId) {
+    /// The first answer for a cluster also removes the series of the clusters that `is_current` denies.
+    pub(super) fn count_answer(
+        &self,
+        cluster: &ClusterId,
+        is_current: impl Fn(&ClusterId) -> bool,
+    ) {
+        if let Some(counter) = self.answers.get(&AnswerLabels::new(cluster)) {
+            counter.inc();
+            return;
+        }
+
+        let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
+        for old in clusters.extract_if(.., |cluster| !is_current(cluster)) {
+            self.answers.remove(&AnswerLabels::new(&old));
+        }
+        clusters.insert(cluster.clone());
         self.answers
-            .get_or_create(&AnswerLabels {
-                cluster: cluster.to_string(),
-            })
+            .get_or_create(&AnswerLabels::new(cluster))
             .inc();
+    }
+}
+
+impl AnswerLabels {
+    fn new(cluster: &ClusterId) -> Self {
+        Self {
+            cluster: cluster.to_string(),
+        }
     }
 }
 
@@ -92,5 +118,22 @@ impl QueryLabels {
             Transport::Tcp => "tcp",
         };
         Self { outcome, transport }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_of_a_cluster_that_has_left_is_removed() {
+        let [east, ci_1, ci_2] = ["east", "ci-1", "ci-2"].map(|name| name.parse().unwrap());
+        let metrics = AuthoritativeMetrics::default();
+        metrics.count_answer(&east, |_| true);
+        metrics.count_answer(&ci_1, |_| true);
+        metrics.count_answer(&ci_2, |cluster| *cluster != ci_1);
+
+        let has_series = |cluster| metrics.answers.get(&AnswerLabels::new(cluster)).is_some();
+        assert_eq!([&east, &ci_1, &ci_2].map(has_series), [true, false, true]);
     }
 }

@@ -90,7 +90,9 @@ impl Responder {
         {
             Answer::Records(answers, cluster) => {
                 if let Some(cluster) = cluster {
-                    self.metrics.count_answer(cluster);
+                    let is_current =
+                        |other: &_| hosts.as_ref().is_some_and(|it| it.has_target(other));
+                    self.metrics.count_answer(cluster, is_current);
                 }
 
                 (

@@ -24,7 +24,7 @@ impl Pipeline {
         let results = self.0.apply(resources);
         let snapshots = nodes().map(|(name, node)| {
             let mut envoy = self.1.connect(node);
-            envoy.request_clusters(&["10.1.0.2:8080".to_owned()]);
+            envoy.request_clusters(&["10.1.0.2:8080".to_owned()], |_| true);
             encode(&mut self.1, &results, name, envoy)
         });
         (results, snapshots)

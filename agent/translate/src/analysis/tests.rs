@@ -36,6 +36,7 @@ fn mesh(name: &str) -> MeshObjects {
         inbound_ports: PortSet::all(),
         gateway: None,
         network: None,
+        is_in_node_network: Default::default(),
     };
 
     let port = MeshPort {

@@ -84,6 +84,7 @@ pub(super) fn as_pods(
                 node: None,
                 gateway: None,
                 network: Some(network.into()),
+                is_in_node_network: Default::default(),
             };
 
             Some((pod_key(key), pod.into()))

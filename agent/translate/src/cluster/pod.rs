@@ -3,6 +3,7 @@
 mod network;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
@@ -86,11 +87,23 @@ struct Status {
     conditions: Vec<network::Condition>,
     #[serde(rename = "podIPs")]
     pod_ips: Vec<PodIp>,
+    #[serde(rename = "hostIP")]
+    host_ip: String,
 }
 
 #[derive(Deserialize)]
 struct PodIp {
     ip: String,
+}
+
+/// Whether two addresses could come from one virtual network of a cloud. Overlay networks have ranges
+/// of their own.
+fn is_same_network(pod: IpAddr, node: IpAddr) -> bool {
+    match (pod, node) {
+        (IpAddr::V4(pod), IpAddr::V4(node)) => pod.to_bits() >> 16 == node.to_bits() >> 16,
+        // IPv6 addresses are not scarce enough to be reused.
+        _ => false,
+    }
 }
 
 impl MeshPod {
@@ -115,7 +128,11 @@ impl MeshPod {
             &[]
         };
 
-        let addresses = own_ips.iter().filter_map(|pod| pod.ip.parse().ok());
+        let addresses: Vec<IpAddr> = own_ips
+            .iter()
+            .filter_map(|pod| pod.ip.parse().ok())
+            .collect();
+        let node = status.host_ip.parse();
         let key = document.key();
         let workload = metadata.workload().unwrap_or(&key.name);
 
@@ -126,7 +143,9 @@ impl MeshPod {
             service_account: spec
                 .service_account_name
                 .unwrap_or_else(|| "default".to_owned()),
-            addresses: addresses.collect(),
+            is_in_node_network: node
+                .is_ok_and(|node| addresses.iter().any(|pod| is_same_network(*pod, node))),
+            addresses,
             node: spec.node_name,
             gateway: metadata.labels.contains_key(GATEWAY_POD_LABEL).then(|| {
                 ProxyConfig::from_annotations(&metadata.annotations)

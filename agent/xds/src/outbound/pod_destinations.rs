@@ -1,6 +1,10 @@
 //! Clusters for connections of a sidecar to addresses of pods, such as those behind headless
 //! Services.
+//!
+//! Envoy requests each cluster once, and never again after its removal. So the agent remembers each
+//! address, and sends the cluster again when another pod gets the address.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -11,11 +15,13 @@ use agent_ir::{BackendId, Backends, Endpoint, Ir, PortEndpoints};
 use agent_policy::Domain;
 use federation_model::AppProtocol;
 
+use super::capture;
 use crate::resource::{Resource, Resources};
+use crate::session::MAX_NAMES;
 use crate::upstream::{Upstream, cluster, endpoint};
 
-/// Maximum number of addresses that one sidecar can connect to.
-const MAX_DESTINATIONS: usize = 10_000;
+/// Maximum number of these clusters in one sidecar. Those that it has requested first make room.
+const MAX_CLUSTERS: usize = 10_000;
 
 /// Ranges with their prefix lengths.
 pub(super) type PodRanges = BTreeSet<(IpAddr, u32)>;
@@ -34,17 +40,39 @@ pub(super) fn range_of(pod: IpAddr) -> (IpAddr, u32) {
 
 /// The addresses that a sidecar has connected to.
 #[derive(Debug, Default)]
-pub(crate) struct PodDestinations(BTreeMap<SocketAddr, Memo<Endpoint, Upstream>>);
+pub(crate) struct PodDestinations(BTreeMap<SocketAddr, Destination>);
+
+#[derive(Debug)]
+struct Destination {
+    /// Counts the addresses of the sidecar.
+    number: usize,
+    /// Whether the sidecar needs a cluster although no pod has the address. That ends when a pod
+    /// gets it.
+    is_other_host: bool,
+    upstream: Memo<Option<Endpoint>, Upstream>,
+}
 
 impl PodDestinations {
     /// Adds the clusters that are named by an address. Returns whether there are new ones.
-    pub(crate) fn add(&mut self, clusters: &[String]) -> bool {
+    ///
+    /// On a new stream, Envoy names all that it has ever requested. `is_wanted` is false for those
+    /// that it no longer has.
+    pub(crate) fn add(&mut self, clusters: &[String], is_wanted: impl Fn(&str) -> bool) -> bool {
         let before = self.0.len();
-        for address in clusters.iter().filter_map(|name| name.parse().ok()) {
-            if self.0.len() < MAX_DESTINATIONS {
-                self.0.entry(address).or_default();
+
+        for name in clusters {
+            let number = self.0.len();
+            if let Ok(address) = name.parse()
+                && number < MAX_NAMES
+            {
+                self.0.entry(address).or_insert_with(|| Destination {
+                    number,
+                    is_other_host: is_wanted(name),
+                    upstream: Memo::default(),
+                });
             }
         }
+
         self.0.len() > before
     }
 
@@ -55,12 +83,61 @@ impl PodDestinations {
         ranges: &PodRanges,
         services: &Resources,
     ) -> Vec<Arc<Upstream>> {
-        let pods = self.0.iter_mut().filter(|(address, _)| {
-            ranges.contains(&range_of(address.ip())) && services.get(&address.to_string()).is_none()
-        });
-        pods.map(|(address, memo)| memo.get(ir.pod_endpoint(*address), upstream))
-            .collect()
+        let mut needed = Vec::new();
+
+        for (address, destination) in &mut self.0 {
+            let has_pod = ir.workloads.at(address.ip()).is_some();
+            destination.is_other_host &= !has_pod;
+
+            let is_present = has_pod || destination.is_other_host;
+            if (is_present || ir.workloads.share_node_network())
+                && ranges.contains(&range_of(address.ip()))
+                && services.get(&address.to_string()).is_none()
+            {
+                needed.push((
+                    Reverse((is_present, destination.number)),
+                    *address,
+                    destination,
+                ));
+            } else {
+                destination.upstream = Memo::default();
+            }
+        }
+
+        if needed.len() > MAX_CLUSTERS {
+            needed.sort_by_key(|(rank, ..)| *rank);
+            needed.truncate(MAX_CLUSTERS);
+        }
+
+        let encode = |(Reverse((is_present, _)), address, destination): (
+            _,
+            SocketAddr,
+            &mut Destination,
+        )| {
+            let endpoint = if is_present {
+                Some(ir.pod_endpoint(address))
+            } else {
+                None
+            };
+            destination.upstream.get(endpoint, |endpoint| {
+                endpoint
+                    .as_ref()
+                    .map_or_else(|| passthrough(address), upstream)
+            })
+        };
+        needed.into_iter().map(encode).collect()
     }
+}
+
+/// The cluster for the address of a deleted pod, if another machine can get that address. It has no
+/// TLS context and no endpoints, so it is small.
+fn passthrough(address: SocketAddr) -> Upstream {
+    let [cluster, _] = capture::clusters();
+    Upstream::inline(&Cluster {
+        name: address.to_string(),
+        alt_stat_name: cluster.name.clone(),
+        ..cluster
+    })
 }
 
 /// At most `max` endpoints of headless Services. Connections to addresses outside `ranges` need no

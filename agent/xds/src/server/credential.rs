@@ -1,22 +1,16 @@
 //! The certificate that an Envoy uses for mTLS.
 
-use std::pin::Pin;
-use std::time::{Duration, SystemTime};
-
 use agent_ir::Ir;
-use federation_model::{CaId, SpiffeId, TrustDomain};
+use federation_kit::renewal::RenewalSchedule;
+use federation_model::{CaId, Lifetime, SpiffeId, TrustDomain};
 use federation_trust::CertificateIssuer;
-use tokio::time::{Sleep, sleep};
 
 use crate::common::secret;
 use crate::node::NodeInfo;
 use crate::resource::{Resource, ResourceSet};
 
-/// When to retry after a certificate could not be issued.
-const RETRY_DELAY: Duration = Duration::from_secs(10);
-
 /// What a certificate says beside the service account.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Subject {
     pub(crate) trust_domain: TrustDomain,
     /// Names the workload in the metrics of its peers.
@@ -45,9 +39,10 @@ pub(crate) struct Credential {
     /// The secrets for Envoy. Empty if the node has no service account, or the certificate could
     /// not be issued.
     pub(crate) secrets: ResourceSet,
-    /// Completes when it is time for [`Credential::renew`]. `None` if the node has no service
-    /// account.
-    pub(crate) renewal: Option<Pin<Box<Sleep>>>,
+    /// The dates of the certificate in `secrets`.
+    pub(crate) lifetime: Option<Lifetime>,
+    /// `None` if the node has no valid service account.
+    schedule: Option<RenewalSchedule>,
     subject: Subject,
     ca_id: CaId,
 }
@@ -57,48 +52,23 @@ impl Credential {
     pub(crate) fn issue(issuer: &dyn CertificateIssuer, node: &NodeInfo, subject: Subject) -> Self {
         let mut credential = Self {
             secrets: ResourceSet::default(),
-            renewal: None,
-            subject,
+            lifetime: None,
+            schedule: None,
+            subject: subject.clone(),
             ca_id: issuer.ca_id(),
         };
-        let (Some(namespace), Some(account)) = (&node.meta.namespace, &node.meta.service_account)
-        else {
-            return credential;
-        };
-
-        let id = match SpiffeId::workload(&credential.subject.trust_domain, namespace, account) {
-            Ok(id) => id,
-            Err(error) => {
-                tracing::warn!(node = node.id, %error, "Envoy gets no certificate: invalid service account");
-                return credential;
-            }
-        };
-
-        let mut renew_in = RETRY_DELAY;
-        match issuer.issue_described_identity(&id, credential.subject.description.as_deref()) {
-            Ok(identity) => {
-                renew_in = identity
-                    .renew_at()
-                    .duration_since(SystemTime::now())
-                    .unwrap_or(renew_in);
-                let secrets = secret::certificates(&identity).into_iter();
-                credential.secrets = secrets
-                    .map(|secret| (secret.name.clone(), Resource::new(&secret)))
-                    .collect();
-            }
-            Err(error) => {
-                let error = &error as &dyn std::error::Error;
-                tracing::error!(node = node.id, %id, error, "cannot issue a certificate for Envoy");
-            }
-        }
-
-        credential.renewal = Some(Box::pin(sleep(renew_in)));
+        credential.renew(issuer, node, subject);
         credential
     }
 
     /// Whether the CA and the subject are still the same.
     pub(crate) fn is_current(&self, issuer: &dyn CertificateIssuer, subject: &Subject) -> bool {
         self.subject == *subject && self.ca_id == issuer.ca_id()
+    }
+
+    /// Completes when it is time for [`Self::renew`].
+    pub(crate) fn due(&self) -> Option<impl Future<Output = ()> + use<>> {
+        Some(self.schedule.as_ref()?.due(self.lifetime))
     }
 
     /// Issues the next certificate. If that fails, the old one stays in use, unless the trust
@@ -109,10 +79,45 @@ impl Credential {
         node: &NodeInfo,
         subject: Subject,
     ) {
-        let is_same_domain = self.subject.trust_domain == subject.trust_domain;
-        let previous = std::mem::replace(self, Self::issue(issuer, node, subject));
-        if self.secrets.is_empty() && is_same_domain {
-            self.secrets = previous.secrets;
+        if self.subject.trust_domain != subject.trust_domain {
+            self.secrets = ResourceSet::default();
+        }
+        self.subject = subject;
+        self.ca_id = issuer.ca_id();
+        // Until the next certificate exists, it is due.
+        self.lifetime = None;
+
+        let Some(id) = workload_id(node, &self.subject.trust_domain) else {
+            return;
+        };
+        let schedule = self.schedule.get_or_insert_default();
+
+        match issuer.issue_described_identity(&id, self.subject.description.as_deref()) {
+            Ok(identity) => {
+                schedule.succeeded(identity.lifetime());
+                self.lifetime = Some(identity.lifetime());
+                self.secrets = secret::certificates(&identity)
+                    .into_iter()
+                    .map(|secret| (secret.name.clone(), Resource::new(&secret)))
+                    .collect();
+            }
+            Err(error) => {
+                schedule.failed();
+                let error = &error as &dyn std::error::Error;
+                tracing::error!(node = node.id, %id, error, "cannot issue a certificate for Envoy");
+            }
         }
     }
+}
+
+/// `None` if the node has no valid service account.
+fn workload_id(node: &NodeInfo, domain: &TrustDomain) -> Option<SpiffeId> {
+    let namespace = node.meta.namespace.as_ref()?;
+    let account = node.meta.service_account.as_ref()?;
+
+    SpiffeId::workload(domain, namespace, account)
+        .inspect_err(|error| {
+            tracing::warn!(node = node.id, %error, "Envoy gets no certificate: invalid service account");
+        })
+        .ok()
 }

@@ -70,7 +70,11 @@ impl Envoy {
 
     /// Returns whether a request changes the resources.
     pub(super) fn observe<S: Session>(&mut self, request: &S::Request) -> bool {
-        let has_new_pods = self.state.request_clusters(S::requested_clusters(request));
+        let has_new_pods = self
+            .state
+            .request_clusters(S::requested_clusters(request), |name| {
+                !S::has_dropped_cluster(request, name)
+            });
 
         // Other filter chains would close the connections of the Envoy.
         let (names, held): (Vec<_>, Vec<_>) = S::held_listeners(request).into_iter().unzip();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_ir::Ir;
+use federation_model::CertificateKind;
 
 use super::XdsServer;
 use super::credential::Subject;
@@ -179,6 +180,12 @@ impl<S: Session> OpenStream<S> {
             },
             progress,
         );
+
+        if progress.trusted.is_some() {
+            let certificate = self.envoy.credential.lifetime;
+            self.status
+                .report_certificate(CertificateKind::Envoy, certificate);
+        }
 
         if !rejected_checks.is_empty() {
             tracing::error!(

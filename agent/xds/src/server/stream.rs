@@ -90,7 +90,7 @@ impl<S: Session> AdsStream<S> {
                     Some(Ok(())) = OptionFuture::from(open.envoy.used.as_mut().map(|(_, names)| names.changed())) => {
                         open.update(&self.server, false);
                     }
-                    Some(()) = OptionFuture::from(open.envoy.credential.renewal.as_mut()) => {
+                    Some(()) = OptionFuture::from(open.envoy.credential.due()) => {
                         open.update(&self.server, true);
                     }
                 }

@@ -251,6 +251,10 @@ impl Session for Containment {
         Delta::held_listeners(request)
     }
 
+    fn has_dropped_cluster(request: &Self::Request, name: &str) -> bool {
+        Delta::has_dropped_cluster(request, name)
+    }
+
     fn take_resources(response: &mut Self::Response) -> Self::Response {
         Delta::take_resources(response)
     }

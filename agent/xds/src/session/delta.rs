@@ -154,6 +154,11 @@ impl Session for Delta {
             .collect()
     }
 
+    fn has_dropped_cluster(request: &Self::Request, name: &str) -> bool {
+        let held = &request.initial_resource_versions;
+        !held.is_empty() && !held.contains_key(name)
+    }
+
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
         let Some(kind) = ResourceType::from_type_url(&request.type_url) else {
             return Outcome::ignored();

@@ -1,24 +1,27 @@
 //! Keeps the gateway's certificate valid while the configuration source runs.
 
-use std::sync::Arc;
-
 use agent_api::gateway::IssueRequest;
 use east_west_gateway_data_path::renewal::{self, RenewalError};
 use federation_kit::exit::chain;
 use federation_model::trust_domain::TrustDomain;
-use federation_trust::Identity;
+use federation_trust::Lifetime;
 use federation_trust::infra::gateway_id;
 
 use super::{AgentClient, ConfigSource};
 
 impl ConfigSource {
-    /// The current certificate, unless it must be replaced immediately because its CA no longer
-    /// signs.
-    fn own_identity(&self) -> Option<Arc<Identity>> {
-        self.proxy
-            .identity
-            .get()
-            .filter(|identity| renewal::is_current(identity, &self.proxy.bundles.load()))
+    /// The dates of the current certificate, unless it must be replaced at once, because it has
+    /// another trust domain or its CA no longer signs.
+    fn usable_lifetime(&self, domain: &TrustDomain) -> Option<Lifetime> {
+        let identity = self.proxy.identity.get()?;
+        let is_usable = *identity.id() == gateway_id(domain)
+            && renewal::is_current(&identity, &self.proxy.bundles.load());
+
+        if is_usable {
+            Some(identity.lifetime())
+        } else {
+            None
+        }
     }
 
     /// Id of the CA that signed the current certificate, for the report to the agent; empty if no
@@ -36,14 +39,11 @@ impl ConfigSource {
         &self,
         domain: Option<&TrustDomain>,
     ) -> impl Future<Output = ()> + use<> {
-        let at = domain.map(|domain| {
-            self.schedule
-                .next(self.own_identity().as_deref(), &gateway_id(domain))
-        });
+        let due = domain.map(|domain| self.schedule.due(self.usable_lifetime(domain)));
 
         async move {
-            match at {
-                Some(at) => tokio::time::sleep_until(at).await,
+            match due {
+                Some(due) => due.await,
                 None => std::future::pending().await,
             }
         }
@@ -55,15 +55,12 @@ impl ConfigSource {
         };
 
         let domain = &applied.config.trust.trust_domain;
-        if !self
-            .schedule
-            .is_due(self.own_identity().as_deref(), &gateway_id(domain))
-        {
+        if !self.schedule.is_due(self.usable_lifetime(domain)) {
             return;
         }
 
         match self.renew(client, domain).await {
-            Ok(()) => self.schedule.succeeded(),
+            Ok(lifetime) => self.schedule.succeeded(lifetime),
             Err(error) => {
                 self.schedule.failed();
                 tracing::warn!(error = %chain(&error), "certificate renewal failed, retrying");
@@ -75,14 +72,18 @@ impl ConfigSource {
         &mut self,
         client: &mut AgentClient,
         domain: &TrustDomain,
-    ) -> Result<(), RenewalError> {
+    ) -> Result<Lifetime, RenewalError> {
         let sign =
             |csr| async move { Ok(client.issue(IssueRequest { csr }).await?.into_inner().chain) };
         let identity = renewal::issue(&gateway_id(domain), &self.proxy.bundles, sign).await?;
-        self.store.save_identity(&identity)?;
         tracing::info!(id = %identity.id(), "certificate issued");
-        self.proxy.identity.set(identity);
+        self.proxy.identity.set(identity.clone());
         self.gates.identity = None;
-        Ok(())
+
+        // Only a restart without the agent needs the file.
+        if let Err(error) = self.store.save_identity(&identity) {
+            tracing::warn!(error = %chain(&error), "cannot store the certificate; it is in use");
+        }
+        Ok(identity.lifetime())
     }
 }

@@ -37,7 +37,7 @@ type Sessions = watch::Sender<Vec<Arc<Session>>>;
 /// The reverse sessions of other clusters.
 #[derive(Debug, Default)]
 pub struct Registry {
-    /// Entries remain. There are only those of members.
+    /// An unused entry remains until the next cluster gets one.
     clusters: Mutex<BTreeMap<ClusterId, Sessions>>,
     waiting: Mutex<HashMap<Ticket, oneshot::Sender<Callback>>>,
 }
@@ -153,10 +153,12 @@ impl Registry {
     }
 
     fn sessions(&self, cluster: &ClusterId) -> Sessions {
-        lock(&self.clusters)
-            .entry(cluster.clone())
-            .or_default()
-            .clone()
+        let mut clusters = lock(&self.clusters);
+        if !clusters.contains_key(cluster) {
+            // Each session and each waiting client holds a handle.
+            clusters.retain(|_, it| it.sender_count() > 1 || it.receiver_count() > 0);
+        }
+        clusters.entry(cluster.clone()).or_default().clone()
     }
 }
 
@@ -284,5 +286,15 @@ mod tests {
                 .await
                 .is_none()
         );
+    }
+
+    #[tokio::test]
+    async fn cluster_without_sessions_makes_room() {
+        let registry = Registry::default();
+        let _open = registry.register(&"west".parse().unwrap());
+        for number in 0..10 {
+            registry.register(&format!("ci-{number}").parse().unwrap());
+        }
+        assert_eq!(lock(&registry.clusters).len(), 2);
     }
 }

@@ -15,6 +15,7 @@ use federation_model::traffic::MAX_IMPORTS;
 use federation_model::{ClusterId, ServiceId};
 
 use super::health::{failures_from_wire, failures_to_wire};
+use super::time::{certificate_from_wire, certificates_to_wire};
 use super::traffic::{edges_to_wire, import_to_wire, report_from_wire};
 use super::{ConvertError, capacity, field};
 use crate::federation as wire;
@@ -67,6 +68,12 @@ impl TryFrom<wire::Measurements> for Measurements {
                 Ok((field::bounded("name", proxy.name, MAX_TEXT_BYTES)?, state))
             })?,
             failures: failures_from_wire(from.failures),
+            certificates: from
+                .certificates
+                .iter()
+                .filter_map(certificate_from_wire)
+                .collect(),
+            clock_offset_ms: from.clock_offset_millis,
             demand: capacity::demand_from_wire("demand", from.demand, MAX_DEMANDS)?,
             drained_connections: field::map(
                 "drained_connections",
@@ -148,6 +155,8 @@ impl From<&Measurements> for wire::Measurements {
             links: from.links.iter().map(link_to_wire).collect(),
             gateways: from.gateways.iter().map(gateway).collect(),
             demand: capacity::demand_to_wire(&from.demand),
+            certificates: certificates_to_wire(&from.certificates),
+            clock_offset_millis: from.clock_offset_ms,
             drained_connections: from
                 .drained_connections
                 .iter()

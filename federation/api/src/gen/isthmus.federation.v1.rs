@@ -820,6 +820,25 @@ pub struct Measurements {
         ::prost::alloc::string::String,
         u32,
     >,
+    /// For each kind, the certificate of the cluster that ends first.
+    #[prost(message, repeated, tag = "21")]
+    pub certificates: ::prost::alloc::vec::Vec<CertificateDates>,
+    /// By how much the agent's wall clock is ahead of the clusterset's clock.
+    #[prost(sint64, optional, tag = "22")]
+    pub clock_offset_millis: ::core::option::Option<i64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificateDates {
+    /// As in the label `certificate` of `isthmus_certificate_remaining_seconds`.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub not_before_unix_seconds: i64,
+    #[prost(int64, tag = "3")]
+    pub not_after_unix_seconds: i64,
+    /// Only in a status: the cluster or the federated trust domain. Empty for the servers.
+    #[prost(string, tag = "4")]
+    pub holder: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServiceDemand {
@@ -1750,7 +1769,7 @@ pub mod federation_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Federation", "Join"));
             self.inner.unary(req, path, codec).await
         }
-        /// Exchanges a certificate for a new one with the same identity. It may have expired up to 90 days ago.
+        /// Exchanges a certificate for a new one with the same identity. It may have expired, up to `max_offline_days` ago.
         pub async fn renew(
             &mut self,
             request: impl tonic::IntoRequest<super::RenewRequest>,
@@ -1917,7 +1936,7 @@ pub mod federation_server {
             &self,
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
-        /// Exchanges a certificate for a new one with the same identity. It may have expired up to 90 days ago.
+        /// Exchanges a certificate for a new one with the same identity. It may have expired, up to `max_offline_days` ago.
         async fn renew(
             &self,
             request: tonic::Request<super::RenewRequest>,
@@ -2459,7 +2478,7 @@ pub struct StatusResponse {
         ::prost::alloc::string::String,
         u64,
     >,
-    /// Certificates that have expired or expire within 48 hours.
+    /// Certificates that have expired, whose renewal is overdue, or that an operator must renew soon.
     #[prost(message, repeated, tag = "19")]
     pub ending: ::prost::alloc::vec::Vec<EndingCertificate>,
     /// Agents that this server refused within the last minute, because their cluster belongs to another agent.
@@ -2503,6 +2522,42 @@ pub struct StatusResponse {
     /// Whether a new drain leaves its cluster as the last resort, unless the operator chooses.
     #[prost(bool, tag = "33")]
     pub drains_are_last_resort: bool,
+    /// The clusterset's clock at the time of the response.
+    #[prost(uint64, tag = "34")]
+    pub now_unix_millis: u64,
+    #[prost(message, optional, tag = "35")]
+    pub time: ::core::option::Option<TimeHealth>,
+    /// For each kind, the certificate of the clusterset that ends first.
+    #[prost(message, repeated, tag = "36")]
+    pub certificates: ::prost::alloc::vec::Vec<CertificateDates>,
+    /// The clusters whose agents are connected to no server at this moment, even for a short time.
+    #[prost(string, repeated, tag = "37")]
+    pub unconnected_clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TimeHealth {
+    /// The wall clocks that differ from the clusterset's clock, with the milliseconds by which they are ahead.
+    #[prost(btree_map = "string, sint64", tag = "1")]
+    pub clock_offsets: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        i64,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub stalled_rotations: ::prost::alloc::vec::Vec<StalledRotation>,
+    /// The clusters that this server refused within the last minute, because they were off for too long.
+    #[prost(string, repeated, tag = "3")]
+    pub locked_out_clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StalledRotation {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub step: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub stalled_millis: u64,
+    #[prost(string, repeated, tag = "4")]
+    pub waits_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OutdatedAgent {

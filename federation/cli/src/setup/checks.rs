@@ -28,6 +28,8 @@ pub enum Check {
     Cni,
     /// Warns if a NetworkPolicy isolates the system namespace.
     NetworkPolicy,
+    /// Warns if the clock of a node differs from the clock of this machine.
+    Clocks,
     /// The API server accepts the objects of the chart.
     Objects,
     /// Pod security, quotas and admission policies accept each kind of pod.

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::admission::enforces_baseline;
 use super::checks::Check;
+use super::clocks::{self, ClockOffsets};
 use super::helm::parse_version;
 use super::{platforms, problem};
 use crate::failure::{Failure, Kind};
@@ -76,6 +77,8 @@ pub(crate) struct Facts {
     pub(crate) node_ports: BTreeMap<u64, String>,
     /// The StorageClasses that a claim can name. The empty name means the default.
     pub(crate) storage_classes: BTreeSet<String>,
+    /// Of the ready nodes.
+    pub(crate) clock_offsets: ClockOffsets,
     enforces_baseline: bool,
 }
 
@@ -211,11 +214,18 @@ impl Facts {
                 .map(async |query| cluster.get(&query).await),
         );
 
-        let (objects, enforces_baseline) = tokio::join!(reads, enforces_baseline(cluster));
+        let (objects, enforces_baseline, clock_offsets) =
+            tokio::join!(reads, enforces_baseline(cluster), clocks::read(cluster));
         let mut facts = Self {
             enforces_baseline,
+            clock_offsets,
             ..Self::new(objects?.concat())?
         };
+
+        let ready = rank_ready_nodes(&facts.nodes);
+        facts
+            .clock_offsets
+            .retain(|name, _| ready.iter().any(|node| node.metadata.name == *name));
 
         let kubelets = facts
             .nodes
@@ -270,6 +280,7 @@ impl Facts {
             node_ports: node_ports.filter(|(port, _)| *port != 0).collect(),
             storage_classes: storage_classes(&objects)?,
             enforces_baseline: false,
+            clock_offsets: ClockOffsets::new(),
             network_policies: of_kind(&objects, "NetworkPolicy")?,
             config_maps: of_kind(&objects, "ConfigMap")?,
             deployments: of_kind(&objects, "Deployment")?,

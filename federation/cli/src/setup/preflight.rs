@@ -7,7 +7,7 @@ use ipnet::IpNet;
 
 use super::checks::Check;
 use super::facts::Facts;
-use super::{GATEWAY, SERVER, problem};
+use super::{GATEWAY, SERVER, clocks, problem};
 use crate::failure::Failure;
 use crate::home::Clusterset;
 use crate::values::Values;
@@ -54,6 +54,10 @@ impl Preflight<'_> {
         let by_check = [
             (Check::Nodes, self.architectures()),
             (Check::NetworkPolicy, self.default_deny()),
+            (
+                Check::Clocks,
+                clocks::warning(self.name.as_str(), &self.facts.clock_offsets),
+            ),
         ];
         self.unless_skipped(by_check.map(|(check, warning)| (check, Vec::from_iter(warning))))
     }

@@ -99,7 +99,7 @@ pub(super) async fn remove_and_forget(
     force: bool,
 ) -> Result<Removed, Failure> {
     let client = Client::connect(connection).await?;
-    if !force {
+    if !force && !is_unconnected(&client, cluster).await? {
         let drains = client.drains().await?;
         check_removal(
             &CatalogView {
@@ -124,6 +124,12 @@ pub(super) async fn remove_and_forget(
     }
 
     Ok(removed)
+}
+
+/// Whether the agent has just stopped. Its lease lasts for some more seconds.
+async fn is_unconnected(client: &Client, cluster: &ClusterId) -> Result<bool, Failure> {
+    let status = client.call(client.admin.status()).await?;
+    Ok(status.unconnected_clusters.contains(&cluster.to_string()))
 }
 
 /// Fails if the cluster is connected, and the last target of a client.

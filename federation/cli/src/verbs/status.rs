@@ -1,12 +1,14 @@
 //! `status`: the health of the federation, problems first.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
 use federation_api::federation::{DisconnectedAgent, StatusResponse};
 use federation_health::{
     ExpiredCluster, FederationHealth, Finding, HistoryHealth, RefusedAgent, ServerAnswer,
-    ServerHealth,
+    ServerHealth, TimeHealth,
 };
+use federation_model::UnixMillis;
 use futures::future::join_all;
 use serde::Serialize;
 
@@ -102,11 +104,15 @@ pub struct ServerStats {
     /// What it knows about lost or old data. It becomes a part of the problems.
     #[serde(skip)]
     pub history: Box<HistoryHealth>,
+    /// The same for clocks and rotations.
+    #[serde(skip)]
+    pub time: Box<TimeHealth>,
 }
 
 /// Reads the status from one server, and then each server's own.
 pub async fn fetch(client: &Client) -> Result<Status, Failure> {
-    let first = client.call(client.admin.status()).await?;
+    let mut first = client.call(client.admin.status()).await?;
+    add_own_clock(&mut first);
     let members = client.call(client.admin.members()).await?;
 
     // All at once, because servers that do not respond take seconds.
@@ -132,6 +138,18 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
         });
 
     Ok(Status::new(first, join_all(servers).await))
+}
+
+/// Compares the clock of this machine with a status that has just arrived.
+fn add_own_clock(status: &mut StatusResponse) {
+    // Servers of earlier releases do not send their time.
+    if let Some(reported) = status.time.take() {
+        let offset_ms =
+            UnixMillis::of(SystemTime::now()).offset_from(UnixMillis(status.now_unix_millis));
+        let mut time = TimeHealth::from(reported);
+        time.add_clock("this machine".to_owned(), offset_ms);
+        status.time = Some(time.into());
+    }
 }
 
 impl Status {
@@ -206,8 +224,12 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
         .clone()
         .for_each(|stats| history.merge(&stats.history));
 
+    let mut time = TimeHealth::from(first.time.clone().unwrap_or_default());
+    stats.clone().for_each(|stats| time.merge(&stats.time));
+
     let health = FederationHealth {
         history,
+        time,
         has_leader: first.leader_id.is_some(),
         quorum_millis: first.quorum_millis,
         servers: servers.iter().map(server).collect(),
@@ -271,6 +293,7 @@ impl From<StatusResponse> for ServerStats {
 
         Self {
             history: history.into(),
+            time: Box::new(status.time.unwrap_or_default().into()),
             version: status.version,
             revision: status.revision,
             not_applied: status.last_log_index.saturating_sub(status.revision),

@@ -1,6 +1,7 @@
 //! `trust`: shows and manages trust domains.
 
 pub mod assign;
+pub mod certificates;
 pub mod federate;
 pub mod revoke;
 pub mod rotate;

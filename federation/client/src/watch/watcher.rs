@@ -196,7 +196,8 @@ struct LeaderClock {
 
 impl LeaderClock {
     fn is_stalled(&mut self, time: UnixMillis, limit: Duration) -> bool {
-        if time > self.time {
+        // It can also step back.
+        if time != self.time {
             *self = Self {
                 time,
                 advanced_at: Instant::now(),

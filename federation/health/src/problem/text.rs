@@ -55,7 +55,9 @@ impl Problem {
                 kind: FailureKind::EnvoyUntested,
                 ..
             }) => "isthmus proxy status".to_owned(),
-            Self::SharedCa { .. } | Self::CertificateExpiring { .. } => {
+            Self::TokenNeeded { cluster } => format!("isthmus token create --cluster {cluster}"),
+            Self::ClockDiffers { .. } => "timedatectl status".to_owned(),
+            Self::SharedCa { .. } | Self::CertificateExpiring { .. } | Self::RotationStalled(_) => {
                 "isthmus trust status".to_owned()
             }
             Self::Local(_) | Self::AgentOutdated { .. } => {
@@ -216,6 +218,33 @@ impl fmt::Display for Problem {
                     some_of(proxies)
                 )
             }
+            Self::TokenNeeded { cluster } => write!(
+                f,
+                "cluster {cluster} was off for longer than max_offline_days of the servers: its agent needs a new join token"
+            ),
+            Self::ClockDiffers {
+                owner,
+                offset_millis,
+            } => {
+                let span = format_age(offset_millis.unsigned_abs());
+                let side = if *offset_millis < 0 {
+                    "behind"
+                } else {
+                    "ahead of"
+                };
+                write!(
+                    f,
+                    "the clock of {owner} is {span} {side} the clusterset's clock, so certificates can be rejected; synchronize it"
+                )
+            }
+            Self::RotationStalled(rotation) => write!(
+                f,
+                "the CA rotation of {} has waited for {} in the step {}: it needs {}",
+                rotation.cluster,
+                format_age(rotation.millis),
+                rotation.step,
+                some_of(&rotation.waits_for)
+            ),
             Self::CertificateExpiring { what, seconds } => {
                 let span = format_age(seconds.unsigned_abs().saturating_mul(1_000));
                 if *seconds < 0 {
@@ -223,7 +252,7 @@ impl fmt::Display for Problem {
                 } else {
                     write!(f, "the {what} expires in {span}")?;
                 }
-                f.write_str("; see docs/tasks/trust.md")
+                f.write_str("; see docs/runbooks/certificate-ending.md")
             }
             Self::Local(LocalFailure {
                 kind,

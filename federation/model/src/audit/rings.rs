@@ -42,7 +42,8 @@ impl Record {
             | Change::LeaseExpired { .. }
             | Change::ExportAdded { .. }
             | Change::ExportChanged { .. }
-            | Change::ExportRemoved { .. } => Category::Member,
+            | Change::ExportRemoved { .. }
+            | Change::ClockStepped { .. } => Category::Member,
             Change::BundlePublished { trust_domain, .. }
             | Change::RotationAdvanced { trust_domain, .. } => Category::Trust(trust_domain),
             Change::TokenCreated { .. }

@@ -151,6 +151,9 @@ impl ClustersetCounts {
             for (cluster, requests) in &ended.clusters {
                 if let Some(own) = self.by_cluster.get_mut(cluster) {
                     own.remove(&requests.change);
+                    if own.is_empty() {
+                        self.by_cluster.remove(cluster);
+                    }
                 }
             }
         }

@@ -42,13 +42,12 @@ impl State {
     /// clock is slightly behind.
     pub fn apply(&mut self, revision: Revision, batch: &Batch) -> Applied {
         let pristine = self.is_pristine();
-        self.now = self.now.max(batch.at);
-        let at = self.now;
+        self.now = self.now.max(batch.at.shifted(self.clock_offset_ms));
 
         // A state from before incarnations existed keeps zero: its replicas are upgraded one by one
         // and would not agree on a value.
         if pristine {
-            self.incarnation = Incarnation(at.0);
+            self.incarnation = Incarnation(self.now.0);
         }
 
         self.revision = revision;
@@ -60,6 +59,8 @@ impl State {
         self.advance_history(&mut changed);
 
         for command in &batch.commands {
+            // A command can step the clock.
+            let at = self.now;
             let old = command
                 .export()
                 .and_then(|new| self.export(&new.service, &new.cluster))
@@ -83,9 +84,9 @@ impl State {
             outcomes.push(outcome);
         }
 
-        self.advance_rotations(at, &mut changed);
-        self.advance_drains(at, &mut changed);
-        self.advance_gateway_drains(at, &mut changed);
+        self.advance_rotations(self.now, &mut changed);
+        self.advance_drains(self.now, &mut changed);
+        self.advance_gateway_drains(self.now, &mut changed);
 
         Applied {
             outcomes,
@@ -347,6 +348,14 @@ impl State {
                 self.check_session(cluster, *session)?;
                 self.confirm_published(cluster, changed)
             }
+            Command::StepClock {
+                from_offset_ms,
+                by_ms,
+            } => {
+                self.step_clock(*from_offset_ms, *by_ms, changed);
+                Ok(())
+            }
+            Command::SkipInRotation { cluster, without } => self.skip_in_rotation(cluster, without),
             Command::RecordOperation { .. } => Ok(()),
         }
     }

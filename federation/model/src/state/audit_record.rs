@@ -55,6 +55,7 @@ impl PendingRecord {
             Command::PatchExport { patch, .. } => of_export(&patch.export),
             Command::RaiseCommandSet { .. }
             | Command::RecordRollback { .. }
+            | Command::StepClock { .. }
             | Command::MergeSavedState { .. }
             | Command::ConfirmPublished { .. } => Self::None,
             Command::RemoveExport {
@@ -133,6 +134,13 @@ impl PendingRecord {
                         skipped,
                     },
                 )
+            }
+            Command::SkipInRotation { cluster, without } => {
+                let change = Change::RotationRequested {
+                    cluster: cluster.clone(),
+                    skipped: without.iter().cloned().collect(),
+                };
+                Self::IfAccepted(Actor::Servers, change)
             }
             Command::AbortRotation { cluster, by } => {
                 let change = Change::RotationAborted {

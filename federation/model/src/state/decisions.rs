@@ -17,9 +17,10 @@ impl State {
         &self.decisions
     }
 
-    /// Whether a new drain leaves its cluster as the last resort, unless the operator chooses.
-    pub fn drains_are_last_resort(&self) -> bool {
-        self.drains_are_last_resort
+    /// Whether the installation began after release 0.3. Its drains then leave a cluster as the last
+    /// resort, and its clusters may be offline for any time.
+    pub fn has_new_defaults(&self) -> bool {
+        self.has_new_defaults
     }
 
     /// The copy for agents. `None` until all servers record decisions.
@@ -38,7 +39,7 @@ impl State {
             servers,
             ca_sha256,
             vip_ranges: self.vip_ranges,
-            drains_are_last_resort: self.drains_are_last_resort,
+            has_new_defaults: self.has_new_defaults,
             decisions: Arc::clone(&self.decisions),
         })
     }
@@ -55,7 +56,7 @@ impl State {
         self.command_set = self.command_set.max(to);
 
         if self.supports_recovery() && !had_recovery {
-            self.drains_are_last_resort = is_new_installation;
+            self.has_new_defaults = is_new_installation;
             for subject in BTreeSet::from_iter(self.subjects()) {
                 let decision = self.decision_about(&subject);
                 let at = decision.own_time();

@@ -86,7 +86,10 @@ impl State {
             session.withdrawn.remove(&new.service);
         }
 
-        let first_seen = present.map_or(at, |p| p.first_seen);
+        let first_seen = present.map_or_else(
+            || self.first_seen_of_new_export(&new.service, at),
+            |p| p.first_seen,
+        );
         let unchanged = present.is_some_and(|p| p.same_content(new));
         let recovery = present
             .map(|p| p.recovery.observe_endpoints(p.ready(), new.ready(), at))
@@ -113,6 +116,20 @@ impl State {
         }
 
         Ok(())
+    }
+
+    /// The oldest export wins conflicts, so a new export must be the youngest, also after the clock
+    /// has stepped back.
+    fn first_seen_of_new_export(&self, service: &ServiceId, at: UnixMillis) -> UnixMillis {
+        let others = self
+            .exports
+            .get(service)
+            .into_iter()
+            .flat_map(BTreeMap::values);
+        match others.map(|other| other.first_seen).max() {
+            Some(latest) if latest > at && self.supports_ageing() => latest.plus(1),
+            _ => at,
+        }
     }
 
     pub(super) fn remove_export(

@@ -52,7 +52,7 @@ impl State {
         state.revision = state.revision.max(trusted_view.revision);
         state.incarnation = state.incarnation.max(newest.incarnation);
         state.history.lineage = Some(newest.lineage);
-        state.drains_are_last_resort = newest.drains_are_last_resort;
+        state.has_new_defaults = newest.has_new_defaults;
         if !state.has_assigned_vips() {
             state.vip_ranges = newest.vip_ranges;
         }

@@ -2,6 +2,7 @@
 
 mod assigned_domains;
 mod audit;
+mod clock;
 mod drains;
 mod exports;
 mod leases;

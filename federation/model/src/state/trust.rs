@@ -13,6 +13,7 @@ use crate::cluster::Cluster;
 use crate::export::Export;
 use crate::ids::{ClusterId, InstanceId, Revision, SessionNumber, UnixMillis};
 use crate::item::ItemKey;
+use crate::operator_state::Subject;
 use crate::rejection::{Rejection, check_limits};
 use crate::revocation::{MAX_REVOKED, Revoked};
 use crate::rotation::{Progress, Rotation, RotationTarget, Step};
@@ -42,17 +43,7 @@ impl State {
     ) -> Outcome {
         let domain = self.domain_of(cluster)?;
 
-        for skipped in without {
-            let found = self.clusters.get(skipped);
-            let found = found.ok_or_else(|| Rejection::UnknownCluster {
-                cluster: skipped.clone(),
-            })?;
-            if found.lease.is_held() {
-                return Err(Rejection::ClusterAlive {
-                    cluster: skipped.clone(),
-                });
-            }
-        }
+        self.check_disconnected(without)?;
 
         if let Some(rotation) = self.rotations.get_mut(&domain) {
             if without.is_empty() {
@@ -80,6 +71,36 @@ impl State {
         let rotation = Rotation::new(Step::Requested, self.revision, at, without.clone());
         self.rotations.insert(domain.clone(), rotation);
         changed.push(ItemKey::Bundle(domain));
+        Ok(())
+    }
+
+    /// Lets the present rotation skip the disconnected clusters `without`.
+    pub(super) fn skip_in_rotation(
+        &mut self,
+        cluster: &ClusterId,
+        without: &BTreeSet<ClusterId>,
+    ) -> Outcome {
+        let trust_domain = self.domain_of(cluster)?;
+        self.check_disconnected(without)?;
+
+        let Some(rotation) = self.rotations.get_mut(&trust_domain) else {
+            return Err(Rejection::NoRotation { trust_domain });
+        };
+        rotation.skipped.extend(without.iter().cloned());
+        Ok(())
+    }
+
+    fn check_disconnected(&self, clusters: &BTreeSet<ClusterId>) -> Outcome {
+        for id in clusters {
+            let cluster = id.clone();
+            match self.clusters.get(id) {
+                None => return Err(Rejection::UnknownCluster { cluster }),
+                Some(found) if found.lease.is_held() => {
+                    return Err(Rejection::ClusterAlive { cluster });
+                }
+                Some(_) => {}
+            }
+        }
         Ok(())
     }
 
@@ -167,7 +188,10 @@ impl State {
                     .remove(domain)
                     .map(|rotation| rotation.skipped)
                     .unwrap_or_default();
-                let rotation = Rotation::new(Step::Announced, self.revision, at, skipped);
+                let rotation = Rotation {
+                    old_revocations: self.revoked_certificates(domain),
+                    ..Rotation::new(Step::Announced, self.revision, at, skipped)
+                };
                 self.rotations.insert(domain.clone(), rotation);
             }
             (Some(Step::Retiring), None) => {
@@ -217,7 +241,7 @@ impl State {
                     }
                 }
                 None => {
-                    self.rotations.remove(&domain);
+                    self.finish_rotation(&domain, changed);
                     Change::RotationAdvanced {
                         trust_domain: domain.clone(),
                         step: "over".to_owned(),
@@ -227,6 +251,35 @@ impl State {
 
             self.audit.record(self.revision, at, Actor::Servers, change);
             changed.push(ItemKey::Bundle(domain));
+        }
+    }
+
+    fn revoked_certificates(&self, domain: &TrustDomain) -> BTreeSet<Revoked> {
+        if !self.supports_ageing() {
+            return BTreeSet::new();
+        }
+
+        let revoked = self.revoked.get(domain).into_iter().flatten();
+        revoked
+            .filter(|it| matches!(it, Revoked::Certificate(_)))
+            .cloned()
+            .collect()
+    }
+
+    /// Also forgets the revoked certificates of the old CA, which no cluster trusts any longer. A
+    /// skipped cluster may still have connections that their revocation must close.
+    fn finish_rotation(&mut self, domain: &TrustDomain, changed: &mut Vec<ItemKey>) {
+        let Some(rotation) = self.rotations.remove(domain) else {
+            return;
+        };
+        if rotation.progress.target == RotationTarget::Old || !rotation.skipped.is_empty() {
+            return;
+        }
+
+        for what in rotation.old_revocations {
+            // Lifting cannot fail.
+            let _ = self.revoke(domain, &what, true, changed);
+            self.record_subject(&Subject::Revocation(domain.clone(), what), self.now);
         }
     }
 
@@ -297,6 +350,7 @@ impl State {
                 session,
             },
         );
+        self.forget_oldest_removal();
         self.tokens.retain(|_, token| &token.cluster != cluster);
         let exported = self
             .exports

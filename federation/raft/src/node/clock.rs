@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use federation_model::UnixMillis;
 
@@ -14,12 +14,7 @@ impl Clock {
     /// The system's clock, which may jump.
     #[must_use]
     pub fn system() -> Self {
-        Self::of(|| {
-            let since = SystemTime::now()
-                .duration_since(UNIX_EPOCH)
-                .unwrap_or_default();
-            UnixMillis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
-        })
+        Self::of(|| UnixMillis::of(SystemTime::now()))
     }
 
     /// A clock that returns the result of `reading`.

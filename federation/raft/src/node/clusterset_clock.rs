@@ -5,7 +5,8 @@
 //! wall clock has two uses. It sets the time when no server knows it: for the first batch ever, and
 //! for the first one after all servers have restarted. And the time slowly follows the leader's
 //! wall clock, too slowly for a wrong clock to expire a lease. So neither a jump of a wall clock
-//! nor a change of leader makes the time jump.
+//! nor a change of leader makes the time jump. Larger corrections are steps, which the catalog adds
+//! to this time.
 
 use std::time::Duration;
 

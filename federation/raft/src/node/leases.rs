@@ -114,8 +114,8 @@ async fn expire_leases(
             }
         } else {
             // No lease can become due earlier meanwhile: renewals extend leases, and new ones last
-            // longer than this.
-            tokio::time::sleep(wait.max(Duration::from_millis(1))).await;
+            // longer than this. The limit is for a step of the clock between the two readings.
+            tokio::time::sleep(wait.clamp(Duration::from_millis(1), IDLE_INTERVAL)).await;
         }
     }
 }

@@ -34,21 +34,24 @@ impl ClustersetTime {
         }
     }
 
-    /// The time for a batch that this server proposes as leader. It never decreases.
+    /// The time for a batch that this server proposes as leader. It never decreases, and lacks the
+    /// steps of the clock.
     pub(crate) fn next_batch_time(&self) -> UnixMillis {
-        let (mut clock, now) = self.updated_clock();
-        clock.next_batch_time(now, self.wall.now())
+        let mut reading = self.read();
+        reading.clock.next_batch_time(reading.elapsed, reading.wall)
     }
 
     /// The current time.
     pub(crate) fn now(&self) -> UnixMillis {
-        let (clock, now) = self.updated_clock();
-        clock.read(now, self.wall.now())
+        let reading = self.read();
+        let steady = reading.clock.read(reading.elapsed, reading.wall);
+        steady.shifted(reading.offset_ms)
     }
 
-    /// The clock with the last applied batch, and the monotonic time since the start.
-    fn updated_clock(&self) -> (MutexGuard<'_, ClustersetClock>, Duration) {
+    fn read(&self) -> Reading<'_> {
         let last = self.catalog.last_batch();
+        let offset_ms = last.map_or(0, |last| last.offset_ms);
+        let without_steps = |time: UnixMillis| time.shifted(offset_ms.saturating_neg());
 
         let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(last) = last {
@@ -57,14 +60,26 @@ impl ClustersetTime {
             } else {
                 BatchSource::Replayed
             };
-
-            clock.observe(
-                last.at,
-                last.seen.saturating_duration_since(self.started),
-                source,
-            );
+            let seen = last.seen.saturating_duration_since(self.started);
+            clock.observe(without_steps(last.at), seen, source);
         }
 
-        (clock, self.started.elapsed())
+        Reading {
+            clock,
+            elapsed: self.started.elapsed(),
+            wall: without_steps(self.wall.now()),
+            offset_ms,
+        }
     }
+}
+
+/// The clock with the last applied batch, and its inputs.
+struct Reading<'a> {
+    clock: MutexGuard<'a, ClustersetClock>,
+    /// The monotonic time since the start.
+    elapsed: Duration,
+    /// The wall clock, minus `offset_ms`.
+    wall: UnixMillis,
+    /// The sum of the clock's steps.
+    offset_ms: i64,
 }

@@ -60,6 +60,8 @@ pub(crate) struct LastBatch {
     pub(crate) revision: Revision,
     /// The clusterset's time when the leader proposed it.
     pub(crate) at: UnixMillis,
+    /// The sum of the clock's steps, which `at` includes.
+    pub(crate) offset_ms: i64,
     /// When this server applied it.
     pub(crate) seen: Instant,
 }
@@ -147,6 +149,7 @@ impl CatalogStore {
             *last = Some(LastBatch {
                 revision,
                 at: state.now(),
+                offset_ms: state.clock_offset_ms(),
                 seen: Instant::now(),
             });
 
@@ -187,6 +190,7 @@ impl CatalogStore {
         let last = Some(LastBatch {
             revision: Revision(0),
             at: at.max(state.now()),
+            offset_ms: state.clock_offset_ms(),
             seen: Instant::now(),
         });
 

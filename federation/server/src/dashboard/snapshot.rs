@@ -12,7 +12,7 @@ use federation_raft::{MemberAnswers, NodeStatus};
 
 use super::views::capacity::{Losses, declares_capacity};
 use super::views::routing::PlannedRouting;
-use crate::expiry;
+
 use crate::health::catalog::CatalogSummary;
 use crate::health::live::LiveMeasurements;
 use crate::health::report::HealthReport;
@@ -91,7 +91,7 @@ impl CachedRouting {
             && self.inputs.iter().all(unchanged);
 
         // With a capacity, the demand is an input too, and it changes with each report.
-        now.since(self.at) < MAX_ROUTING_AGE_MILLIS
+        now.0.abs_diff(self.at.0) < MAX_ROUTING_AGE_MILLIS
             || (unchanged && !declares_capacity(state.exports()))
     }
 }
@@ -313,7 +313,10 @@ impl ThisServer {
             publishers: context.metrics.publishers.get(),
             memory_bytes: context.metrics.resident.get(),
             refused: context.metrics.refusal_counts(),
-            certificates: expiry::own_expiry(&context.trust),
+            certificates: vec![(
+                "authority of the clusterset",
+                context.trust.ca_lifetime().not_after,
+            )],
         }
     }
 }

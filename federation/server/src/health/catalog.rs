@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use federation_model::{ClusterId, Export, Import, ServiceId, State};
 
-use crate::expiry;
+use crate::expiry::{self, KnownCertificate};
 use crate::trust::clusters_with_shared_ca;
 
 /// Summary of all services and clusters.
@@ -14,8 +14,8 @@ pub(crate) struct CatalogSummary {
     pub(crate) services: Vec<ServiceSummary>,
     /// The exports of each cluster; clusters without exports are absent.
     pub(crate) clusters_by_id: BTreeMap<ClusterId, ClusterSummary>,
-    /// When the CA of each cluster expires, in seconds since 1970.
-    pub(crate) ca_expiry: Vec<(String, i64)>,
+    /// The CAs of clusters and federated trust domains.
+    pub(crate) cas: Vec<KnownCertificate>,
     /// The groups of clusters that use the same CA key.
     pub(crate) shared_cas: Vec<Vec<String>>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct ClusterSummary {
 impl CatalogSummary {
     pub(crate) fn of(state: &State) -> Self {
         let mut catalog = Self {
-            ca_expiry: expiry::cluster_ca_expiry(state),
+            cas: expiry::catalog_cas(state),
             shared_cas: clusters_with_shared_ca(state),
             ..Self::default()
         };

@@ -107,6 +107,30 @@ impl LiveMeasurements {
         ))
     }
 
+    /// The last measurements of each cluster whose agent is connected, at any age.
+    pub(crate) fn last_of_connected_clusters(&self) -> Vec<(ClusterId, Arc<Measurements>)> {
+        let live = self.live.borrow();
+        let connected = live.clusters.iter().filter(|(id, _)| live.is_connected(id));
+        connected
+            .map(|(id, it)| (id.clone(), Arc::clone(&it.measurements)))
+            .collect()
+    }
+
+    /// The milliseconds by which the wall clock of each agent is ahead of the clusterset's clock.
+    pub(crate) fn clock_offsets(&self) -> BTreeMap<ClusterId, i64> {
+        let live = self.live.borrow();
+        let offset =
+            |id: &ClusterId| Some((id.clone(), live.current(id)?.measurements.clock_offset_ms?));
+        live.clusters.keys().filter_map(offset).collect()
+    }
+
+    /// The clusters whose agents were connected, and are not at this moment.
+    pub(crate) fn unconnected(&self) -> Vec<ClusterId> {
+        let live = self.live.borrow();
+        let known = live.last_connected.keys();
+        known.filter(|id| !live.is_connected(id)).cloned().collect()
+    }
+
     /// The demand by which the agent of `cluster` spills over, unless it is outdated.
     pub(super) fn reported_demand(&self, cluster: &ClusterId) -> BTreeMap<ServiceId, Rate> {
         self.live
@@ -163,6 +187,7 @@ impl LiveMeasurements {
         let mut signals = BTreeMap::new();
         self.live.send_if_modified(|live| {
             live.update_connections();
+            live.forget_removed_clusters(state);
             let of = |cluster: &Cluster| {
                 (
                     cluster.id.clone(),

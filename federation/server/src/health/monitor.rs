@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -12,6 +12,7 @@ use super::drain_aborts;
 use super::live::LiveMeasurements;
 use super::report::{HealthInputs, HealthReport, ServerFacts};
 use super::rooms::RoomCache;
+use super::time;
 use crate::expiry;
 use crate::history::History;
 use crate::services::Context;
@@ -131,7 +132,7 @@ impl HealthMonitor {
             signals: &self.live.signals(&state, now, connections_known),
             raft: &raft,
             members: &members,
-            server: &server_facts(context),
+            server: &server_facts(context, &catalog),
             previous: &self.report(),
         };
 
@@ -157,11 +158,14 @@ impl HealthMonitor {
     }
 }
 
-fn server_facts(context: &Context) -> ServerFacts {
+fn server_facts(context: &Context, catalog: &CatalogSummary) -> ServerFacts {
+    let certificates = expiry::all_certificates(context, &catalog.cas);
+
     ServerFacts {
         version: federation_kit::build_info::version().to_owned(),
         disk_full: context.node.disk_status().borrow().low,
-        certificates: expiry::own_expiry(&context.trust),
+        ending_certificates: expiry::ending(&certificates, SystemTime::now()),
+        time: time::evaluate(context),
         refused_agents: context.recently_refused_agents(),
         history: context.history_health(),
     }

@@ -8,13 +8,12 @@ use federation_health::measurements::ClusterSignals;
 use federation_health::paths::unusable_relays;
 use federation_health::{
     CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, HistoryHealth,
-    Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
+    Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth, TimeHealth,
 };
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
 use federation_raft::{MemberAnswers, MemberRole, MemberStatus, NodeStatus};
 
 use super::catalog::CatalogSummary;
-use crate::expiry;
 
 /// The health of the clusterset at one point in time.
 #[derive(Debug, Clone, Default)]
@@ -57,8 +56,9 @@ pub(crate) struct HealthInputs<'a> {
 pub(crate) struct ServerFacts {
     pub(crate) version: String,
     pub(crate) disk_full: bool,
-    /// Expiry of the clusterset CA and of this server's certificate: name, and seconds since 1970.
-    pub(crate) certificates: Vec<(&'static str, i64)>,
+    /// The certificates that need attention: description, and remaining seconds.
+    pub(crate) ending_certificates: Vec<(String, i64)>,
+    pub(crate) time: TimeHealth,
     /// Agents that this server refused recently, because of their identity or their trust domain.
     pub(crate) refused_agents: BTreeSet<RefusedAgent>,
     pub(crate) history: HistoryHealth,
@@ -197,7 +197,8 @@ fn federation_health(
         servers: raft.members.iter().map(server_health).collect(),
         stalled_servers: raft.stalled.iter().map(|server| server.0).collect(),
         expired: state.clusters().filter_map(expired).collect(),
-        expiring_certificates: expiry::expiring(&server.certificates, &catalog.ca_expiry, now),
+        expiring_certificates: server.ending_certificates.clone(),
+        time: server.time.clone(),
         shared_cas: catalog.shared_cas.clone(),
         refused_agents: server.refused_agents.clone(),
         history: server.history.clone(),

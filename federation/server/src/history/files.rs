@@ -128,8 +128,35 @@ impl HistoryFiles {
         }
 
         for (kind, hours) in HOURS {
-            // Missing if the server was stopped in that hour.
-            let _ = fs::remove_file(self.traffic(kind, hour.saturating_sub(hours + 1)));
+            self.remove_distant_files(kind, hour, hours + 1);
+        }
+    }
+
+    /// Keeps the `kept` files that are nearest to `hour`. A rule by age would let a wrong clock delete
+    /// all of them.
+    fn remove_distant_files(&self, kind: &str, hour: u64, kept: u64) {
+        let prefix = format!("traffic-{kind}-");
+        let hour_of = |entry: fs::DirEntry| -> Option<u64> {
+            let name = entry.file_name().into_string().ok()?;
+            name.strip_prefix(&prefix)?
+                .strip_suffix(".jsonl")?
+                .parse()
+                .ok()
+        };
+
+        let entries = fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let mut stored: Vec<u64> = entries.filter_map(hour_of).collect();
+        stored.sort_by_key(|other| other.abs_diff(hour));
+
+        for distant in stored
+            .into_iter()
+            .skip(usize::try_from(kept).unwrap_or(usize::MAX))
+        {
+            // The next minute repeats it.
+            let _ = fs::remove_file(self.traffic(kind, distant));
         }
     }
 }
@@ -174,5 +201,22 @@ mod tests {
             .unwrap();
         file.write_all(b"{\"minute\":6").unwrap();
         assert_eq!(files.load_traffic(now), periods);
+    }
+
+    #[test]
+    fn files_from_before_outages_are_removed_but_not_by_a_wrong_clock() {
+        let root = tempfile::tempdir().unwrap();
+        let files = HistoryFiles::new(root.path().to_owned());
+        for hour in [10, 11, 50, 98, 99, 100] {
+            fs::write(files.traffic("minutes", hour), "").unwrap();
+        }
+
+        for now_hour in [100, 9_000] {
+            files.append_traffic(&[], UnixMillis(now_hour * HOUR_MILLIS));
+            let kept: Vec<u64> = (0..200)
+                .filter(|hour| files.traffic("minutes", *hour).exists())
+                .collect();
+            assert_eq!(kept, [98, 99, 100]);
+        }
     }
 }

@@ -127,6 +127,13 @@ impl LinkHistory {
         }
     }
 
+    /// Forgets the links without a sample of the last day, such as those of removed clusters.
+    pub(super) fn expire(&mut self, now: UnixMillis) {
+        let is_recent = |sample: &StoredSample| now.since(sample.at()) <= DAY_MILLIS;
+        self.0
+            .retain(|_, link| link.stored.back().is_some_and(is_recent));
+    }
+
     /// The time between two samples of a link, in milliseconds.
     pub(crate) fn interval(&self) -> u64 {
         let per_link = MAX_TOTAL / self.0.len().max(1);
@@ -181,5 +188,20 @@ mod tests {
         assert_eq!(add(15, true), [0, 15]);
         assert_eq!(add(17, false), [0, 15, 17]);
         assert_eq!(add(90_000, true), [90_000]);
+    }
+
+    #[test]
+    fn link_of_a_removed_cluster_is_forgotten_after_a_day() {
+        let measurements = Measurements {
+            links: [("ci".parse().unwrap(), LinkSample::default())].into(),
+            ..Measurements::default()
+        };
+        let mut history = LinkHistory::default();
+        history.add(&"east".parse().unwrap(), &measurements, UnixMillis(0));
+
+        history.expire(UnixMillis(DAY_MILLIS));
+        assert_eq!(history.0.len(), 1);
+        history.expire(UnixMillis(DAY_MILLIS + 1));
+        assert!(history.0.is_empty());
     }
 }

@@ -241,7 +241,7 @@ impl Period {
         let minutes = u32::try_from(kept)
             .unwrap_or(u32::MAX)
             .saturating_mul(self.length);
-        self.minute.saturating_add(minutes) >= minute_of(now)
+        (self.minute..=self.minute.saturating_add(minutes)).contains(&minute_of(now))
     }
 
     /// Whether it is one minute long.

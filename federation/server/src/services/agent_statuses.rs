@@ -17,6 +17,9 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(10);
 /// How long a refused agent is reported. Agents with several servers call each one less often.
 const FOREIGN_REPORTED_FOR: Duration = Duration::from_secs(60);
 
+/// The report of a silent agent, whose cluster may be removed, makes room after this time.
+const REMEMBERED_FOR: Duration = Duration::from_secs(24 * 3_600);
+
 /// The last report of an agent.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct AgentStatus {
@@ -57,6 +60,11 @@ impl AgentStatuses {
         let now = Instant::now();
         let mut agents = self.lock();
         agents.foreign.remove(cluster);
+        if !agents.reporting.contains_key(cluster) {
+            agents
+                .reporting
+                .retain(|_, it| it.reported_at.elapsed() < REMEMBERED_FOR);
+        }
 
         let (awaited, awaited_since) = match agents.reporting.get(cluster) {
             Some(last) if last.is_recent() && status.applied_revision < last.awaited.0 => {

@@ -93,7 +93,7 @@ pub(super) async fn join(
     tracing::info!(%cluster, "agent joined");
     Ok(wire::JoinResponse {
         chain,
-        bundle: Some(context.trust.bundle().into()),
+        bundle: Some((&context.trust.bundle()).into()),
         clusterset: context.trust.clusterset().to_string(),
         servers: context.agent_addresses()?,
     })

@@ -21,14 +21,37 @@ use super::Context;
 /// seconds.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
 
-/// The last refused or copied agent of each cluster, and when it was noticed.
+/// The refusals of the last minute, with their times.
 #[derive(Debug, Default)]
-pub struct RefusedAgents(Mutex<BTreeMap<ClusterId, (RefusedAgent, Instant)>>);
+pub struct RefusedAgents {
+    /// The last refused or copied agent of each cluster.
+    agents: Mutex<BTreeMap<ClusterId, (RefusedAgent, Instant)>>,
+    /// The clusters that were off for too long.
+    locked_out: Mutex<BTreeMap<ClusterId, Instant>>,
+}
 
 impl RefusedAgents {
+    pub(super) fn record_locked_out(&self, cluster: &ClusterId) {
+        let mut clusters = self
+            .locked_out
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        clusters.insert(cluster.clone(), Instant::now());
+    }
+
+    /// The clusters that were refused recently, because they were off for too long.
+    pub(crate) fn locked_out(&self) -> Vec<ClusterId> {
+        let mut clusters = self
+            .locked_out
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        clusters.retain(|_, at| at.elapsed() < REPORTED_FOR);
+        clusters.keys().cloned().collect()
+    }
+
     /// The agents that were refused recently.
     fn recent(&self) -> BTreeSet<RefusedAgent> {
-        let mut agents = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
         agents.retain(|_, (_, at)| at.elapsed() < REPORTED_FOR);
         agents.values().map(|(agent, _)| agent.clone()).collect()
     }
@@ -62,7 +85,7 @@ impl RefusedAgents {
     }
 
     pub(super) fn forget(&self, cluster: &ClusterId) {
-        self.0
+        self.agents
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(cluster);
@@ -89,7 +112,7 @@ impl RefusedAgents {
     }
 
     fn insert(&self, cluster: &ClusterId, agent: RefusedAgent) {
-        let mut agents = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
         agents.insert(cluster.clone(), (agent, Instant::now()));
     }
 }

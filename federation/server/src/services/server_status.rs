@@ -1,11 +1,14 @@
 //! The status of one server, for operators.
 
+use std::time::SystemTime;
+
 use federation_api::federation as wire;
 use federation_health::RefusedAgent;
 use federation_model::{Lease, State};
 
 use super::Context;
 use crate::expiry;
+use crate::health::time;
 use crate::trust::clusters_with_shared_ca;
 
 pub(super) fn status(context: &Context) -> wire::StatusResponse {
@@ -18,6 +21,17 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
     let health = context.health.report();
     let history = context.history_health();
     let shared_cas = context.node.read(|state, _| clusters_with_shared_ca(state));
+
+    let certificates = expiry::all_certificates(
+        context,
+        &context.node.read(|state, _| expiry::catalog_cas(state)),
+    );
+    let ending = expiry::ending(&certificates, SystemTime::now())
+        .into_iter()
+        .map(|(what, remaining_seconds)| wire::EndingCertificate {
+            what,
+            remaining_seconds,
+        });
 
     // Two lists, because an earlier CLI advises to remove the cluster of each entry in
     // `refused_agents`.
@@ -46,7 +60,17 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
         uptime_seconds: context.uptime().as_secs(),
         leader_unix_millis: context.node.last_batch_at().0,
         expired,
-        ending: expiry::expiring_certificates(&context.node, &context.trust),
+        ending: ending.collect(),
+        certificates: expiry::earliest_of_each_kind(&certificates),
+        time: Some(time::evaluate(context).into()),
+        now_unix_millis: context.node.now().0,
+        unconnected_clusters: context
+            .health
+            .live
+            .unconnected()
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         refused: refused
             .into_iter()
             .map(|(reason, count)| (reason.to_owned(), count))

@@ -95,6 +95,7 @@ fn config(id: ServerId, dir: &Path) -> Config {
         timing: Timing::default(),
         await_restore: false,
         drains_are_last_resort: None,
+        max_offline_days: None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Details of a certificate and its problems, for operators.
 
 use std::fmt;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use federation_model::CaId;
 use rustls_pki_types::CertificateDer;
@@ -13,9 +13,6 @@ use crate::bundle_set::ca_id;
 use crate::lifetime::{Lifetime, unix_seconds};
 use crate::peer_error::PeerError;
 use crate::svid::{Svid, parse_certificate, uri_names, validity};
-
-/// How long before expiry a certificate gets a warning.
-const EXPIRY_WARNING: Duration = Duration::from_secs(48 * 3600);
 
 /// Type of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +45,7 @@ pub enum CertificateWarning {
     #[error("peers would reject it as an X509-SVID: {0}")]
     Leaf(PeerError),
     /// It expires soon.
-    #[error("it expires within 48 hours; renew it")]
+    #[error("it expires soon; renew it")]
     ExpiresSoon,
 }
 
@@ -116,7 +113,7 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
         warnings.push(CertificateWarning::Ca(CaProblem::NotYetValid));
     } else if seconds > lifetime.not_after {
         warnings.push(CertificateWarning::Ca(CaProblem::Expired));
-    } else if unix_seconds(now + EXPIRY_WARNING) > lifetime.not_after {
+    } else if lifetime.needs_notice(seconds) {
         warnings.push(CertificateWarning::ExpiresSoon);
     }
 

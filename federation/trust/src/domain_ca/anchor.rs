@@ -4,6 +4,9 @@
 //! However, OpenSSL and Envoy's SPIFFE validator only accept self-signed certificates as the end of
 //! a path. Therefore the bundle contains a self-signed certificate with the same name and key, to
 //! which the issued certificates lead as well.
+//!
+//! The holder of the key can sign such a certificate with any dates. So a CA does not end while its
+//! key is present, and no date is a reason to replace a key.
 
 use std::time::SystemTime;
 
@@ -18,38 +21,26 @@ use super::{DomainCa, random_serial, uri};
 use crate::bundle_set::Anchor;
 use crate::ca::path_len;
 use crate::error::TrustError;
-use crate::lifetime::{BACK_DATING, Lifetime, unix_seconds};
+use crate::lifetime::{dates, unix_seconds};
 use crate::names::with_names;
-use crate::svid::parse_certificate;
+use crate::svid::{lifetime_of, parse_certificate};
 
 impl DomainCa {
-    /// The certificate for the domain's bundle: the CA certificate itself if it is self-signed,
-    /// otherwise a new self-signed one with the same name, key and expiry. Store it, because each
-    /// call produces a different certificate.
+    /// The certificate for the domain's bundle, with the [extended period](crate::Lifetime::extended_at).
+    /// It is the CA certificate itself if that fits. Store it, because each call can produce a
+    /// different certificate.
     ///
     /// # Errors
-    /// When the CA has expired.
+    /// When the key cannot sign.
     pub fn anchor(&self, now: SystemTime) -> Result<CertificateDer<'static>, TrustError> {
         let own = self.certificate();
-        if self.chain.root() == Some(own) {
+        let lifetime = self.lifetime.extended_at(unix_seconds(now));
+        if self.chain.root() == Some(own) && lifetime == self.lifetime {
             return Ok(own.clone());
         }
 
         let parsed = parse_certificate(own).map_err(TrustError::Svid)?;
-        let from =
-            unix_seconds(now).saturating_sub(i64::try_from(BACK_DATING.as_secs()).unwrap_or(0));
-        let lifetime = Lifetime {
-            not_before: from,
-            ..self.lifetime
-        };
-
-        let expired = || TrustError::CaExpired {
-            domain: self.domain.clone(),
-        };
-        let (not_before, not_after) = lifetime
-            .within(self.lifetime)
-            .ok_or_else(expired)?
-            .dates()?;
+        let (not_before, not_after) = dates(lifetime)?;
 
         let mut params = CertificateParams::default();
         params.not_before = not_before;
@@ -74,6 +65,34 @@ impl DomainCa {
         let made = with_names(nameless.der(), name, Some(name), &key);
         made.filter(|made| self.matches_anchor(made))
             .ok_or(TrustError::Name)
+    }
+
+    /// This CA for peers that trust `anchor`: it signs as long as that is valid.
+    ///
+    /// # Errors
+    /// When the anchor is malformed.
+    pub fn with_anchor(&self, anchor: &CertificateDer<'_>) -> Result<Self, TrustError> {
+        Ok(Self {
+            signing_lifetime: lifetime_of(anchor).map_err(TrustError::Svid)?,
+            ..self.clone()
+        })
+    }
+
+    /// This CA for peers that [ignore its dates](crate::BundleSet::of_clusterset).
+    #[must_use]
+    pub fn without_end(&self) -> Self {
+        Self {
+            signing_lifetime: crate::Lifetime::UNLIMITED,
+            ..self.clone()
+        }
+    }
+
+    /// Whether it needs a new [anchor](Self::anchor) at `now`.
+    pub fn needs_extension(&self, now: SystemTime) -> bool {
+        let now = unix_seconds(now);
+        let needed = self.lifetime.extended_at(now);
+
+        !self.signing_lifetime.contains(now) || self.signing_lifetime.not_after < needed.not_after
     }
 
     /// Whether certificates of this CA verify against `anchor`: it has the same name and key, and

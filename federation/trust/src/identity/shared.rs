@@ -10,6 +10,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
 use crate::identity::Identity;
+use crate::lifetime::Lifetime;
 
 /// An [`Identity`] that can be set and replaced at run time. Clones share it. New handshakes use
 /// the current identity; established connections are not affected.
@@ -36,6 +37,11 @@ impl SharedIdentity {
     /// The current identity.
     pub fn get(&self) -> Option<Arc<Identity>> {
         self.0.load_full()
+    }
+
+    /// The validity period of the current certificate.
+    pub fn lifetime(&self) -> Option<Lifetime> {
+        self.0.load().as_ref().map(|identity| identity.lifetime())
     }
 
     fn certified_key(&self) -> Option<Arc<CertifiedKey>> {

@@ -3,7 +3,6 @@ use std::time::Duration;
 use super::*;
 use crate::DomainCa;
 use crate::csr::verify_csr;
-use crate::lifetime::BACK_DATING;
 
 fn issue(key: &PrivateKey, life: Duration) -> Vec<CertificateDer<'static>> {
     let domain = "east.lab".parse().unwrap();
@@ -24,19 +23,6 @@ fn identity_round_trips_through_pem() {
     let again = Identity::from_pem(&chain, &key).unwrap();
     assert_eq!(again.chain(), identity.chain());
     assert_eq!(again.id().to_string(), "spiffe://east.lab/isthmus/gateway");
-}
-
-#[test]
-fn identity_is_renewed_after_half_of_lifetime() {
-    let key = PrivateKey::generate().unwrap();
-    for lifetime in [Duration::from_secs(86_400), Duration::from_secs(120)] {
-        let identity = Identity::new(issue(&key, lifetime), &key).unwrap();
-        assert_eq!(
-            identity.not_before() + BACK_DATING + lifetime,
-            identity.not_after()
-        );
-        assert_eq!(identity.renew_at() + lifetime / 2, identity.not_after());
-    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("federation-health", &["federation-model"]),
     ("federation-trust", &["federation-model"]),
     ("federation-api", &["federation-health", "federation-model"]),
-    ("federation-kit", &[]),
+    ("federation-kit", &["federation-model"]),
     (
         "federation-raft",
         &[

@@ -10,8 +10,9 @@ use federation_client::RequestCounts;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
-use federation_kit::expiry::ExpiryMetrics;
-use federation_trust::lifetime::system_time;
+use federation_kit::expiry::Certificates;
+use federation_model::CertificateKind;
+
 use federation_trust::{LocalCa, SharedIdentity};
 use prometheus_client::registry::Registry;
 use serde_json::Value;
@@ -31,8 +32,9 @@ use crate::app::leadership::Leadership;
 use crate::app::planner::saved_local_paths;
 use crate::app::replicas::ReplicaTasks;
 use crate::app::source::Source;
-use crate::ca::ClusterTrust;
+use crate::ca::{CaManager, ClusterTrust};
 use crate::config::Config;
+use crate::jwks::JwksFailures;
 use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::metrics::exported_ports::ExportedPortCollector;
@@ -60,7 +62,8 @@ impl Agent {
         let mut registry = Registry::default();
         build_info::register(&mut registry, "agent");
         let metrics = Metrics::register(&mut registry);
-        register_expiry(identity.clone(), trust.clone(), &mut registry);
+        let certificates =
+            register_certificates(&identity, &installation.ca_manager, &mut registry);
 
         // The parts of every agent.
         let (data_plane, data_plane_seen) = data_plane_config::channel();
@@ -78,6 +81,11 @@ impl Agent {
             &mut registry,
         )
         .await?;
+        let proxies = local_api.xds_status();
+        certificates.add(CertificateKind::Envoy, move || {
+            proxies.certificates().remove(&CertificateKind::Envoy)
+        });
+
         let data = installation.data;
         let (source, feeds) = Source::open(&config, api.as_ref(), &data, &mut registry)?;
         let plan_config = initial_plan_config(&config, &trust);
@@ -92,6 +100,8 @@ impl Agent {
             request_counts: RequestCounts::default(),
             loads: Loads::default(),
             metrics,
+            certificates,
+            jwks_failures: JwksFailures::default(),
         };
 
         // The mesh, if Envoys follow routes and policies.
@@ -159,6 +169,10 @@ impl Agent {
                 let trust = shared.trust.clone();
                 let feeds = ir.clone().zip(limits);
                 let listener = tasks.tls_listener(control, issuer, trust, mesh.sidecars, feeds)?;
+                let identity = listener.identity.clone();
+                shared
+                    .certificates
+                    .add(CertificateKind::AgentListener, move || identity.lifetime());
                 local_api = local_api.with_tls(listener, &mut registry).await?;
             }
         }
@@ -196,6 +210,8 @@ impl Agent {
             loads: shared.loads.clone(),
             trust: shared.trust.clone(),
             trust_problem: installation.ca_manager.problem(),
+            certificates: shared.certificates.clone(),
+            jwks_failures: shared.jwks_failures.clone(),
             gateways: local_api.gateways(),
             gateway_hosts: gateway_hosts.subscribe(),
             xds: local_api.xds_status(),
@@ -261,20 +277,26 @@ impl Agent {
     }
 }
 
-/// Registers when the agent's certificate and the cluster's CA expire.
-fn register_expiry(
-    identity: SharedIdentity,
-    trust: watch::Receiver<Arc<ClusterTrust>>,
+/// Starts the list of certificates with the agent's certificate and the cluster's CA.
+fn register_certificates(
+    identity: &SharedIdentity,
+    ca_manager: &CaManager,
     registry: &mut Registry,
-) {
-    ExpiryMetrics::default()
-        .certificate("agent", move || {
-            identity.get().map(|identity| identity.not_after())
-        })
-        .certificate("cluster_authority", move || {
-            Some(system_time(trust.borrow().signing_ca.lifetime().not_after))
-        })
-        .register(registry);
+) -> Certificates {
+    let certificates = Certificates::register(registry);
+
+    let identity = identity.clone();
+    certificates.add(CertificateKind::Agent, move || identity.lifetime());
+
+    let trust = ca_manager.trust();
+    certificates.add(CertificateKind::ClusterCa, move || {
+        Some(trust.borrow().signing_ca.signing_lifetime())
+    });
+
+    let configured = ca_manager.configured_lifetime();
+    certificates.add(CertificateKind::ConfiguredCa, move || *configured.borrow());
+
+    certificates
 }
 
 /// The settings of the plan before the cluster's objects are loaded.

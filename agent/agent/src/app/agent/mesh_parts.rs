@@ -42,6 +42,7 @@ impl MeshParts {
             &shared.data,
             &shared.source,
             objects,
+            shared.jwks_failures.clone(),
             process,
         )?
         .unzip();

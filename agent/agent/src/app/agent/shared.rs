@@ -7,6 +7,8 @@ use agent_xds::MeshReceiver;
 use federation_client::{AgentHandle, RequestCounts};
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
+use federation_kit::expiry::Certificates;
+use federation_model::CertificateKind;
 use federation_trust::LocalCa;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
@@ -21,6 +23,7 @@ use crate::app::sidecars::SidecarTasks;
 use crate::ca::ClusterTrust;
 use crate::config::Config;
 use crate::control::{LocalApi, RequestLimits};
+use crate::jwks::JwksFailures;
 use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::replicas::DataPlane;
@@ -44,6 +47,9 @@ pub(super) struct Shared {
     pub(super) request_counts: RequestCounts,
     pub(super) loads: Loads,
     pub(super) metrics: Metrics,
+    pub(super) certificates: Certificates,
+    /// Why each JWKS cannot be fetched.
+    pub(super) jwks_failures: JwksFailures,
 }
 
 impl Shared {
@@ -62,9 +68,13 @@ impl Shared {
             && let Some(sidecars) = &kubernetes.sidecars
         {
             let source = self.source.clone();
-            SidecarTasks::bind(&self.config, kubernetes, sidecars, source, mesh, registry)
-                .await
-                .map(Some)
+            let tasks =
+                SidecarTasks::bind(&self.config, kubernetes, sidecars, source, mesh, registry)
+                    .await?;
+            let certificate = tasks.certificate.clone();
+            self.certificates
+                .add(CertificateKind::Webhook, move || certificate.lifetime());
+            Ok(Some(tasks))
         } else {
             Ok(None)
         }

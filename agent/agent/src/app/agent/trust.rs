@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use federation_kit::daemon::Process;
 use federation_model::bundle::CaCertificate;
-use federation_model::{FederationView, Revision};
+use federation_model::{CertificateKind, FederationView, Revision};
 use tokio::sync::watch;
 
 use super::shared::Shared;
@@ -78,9 +78,13 @@ impl Shared {
     pub(super) fn start_workload_certificates(&self, Process { tasks, drain, .. }: &Process) {
         for workload in self.config.workloads.iter().cloned() {
             let issuer = Arc::clone(&self.issuer) as _;
+            let (written, lifetime) = watch::channel(None);
+            self.certificates
+                .add(CertificateKind::WorkloadFile, move || *lifetime.borrow());
+
             tasks.spawn(
                 "workload certificate",
-                workload.maintain_files(issuer, self.trust.clone(), drain.clone()),
+                workload.maintain_files(issuer, self.trust.clone(), written, drain.clone()),
             );
         }
     }

@@ -62,6 +62,7 @@ impl AnswerTask {
         let mut last = None;
         let mut evidence = HostEvidence::default();
         let mut next_step_at = None;
+        let mut ranked_at = UnixMillis(0);
         let started = Instant::now();
         loop {
             let (view, failover) = self.federation.current();
@@ -72,6 +73,15 @@ impl AnswerTask {
                 .get()
                 .map(|client| client.watch.borrow().leader_time)
                 .unwrap_or_default();
+
+            // The clock of servers with a quorum can step back.
+            if self
+                .client
+                .get()
+                .is_some_and(|client| client.watch.borrow().has_quorum())
+            {
+                clock.time = clock.time.min(time);
+            }
 
             let inputs = AnswerInputs {
                 clusters: view.clusters.clone(),
@@ -89,12 +99,15 @@ impl AnswerTask {
                 || view.clusters.len() < 2
                 || started.elapsed() >= START_TIMEOUT;
             let now = ClustersetClock(Arc::clone(&self.client)).now();
-            let is_due = last.as_ref() != Some(&inputs) || next_step_at.is_some_and(|at| at <= now);
+            let is_due = last.as_ref() != Some(&inputs)
+                || next_step_at.is_some_and(|at| at <= now)
+                || now < ranked_at;
 
             if view.revision != Revision(0) && is_informed && is_due {
                 self.table
                     .set(inputs.rank(&self.federation.cluster, &mut evidence, now));
                 next_step_at = evidence.next_change_at(&inputs.failover, now);
+                ranked_at = now;
                 last = Some(inputs);
             }
 

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::{CHECK_INTERVAL, CaManager, store, unix_seconds};
+use crate::ca::CaSource;
 use crate::storage::identity_mirror::IdentityMirror;
 
 /// Delay after the CAs could not be stored or read.
@@ -132,6 +133,14 @@ impl CaManager {
     ) -> Turn {
         let mut replace = false;
         if Instant::now() >= *next_check {
+            match self.extend_anchors() {
+                Ok(true) => return Turn::FilesChanged,
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::error!(error = %chain(&error), "cannot extend the CA, retrying")
+                }
+            }
+
             match self.adopt_renewed_certificate() {
                 Ok(true) => return Turn::FilesChanged,
                 Ok(false) => {}
@@ -156,6 +165,16 @@ impl CaManager {
     }
 
     fn publish_trust(&mut self, published: Option<&Bundle>) {
+        if self.source != CaSource::SelfSigned {
+            let newest = self
+                .rotation
+                .next
+                .as_ref()
+                .unwrap_or(&self.rotation.current);
+            self.configured_lifetime
+                .send_replace(Some(newest.ca.lifetime()));
+        }
+
         let trust = self.rotation.trust(published, unix_seconds());
         self.trust.send_if_modified(|last| {
             let changed = last.bundle != trust.bundle || last.rotation != trust.rotation;

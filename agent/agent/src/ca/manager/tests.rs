@@ -6,6 +6,10 @@ use federation_trust::ca::{KeyKind, RootCa};
 
 use super::super::source::SigningCommand;
 use super::CaSource::SelfSigned;
+use federation_trust::infra::gateway_id;
+use federation_trust::{BundleSet, CertificateIssuer, LocalCa};
+use rustls_pki_types::UnixTime;
+
 use super::*;
 
 fn data(path: &Path) -> Arc<DataDir> {
@@ -321,4 +325,36 @@ async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
         restarted.trust.borrow().bundle.authorities,
         after.bundle.authorities
     );
+}
+
+#[tokio::test]
+async fn ca_keeps_its_key_and_signs_whatever_the_date_is() {
+    let year = Duration::from_secs(365 * 86_400);
+
+    for created in [SystemTime::now() - 11 * year, SystemTime::now() + 11 * year] {
+        let directory = tempfile::tempdir().unwrap();
+        let data = data(directory.path());
+        let ca = DomainCa::create(&domain(), Lifetime::starting_at(created, 10 * year)).unwrap();
+        std::fs::write(data.file("ca.pem"), ca.cert_pem()).unwrap();
+        std::fs::write(data.file("ca.key"), ca.key_pem()).unwrap();
+
+        let trust = open(&data, &SelfSigned).await.unwrap().trust();
+        let trust = Arc::clone(&trust.borrow());
+        assert_eq!(trust.signing_ca.id(), ca.id());
+        assert_eq!(
+            std::fs::read_to_string(data.file("ca.pem")).unwrap(),
+            ca.cert_pem()
+        );
+
+        let issuer = LocalCa::new(Arc::clone(&trust.signing_ca), Duration::from_secs(3_600));
+        let identity = issuer.issue_identity(&gateway_id(&domain())).unwrap();
+        let (bundles, _) = BundleSet::from_bundles([&trust.bundle]);
+        identity.verify(&bundles, UnixTime::now()).unwrap();
+
+        let restarted = open(&data, &SelfSigned).await.unwrap().trust();
+        assert_eq!(
+            restarted.borrow().bundle.authorities,
+            trust.bundle.authorities
+        );
+    }
 }

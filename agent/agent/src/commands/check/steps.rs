@@ -6,19 +6,17 @@ use agent_kubernetes::Client;
 use agent_kubernetes::permissions::{self, IDENTITY_SECRET, Scope};
 use agent_kubernetes::secrets::SecretStore;
 use federation_kit::exit::chain;
-use federation_kit::expiry::remaining;
 use federation_kit::grpc::connect_tcp;
-use federation_trust::lifetime::system_time;
+use federation_trust::lifetime::unix_seconds;
 use federation_trust::pem::read_certificates;
 use federation_trust::svid::lifetime_of;
+use std::time::SystemTime;
 
 use super::report::Report;
 use crate::ca::CaSource;
 use crate::config::{Config, KubernetesConfig};
 use crate::federation::joining;
 
-/// A CA that expires within this time is reported, in hours.
-const EXPIRY_WARNING_HOURS: f64 = 48.0;
 /// Timeout for connecting to a server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -133,13 +131,14 @@ pub(super) fn ca(config: &Config, report: &mut Report) {
             continue;
         };
 
-        let hours = remaining(system_time(lifetime.not_after)) / 3_600.0;
-        let (ok, expiry) = match hours {
-            ..0.0 => (false, "has expired; see docs/tasks/trust.md".to_owned()),
-            0.0..EXPIRY_WARNING_HOURS => {
-                (true, format!("expires in {hours:.0} hours; rotate the CA"))
-            }
-            _ => (true, format!("expires in {:.0} days", hours / 24.0)),
+        let now = unix_seconds(SystemTime::now());
+        let days = lifetime.remaining(now) / 86_400;
+        let (ok, expiry) = if lifetime.remaining(now) < 0 {
+            (false, "has expired; see docs/tasks/trust.md".to_owned())
+        } else if lifetime.needs_notice(now) {
+            (true, format!("expires in {days} days; rotate the CA"))
+        } else {
+            (true, format!("expires in {days} days"))
         };
         report.step("authority", ok, format!("{path} {expiry}"));
     }

@@ -99,6 +99,7 @@ fn translate_with(global_hosts: GlobalHostSettings, resources: &[Value]) -> Tran
         node: None,
         gateway: None,
         network: None,
+        is_in_node_network: Default::default(),
     };
 
     let mut mesh = MeshObjects::from_files(&objects);

@@ -47,7 +47,7 @@ pub(super) fn issue(
     let identity = || -> Result<Identity, TrustError> {
         let key = PrivateKey::generate()?;
         let request = csr::verify_csr(&key.csr()?.0).map_err(TrustError::Csr)?;
-        Identity::new(ca.issue(&request, &id, lifetime(days))?, &key)
+        Identity::new(ca.without_end().issue(&request, &id, lifetime(days))?, &key)
     };
 
     let (chain, key) = identity().map_err(|error| ca_failure(&error))?.to_pem();

@@ -126,7 +126,7 @@ fn plan(survivors: &Survivors, request: &Request) -> Result<TrafficOverride, Fai
 
     let is_last_resort = survivors
         .operator_state()
-        .is_some_and(|state| state.drains_are_last_resort);
+        .is_some_and(|state| state.has_new_defaults);
     Ok(TrafficOverride {
         cluster: cluster.clone(),
         scope: scope.clone(),

@@ -72,7 +72,7 @@ pub(super) fn catalog(
 }
 
 fn verify(page: &AgentView, ca: &Bundle) -> Option<OperatorState> {
-    let (bundles, _) = BundleSet::from_bundles([ca]);
+    let bundles = BundleSet::of_clusterset(ca);
     let signed = page.view.operator_state.as_ref();
     let verified =
         signed.and_then(|signed| operator_state::verify(signed, &bundles, &ca.trust_domain));

@@ -9,6 +9,7 @@ use federation_trust::shared_ca::clusters_with_same_ca_key;
 use rustls_pki_types::CertificateDer;
 use serde::Serialize;
 
+use super::certificates::{self, CertificateRow};
 use super::federate::{self, FederatedDomain};
 use super::rotate::describe;
 use crate::catalog::CatalogView;
@@ -27,6 +28,8 @@ pub struct TrustStatus {
     pub domains: Vec<Domain>,
     /// Federated trust domains outside the clusterset.
     pub federated: Vec<FederatedDomain>,
+    /// One for each kind of certificate.
+    pub certificates: Vec<CertificateRow>,
 }
 
 /// One trust domain.
@@ -82,6 +85,7 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
     }
 
     status.federated = federate::list(client).await?;
+    status.certificates = certificates::fetch(client).await?;
     Ok(status)
 }
 
@@ -124,6 +128,7 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
         revision: view.revision.0,
         domains,
         federated: Vec::new(),
+        certificates: Vec::new(),
     }
 }
 
@@ -210,6 +215,11 @@ impl Report for TrustStatus {
         } else {
             format!("Needs attention:\n{warnings}\n{}", table.to_text())
         };
+
+        if !self.certificates.is_empty() {
+            text.push('\n');
+            text.push_str(&certificates::to_text(&self.certificates));
+        }
 
         let rotations: Vec<String> = self
             .domains

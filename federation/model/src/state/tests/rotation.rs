@@ -379,3 +379,108 @@ fn removed_cluster_needs_a_new_token_to_join_again() {
 fn publish_in(machine: &mut Machine, session: u64) {
     machine.accept(put_bundle_in(session, "east", bundle(1, &[1])));
 }
+
+fn ageing_machine() -> Machine {
+    let mut machine = Machine::with_clusters(&BOTH);
+    machine.accept(Command::RaiseCommandSet {
+        to: crate::command::AGEING_COMMAND_SET,
+    });
+    publish(&mut machine, 1, &[1]);
+    machine
+}
+
+#[test]
+fn step_waits_for_a_disconnected_cluster_for_a_twelfth_of_the_lifetime() {
+    const DAY: u64 = 86_400_000;
+    let ca = |days: i64| crate::Lifetime {
+        not_before: -3_600,
+        not_after: days * 86_400,
+    };
+    let skip = || Command::SkipInRotation {
+        cluster: cluster("east"),
+        without: [cluster("west")].into(),
+    };
+
+    let mut machine = ageing_machine();
+    publish(&mut machine, 2, &[1, 2]);
+    confirm_all(&mut machine, &["east"]);
+    assert!(matches!(
+        machine.reject(skip()),
+        Rejection::ClusterAlive { .. }
+    ));
+
+    machine.now = DAY;
+    machine.accept(renew("east", 1));
+    machine.accept(Command::ExpireLeases);
+    let rotation = &machine.state.rotations()[&domain("east.lab")];
+    let west = machine.state.cluster(&cluster("west")).unwrap();
+    for (days, limit) in [(120, 10), (3_650, 30)] {
+        assert!(!rotation.has_waited_enough(west, ca(days), UnixMillis(limit * DAY)));
+        assert!(rotation.has_waited_enough(west, ca(days), UnixMillis((limit + 1) * DAY)));
+    }
+
+    machine.accept(skip());
+    assert_eq!(
+        progress(&machine),
+        Some((Step::Distributed, RotationTarget::New))
+    );
+}
+
+#[test]
+fn rotation_forgets_the_revoked_certificates_of_the_old_ca() {
+    let revoke = |what: &Revoked| Command::Revoke {
+        trust_domain: domain("east.lab"),
+        what: what.clone(),
+        lifted: false,
+        by: ann(),
+    };
+    let old = Revoked::Certificate("01".parse().unwrap());
+    let new = Revoked::Certificate("02".parse().unwrap());
+    let identity = Revoked::Identity("spiffe://east.lab/ns/demo/sa/web".parse().unwrap());
+
+    let mut machine = ageing_machine();
+    machine.accept(revoke(&old));
+    machine.accept(revoke(&identity));
+    publish(&mut machine, 2, &[1, 2]);
+    machine.accept(revoke(&new));
+    for _ in 0..3 {
+        confirm_all(&mut machine, &BOTH);
+    }
+    publish(&mut machine, 3, &[2]);
+    assert_eq!(machine.state.revoked()[&domain("east.lab")].len(), 3);
+
+    confirm_all(&mut machine, &BOTH);
+    assert_eq!(progress(&machine), None);
+    assert_eq!(
+        machine.state.revoked()[&domain("east.lab")],
+        [identity, new].into()
+    );
+}
+
+#[test]
+fn catalog_forgets_the_cluster_that_was_removed_first() {
+    let mut state = ageing_machine().state;
+    assert!(!state.may_have_forgotten_removals());
+
+    for number in 0..=MAX_REMOVED_CLUSTERS as u64 {
+        let name = format!("ci-{number}");
+        let remove = Command::RemoveCluster {
+            cluster: cluster(&name),
+            by: ann(),
+        };
+        let batch = Batch {
+            at: UnixMillis(number),
+            commands: vec![register(&name, 1), remove],
+        };
+        let applied = state.apply(Revision(100 + number), &batch);
+        assert_eq!(applied.outcomes, [Ok(()), Ok(())]);
+    }
+
+    assert!(state.removed_cluster(&cluster("ci-0")).is_none());
+    assert!(state.removed_cluster(&cluster("ci-1")).is_some());
+    assert!(state.may_have_forgotten_removals());
+    assert_eq!(
+        state.decisions().iter().count(),
+        MAX_REMOVED_CLUSTERS + BOTH.len()
+    );
+}

@@ -187,12 +187,7 @@ pub(super) fn cluster(
             .unwrap_or_default(),
         addresses: cluster.gateway_host_ports(),
         connectivity: cluster.connectivity.clone(),
-        ca_expires: snapshot
-            .catalog()
-            .ca_expiry
-            .iter()
-            .find(|(name, _)| name == id.as_str())
-            .map(|(_, until)| *until),
+        ca_expires: crate::expiry::ca_end(&snapshot.catalog().cas, id.as_str()),
         exported: exports.len(),
         exports: export_rows(snapshot, cluster, &exports),
         imported,

@@ -119,7 +119,10 @@ fn runbook(problem: &Problem) -> &'static str {
         | Problem::ServerLagging { .. }
         | Problem::MixedVersions { .. } => "servers",
         Problem::ClusterExpired { .. } | Problem::AgentDisconnected { .. } => "cluster-stale",
-        Problem::CertificateExpiring { .. } => "certificate-ending",
+        Problem::CertificateExpiring { .. }
+        | Problem::RotationStalled(_)
+        | Problem::TokenNeeded { .. }
+        | Problem::ClockDiffers { .. } => "certificate-ending",
         Problem::Calls(_)
         | Problem::DiskFull { .. }
         | Problem::SharedCa { .. }
@@ -149,11 +152,15 @@ fn page(problem: &Problem) -> String {
         | Problem::PolicyNotEnforced { cluster, .. }
         | Problem::ConfigurationRejected { cluster, .. }
         | Problem::Local(LocalFailure { cluster, .. })
+        | Problem::TokenNeeded { cluster }
         | Problem::DrainLost { cluster, .. }
         | Problem::AgentOutdated { cluster, .. }
         | Problem::AgentRefused(RefusedAgent { cluster, .. }) => format!("clusters/{cluster}"),
         Problem::ConflictingExports { .. } => "services?show=disagreeing".to_owned(),
-        Problem::SharedCa { .. } | Problem::CertificateExpiring { .. } => "trust".to_owned(),
+        Problem::SharedCa { .. }
+        | Problem::CertificateExpiring { .. }
+        | Problem::RotationStalled(_)
+        | Problem::ClockDiffers { .. } => "trust".to_owned(),
         Problem::NoLeader { .. }
         | Problem::NoQuorum { .. }
         | Problem::NoFaultTolerance { .. }

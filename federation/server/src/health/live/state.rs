@@ -101,6 +101,25 @@ impl Live {
             .filter(|live| live.received_at.elapsed() < MEASUREMENT_LIFETIME)
     }
 
+    /// Whether the agent has a stream to any server.
+    pub(super) fn is_connected(&self, cluster: &ClusterId) -> bool {
+        let has_it = |(at, clusters): &(Instant, BTreeSet<ClusterId>)| {
+            at.elapsed() < SERVER_LIFETIME && clusters.contains(cluster)
+        };
+        self.connected.contains_key(cluster) || self.servers.values().any(has_it)
+    }
+
+    /// Recent measurements stay, because they can arrive before the registration is applied.
+    pub(super) fn forget_removed_clusters(&mut self, state: &State) {
+        self.clusters.retain(|id, it| {
+            state.cluster(id).is_some() || it.received_at.elapsed() < MEASUREMENT_LIFETIME
+        });
+        self.last_connected
+            .retain(|id, _| state.cluster(id).is_some());
+        self.servers
+            .retain(|_, (at, _)| at.elapsed() < SERVER_LIFETIME);
+    }
+
     pub(super) fn update_connections(&mut self) {
         let now = Instant::now();
         let others = self
@@ -201,4 +220,21 @@ fn reconnect_grace(inputs: &FailoverInputs) -> Duration {
         .filter_map(|link| Some(link.round_trip?.p50.micros()))
         .max();
     RECONNECT_GRACE + stall_time(Duration::from_micros(micros.unwrap_or(0).into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn measurements_of_a_removed_cluster_are_forgotten() {
+        let cluster: ClusterId = "ci".parse().unwrap();
+        let mut live = Live::default();
+        live.record(&cluster, &Arc::default());
+        live.last_connected.insert(cluster, Instant::now());
+
+        tokio::time::advance(MEASUREMENT_LIFETIME).await;
+        live.forget_removed_clusters(&State::default());
+        assert!(live.clusters.is_empty() && live.last_connected.is_empty());
+    }
 }

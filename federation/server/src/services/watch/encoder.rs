@@ -7,8 +7,11 @@ use federation_api::convert::item::encoded;
 use federation_model::{Item, ItemKey};
 use prost::bytes::Bytes;
 
-/// Maximum size of the cache in bytes. When it is exceeded the cache is cleared.
+/// The cache is cleared when its encodings exceed this size.
 const MAX_BYTES: usize = 64 * 1024 * 1024;
+/// The cache holds its entries, also those that the catalog has deleted. So it looks for those when
+/// it has grown fourfold, from this number on.
+const MIN_SWEEP: usize = 256;
 
 /// Encoded entries by key.
 #[derive(Debug, Default)]
@@ -20,6 +23,21 @@ pub(super) struct Encoder {
 struct Cache {
     encoded: HashMap<ItemKey, (Item, Bytes)>,
     bytes: usize,
+    /// The number of entries after the last sweep.
+    swept: usize,
+}
+
+impl Cache {
+    /// Removes the exports that only the cache holds. Other entries are cheap to encode, and the
+    /// cache cannot tell whether they exist.
+    fn sweep(&mut self) {
+        self.encoded.retain(
+            |_, (item, _)| matches!(item, Item::Export(export) if Arc::strong_count(export) > 1),
+        );
+        self.bytes = self.encoded.values().map(|(_, bytes)| bytes.len()).sum();
+        self.swept = self.encoded.len();
+        self.encoded.shrink_to(4 * self.swept);
+    }
 }
 
 impl Encoder {
@@ -35,6 +53,9 @@ impl Encoder {
         // Encoded without the lock; two threads that do this at once get equal bytes.
         let bytes = encoded(item);
         let mut cache = self.lock();
+        if cache.encoded.len() >= MIN_SWEEP.max(4 * cache.swept) {
+            cache.sweep();
+        }
         if cache.bytes.saturating_add(bytes.len()) > MAX_BYTES {
             *cache = Cache::default();
         }
@@ -94,5 +115,20 @@ mod tests {
         let only = encoder.item(&cluster(1));
         let cache = encoder.lock();
         assert_eq!((cache.bytes, cache.encoded.len()), (only.len(), 1));
+    }
+
+    #[test]
+    fn deleted_exports_leave_the_cache() {
+        let export = |name: &str| Item::Export(Arc::new(testing::export("east", name)));
+        let encoder = Encoder::default();
+        let lasting = export("demo/lasting");
+        let first = encoder.item(&lasting);
+
+        for number in 0..10 * MIN_SWEEP {
+            encoder.item(&export(&format!("demo/preview-{number}")));
+        }
+
+        assert!(encoder.lock().encoded.len() <= MIN_SWEEP);
+        assert_eq!(encoder.item(&lasting).as_ptr(), first.as_ptr());
     }
 }

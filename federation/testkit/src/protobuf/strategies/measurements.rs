@@ -158,6 +158,8 @@ pub fn measurements() -> impl Strategy<Value = Measurements> {
                     failing_targets,
                     proxies: proxies.0,
                     failures: [(FailureKind::WritesRejected, vec!["quota".to_owned()])].into(),
+                    certificates: [(CertificateKind::Envoy, Lifetime::UNLIMITED)].into(),
+                    clock_offset_ms: Some(-7),
                     policy_problems: proxies.1.iter().rev().cloned().collect(),
                     pods_without_sidecar: proxies.1,
                     access: [("demo/a".parse().unwrap(), vec![RouteRule::default()])].into(),

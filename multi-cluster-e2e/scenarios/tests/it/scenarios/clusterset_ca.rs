@@ -11,7 +11,9 @@ use federation_trust::{DomainCa, Identity, Lifetime, PrivateKey, csr};
 use multi_cluster_e2e_lab::ca::{issue, write_secret};
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
-use multi_cluster_e2e_scenarios::{TIMEOUT, run_isthmus, start_small_lab, wait_status_matches};
+use multi_cluster_e2e_scenarios::{
+    TIMEOUT, retry, run_isthmus, start_small_lab, wait_status_matches,
+};
 use serde_json::Value;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -110,7 +112,7 @@ async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_
     let west = lab.cluster("west")?;
     let ca = DomainCa::create(
         clusterset,
-        Lifetime::starting_at(SystemTime::now() - 200 * DAY, 400 * DAY),
+        Lifetime::starting_at(SystemTime::now() - 200 * DAY, 1_000 * DAY),
     )?;
     rotate(&lab, &ca).await?;
     let admin = issue(&ca, &admin_id(clusterset, "lab")?)?.to_pem();
@@ -132,19 +134,32 @@ async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_
     )
     .await?;
 
-    return_after(&lab, &ca, 91 * DAY).await?;
-    let needs_token = |status: &Value| {
-        status["upstream"]["problem"]
-            .as_str()
-            .is_some_and(|problem| problem.contains("has expired; create a token"))
-    };
+    // A new installation has no limit.
+    return_after(&lab, &ca, 150 * DAY).await?;
     wait_status_matches(
         &lab,
         west.agent_http,
-        "the agent to need a new token",
-        needs_token,
+        "the agent to register again",
+        is_registered,
     )
     .await?;
+
+    let file = lab.layout().server(1).join("server.toml");
+    let config = std::fs::read_to_string(&file)?;
+    write_secret(&file, &format!("max_offline_days = 90\n{config}"))?;
+    restart_server(&lab, &ca, &ca).await?;
+
+    return_after(&lab, &ca, 91 * DAY).await?;
+    retry("isthmus check to ask for a token", async || {
+        let check = run_isthmus(&lab, &["check"]).await?;
+        anyhow::ensure!(
+            check.stdout.contains("isthmus token create --cluster west"),
+            "{check}"
+        );
+        Ok(())
+    })
+    .await?;
+
     let token = run_isthmus(&lab, &["token", "create", "--cluster", "west"]).await?;
     write_secret(
         &lab.layout().cluster("west").join("join-token"),

@@ -108,7 +108,7 @@ fn commands() -> Vec<Command> {
         PutFederatedBundle { bundle: values::bundle() },
         RecordOperation { by: by(), operation: Operation::BackupSaved };
         added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost, AllowReplacement, JoinCluster, AdoptCluster,
-            RecordRollback, MergeSavedState, ConfirmPublished
+            RecordRollback, MergeSavedState, ConfirmPublished, StepClock, SkipInRotation
     };
 
     let operations = samples! { Operation:

@@ -69,7 +69,8 @@ impl EntryKind {
             | "pods_without_sidecar"
             | "policy_not_enforced"
             | "configuration_rejected" => Self::Cluster,
-            "certificate_ending" | "shared_ca" => Self::Certificate,
+            "certificate_ending" | "shared_ca" | "rotation_stalled" | "token_needed"
+            | "clock_differs" => Self::Certificate,
             _ if FailureKind::from_code(code).is_some() => Self::Cluster,
             _ => match Cause::from_code(code) {
                 Cause::NoGateway => Self::Gateway,

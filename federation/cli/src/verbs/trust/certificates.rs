@@ -1,0 +1,84 @@
+//! The table of `trust status` with one row for each kind of certificate.
+
+use std::time::SystemTime;
+
+use federation_api::convert::time::certificate_from_wire;
+use federation_api::federation::CertificateDates;
+use federation_model::Lifetime;
+use federation_model::lifetime::unix_seconds;
+use serde::Serialize;
+
+use crate::client::{Client, certificate};
+use crate::failure::Failure;
+use crate::output::{Table, format_age, format_unix_seconds};
+
+/// The certificate of one kind that ends first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct CertificateRow {
+    /// As in the label `certificate` of `isthmus_certificate_remaining_seconds`, or `operator`.
+    pub kind: &'static str,
+    /// Its cluster or federated trust domain; empty if it has none.
+    pub holder: String,
+    /// Expiry time, RFC 3339.
+    pub not_after: String,
+    /// Negative after the expiry.
+    pub remaining_seconds: i64,
+    pub renewed_by: &'static str,
+}
+
+/// The certificates that the servers know, and the certificate of this operator.
+pub(super) async fn fetch(client: &Client) -> Result<Vec<CertificateRow>, Failure> {
+    let status = client.call(client.admin.status()).await?;
+    let mut rows: Vec<_> = status.certificates.iter().filter_map(reported).collect();
+
+    let own = &client.certificate;
+    let renewed_by = if certificate::issuer(&own.folder, &own.identity).is_some() {
+        "the CLI"
+    } else {
+        "an operator: isthmus ca admin"
+    };
+    rows.push(row("operator", "", own.identity.lifetime(), renewed_by));
+
+    Ok(rows)
+}
+
+fn reported(dates: &CertificateDates) -> Option<CertificateRow> {
+    let (kind, lifetime) = certificate_from_wire(dates)?;
+    Some(row(kind.code(), &dates.holder, lifetime, kind.renewed_by()))
+}
+
+fn row(
+    kind: &'static str,
+    holder: &str,
+    lifetime: Lifetime,
+    renewed_by: &'static str,
+) -> CertificateRow {
+    CertificateRow {
+        kind,
+        holder: holder.to_owned(),
+        not_after: format_unix_seconds(lifetime.not_after),
+        remaining_seconds: lifetime.remaining(unix_seconds(SystemTime::now())),
+        renewed_by,
+    }
+}
+
+pub(super) fn to_text(rows: &[CertificateRow]) -> String {
+    let mut table = Table::new(&["CERTIFICATE", "FIRST TO EXPIRE", "REMAINING", "RENEWED BY"]);
+
+    for row in rows {
+        let span = format_age(row.remaining_seconds.unsigned_abs().saturating_mul(1_000));
+        let remaining = if row.remaining_seconds < 0 {
+            format!("expired {span} ago")
+        } else {
+            span
+        };
+        table.row([
+            row.kind.to_owned(),
+            row.holder.clone(),
+            remaining,
+            row.renewed_by.to_owned(),
+        ]);
+    }
+
+    table.to_text()
+}
