@@ -193,7 +193,7 @@ impl Resources {
                             .unwrap()
                             .topology
                     }),
-                    is_in_node_network: Default::default(),
+                    is_in_node_network: MeshPod::decode(&document).unwrap().is_in_node_network,
                 };
 
                 if pod.gateway.is_some() {

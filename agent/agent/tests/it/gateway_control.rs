@@ -216,8 +216,8 @@ async fn watch_sends_configuration_and_changes() {
             scope: "*".to_owned(),
             open: 3,
         }],
-certificate: Default::default(),
-};
+        certificate: None,
+    };
     client.report(report).await.unwrap();
     let problems = vec![
         "cannot listen on 240.240.0.1:80".to_owned(),

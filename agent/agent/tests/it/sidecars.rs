@@ -400,6 +400,7 @@ async fn sidecar_loses_the_cluster_of_a_deleted_pod_until_another_pod_gets_the_a
         pods.extend(job.map(|name| pod(name, "web", "10.1.0.2", json!({}))));
         for pod in &mut pods {
             pod["status"]["hostIP"] = node.into();
+            pod["status"]["podIPs"] = json!([{"ip": pod["status"]["podIP"]}]);
         }
         publish(&agent.mesh, &pods, config([("east", &east)]));
     };

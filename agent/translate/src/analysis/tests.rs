@@ -36,7 +36,7 @@ fn mesh(name: &str) -> MeshObjects {
         inbound_ports: PortSet::all(),
         gateway: None,
         network: None,
-        is_in_node_network: Default::default(),
+        is_in_node_network: false,
     };
 
     let port = MeshPort {

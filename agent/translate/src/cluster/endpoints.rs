@@ -166,7 +166,7 @@ mod tests {
                 node: None,
                 gateway: None,
                 network: None,
-                is_in_node_network: Default::default(),
+                is_in_node_network: false,
             };
 
             (

@@ -84,7 +84,7 @@ pub(super) fn as_pods(
                 node: None,
                 gateway: None,
                 network: Some(network.into()),
-                is_in_node_network: Default::default(),
+                is_in_node_network: false,
             };
 
             Some((pod_key(key), pod.into()))

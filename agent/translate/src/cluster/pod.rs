@@ -193,4 +193,16 @@ mod tests {
 
         assert_eq!(Metadata::default().workload(), None);
     }
+
+    #[test]
+    fn overlay_pod_is_outside_the_network_of_its_node() {
+        for (pod, node, expected) in [
+            ("10.1.0.2", "10.1.200.9", true),
+            ("10.244.0.2", "172.18.0.2", false),
+            ("fd00::2", "fd00::1", false),
+        ] {
+            let is_same = is_same_network(pod.parse().unwrap(), node.parse().unwrap());
+            assert_eq!(is_same, expected, "{pod}");
+        }
+    }
 }

@@ -192,7 +192,7 @@ fn pod() -> MeshPod {
         inbound_ports: PortSet::all(),
         gateway: None,
         network: None,
-        is_in_node_network: Default::default(),
+        is_in_node_network: false,
     }
 }
 

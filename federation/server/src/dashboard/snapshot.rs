@@ -12,7 +12,6 @@ use federation_raft::{MemberAnswers, NodeStatus};
 
 use super::views::capacity::{Losses, declares_capacity};
 use super::views::routing::PlannedRouting;
-
 use crate::health::catalog::CatalogSummary;
 use crate::health::live::LiveMeasurements;
 use crate::health::report::HealthReport;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use east_west_gateway_route::{HelloParser, Progress, sni};
 use federation_testkit::namespace::in_network_namespace;
-use federation_testkit::within_deadline;
+use federation_testkit::{DEADLINE, eventually, within_deadline};
 use futures::future::join_all;
 use rustls::ClientConnection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -43,8 +43,12 @@ fn envoy_ends_an_unfinished_handshake() {
             let server = Guarded::start(kind, App::Http).await;
             assert_unfinished_handshake_ends(&server.client).await;
 
-            let timeouts = server.envoy.stats("transport_socket_connect_timeout").await;
-            assert_eq!(timeouts.values().sum::<u64>(), 1, "{kind:?}");
+            // Envoy closes the connection first, and then counts it.
+            let is_counted = async || {
+                let timeouts = server.envoy.stats("transport_socket_connect_timeout").await;
+                timeouts.values().sum::<u64>() == 1
+            };
+            assert!(eventually(DEADLINE, is_counted).await.is_ok(), "{kind:?}");
         };
         join_all([Kind::Sidecar, Kind::Standalone, Kind::Ingress].map(check)).await;
     });

@@ -99,7 +99,7 @@ fn translate_with(global_hosts: GlobalHostSettings, resources: &[Value]) -> Tran
         node: None,
         gateway: None,
         network: None,
-        is_in_node_network: Default::default(),
+        is_in_node_network: false,
     };
 
     let mut mesh = MeshObjects::from_files(&objects);

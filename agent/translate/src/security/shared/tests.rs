@@ -225,7 +225,7 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
         node: None,
         gateway: None,
         network: None,
-        is_in_node_network: Default::default(),
+        is_in_node_network: false,
     };
 
     let pods = [

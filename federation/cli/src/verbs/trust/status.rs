@@ -323,7 +323,7 @@ mod tests {
     /// A CA certificate of east.lab that expires in so many seconds.
     fn expires_in(seconds: i64) -> CaCertificate {
         let lifetime = Lifetime {
-            not_before: NOW - 9 * DAY_SECONDS,
+            not_before: NOW - 900 * DAY_SECONDS,
             not_after: NOW + seconds,
         };
         DomainCa::create(&"east.lab".parse().unwrap(), lifetime)
@@ -332,19 +332,19 @@ mod tests {
     }
 
     #[test]
-    fn ca_expiry_is_reported_48_hours_ahead() {
+    fn ca_expiry_is_reported_60_days_ahead() {
         let status = |seconds| {
             let report = report(&catalog("east.lab", vec![expires_in(seconds)]));
             let text = report.to_text();
             (
                 report.domains[0].authorities[0].days_left,
-                text.contains("expires within 48 hours"),
+                text.contains("expires soon"),
                 text.contains("has expired"),
             )
         };
 
-        assert_eq!(status(49 * 3600), (2, false, false));
-        assert_eq!(status(47 * 3600), (1, true, false));
+        assert_eq!(status(61 * DAY_SECONDS), (61, false, false));
+        assert_eq!(status(59 * DAY_SECONDS), (59, true, false));
         assert_eq!(status(-1), (-1, false, true));
     }
 

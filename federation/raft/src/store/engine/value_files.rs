@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use federation_kit::files::{create_dir_synced, sync_parent};
 use serde::{Deserialize, Serialize};
@@ -30,25 +30,57 @@ pub(super) struct Location {
 #[derive(Debug, Clone)]
 pub(super) struct FileValue {
     pub(super) location: Location,
-    file: Arc<File>,
+    source: Arc<Source>,
+}
+
+/// Reads one file. It holds no descriptor between reads, because a log has dozens of files.
+#[derive(Debug)]
+struct Source {
+    path: PathBuf,
+    /// Opened just before the removal, for the values that are still in use.
+    removed: OnceLock<File>,
 }
 
 /// The files of one data directory, by number.
 #[derive(Debug)]
 pub(super) struct ValueFiles {
     dir: PathBuf,
-    files: BTreeMap<u64, OpenFile>,
+    files: BTreeMap<u64, ValueFile>,
     next_number: u64,
 }
 
 #[derive(Debug)]
-struct OpenFile {
-    file: Arc<File>,
+struct ValueFile {
+    source: Arc<Source>,
     length: u64,
     synced_length: u64,
-    /// The tree that appends to this file. Trees share no file, so that a snapshot does not keep
-    /// purged entries on disk.
-    writer: Option<Tree>,
+    /// The tree that appends to this file, with its descriptor. Trees share no file, so that a
+    /// snapshot does not keep purged entries on disk.
+    writer: Option<(Tree, File)>,
+}
+
+impl Source {
+    fn new(path: PathBuf) -> Arc<Self> {
+        let removed = OnceLock::new();
+        Arc::new(Self { path, removed })
+    }
+
+    fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
+        match File::open(&self.path) {
+            Ok(file) => file.read_exact_at(bytes, offset),
+            Err(error) => self
+                .removed
+                .get()
+                .ok_or(error)?
+                .read_exact_at(bytes, offset),
+        }
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        let file = File::open(&self.path)?;
+        self.removed.get_or_init(|| file);
+        fs::remove_file(&self.path)
+    }
 }
 
 impl FileValue {
@@ -62,7 +94,7 @@ impl FileValue {
         } = self.location;
 
         let mut bytes = vec![0; length];
-        self.file.read_exact_at(&mut bytes, offset)?;
+        self.source.read_exact_at(&mut bytes, offset)?;
         if crc32fast::hash(&bytes) != checksum {
             let problem = format!("{DIRECTORY}/{file} is damaged after byte {offset}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
@@ -85,12 +117,11 @@ impl ValueFiles {
                 continue;
             };
 
-            let file = Arc::new(File::open(entry.path())?);
-            let length = file.metadata()?.len();
+            let length = fs::metadata(entry.path())?.len();
             files.insert(
                 number,
-                OpenFile {
-                    file,
+                ValueFile {
+                    source: Source::new(entry.path()),
                     length,
                     synced_length: length,
                     writer: None,
@@ -113,7 +144,7 @@ impl ValueFiles {
     pub(super) fn find(&self, location: Location) -> Option<FileValue> {
         Some(FileValue {
             location,
-            file: Arc::clone(&self.files.get(&location.file)?.file),
+            source: Arc::clone(&self.files.get(&location.file)?.source),
         })
     }
 
@@ -122,19 +153,19 @@ impl ValueFiles {
         if let Some((number, open)) = self
             .files
             .iter_mut()
-            .rfind(|(_, open)| open.writer == Some(tree))
+            .rfind(|(_, open)| open.writer.as_ref().is_some_and(|(of, _)| *of == tree))
         {
             return open.append(*number, bytes);
         }
 
         let number = self.next_number;
         self.next_number = number.saturating_add(1);
-        let file = Arc::new(File::create_new(self.dir.join(number.to_string()))?);
-        let open = OpenFile {
-            file,
+        let path = self.dir.join(number.to_string());
+        let open = ValueFile {
+            writer: Some((tree, File::create_new(&path)?)),
+            source: Source::new(path),
             length: 0,
             synced_length: 0,
-            writer: Some(tree),
         };
         self.files
             .entry(number)
@@ -144,14 +175,14 @@ impl ValueFiles {
 
     /// Makes all appended values durable.
     pub(super) fn sync(&mut self) -> io::Result<()> {
-        for (number, open) in self
+        for open in self
             .files
-            .iter_mut()
-            .filter(|(_, open)| open.synced_length < open.length)
+            .values_mut()
+            .filter(|open| open.synced_length < open.length)
         {
-            open.file.sync_data()?;
+            open.descriptor()?.sync_data()?;
             if open.synced_length == 0 {
-                sync_parent(&self.dir.join(number.to_string()))?;
+                sync_parent(&open.source.path)?;
             }
             open.synced_length = open.length;
             if open.length >= FULL_BYTES {
@@ -164,21 +195,22 @@ impl ValueFiles {
 
     /// Returns the space of a failed flush, which the next start needs.
     pub(super) fn discard_unsynced(&self) {
-        for open in self.files.values().filter(|open| open.writer.is_some()) {
-            let _ = open
-                .file
-                .set_len(open.synced_length)
-                .and_then(|()| open.file.sync_all());
+        for open in self.files.values() {
+            if let Some((_, file)) = &open.writer {
+                let _ = file
+                    .set_len(open.synced_length)
+                    .and_then(|()| file.sync_all());
+            }
         }
     }
 
     /// Removes all other files. If a power failure undoes that, the next start repeats it.
     pub(super) fn retain(&mut self, used: &BTreeSet<u64>) -> io::Result<()> {
-        for (number, _) in self
+        for (_, unused) in self
             .files
             .extract_if(.., |number, _| !used.contains(number))
         {
-            fs::remove_file(self.dir.join(number.to_string()))?;
+            unused.source.remove()?;
         }
         Ok(())
     }
@@ -189,7 +221,15 @@ impl ValueFiles {
     }
 }
 
-impl OpenFile {
+impl ValueFile {
+    fn descriptor(&self) -> io::Result<&File> {
+        let (_, file) = self
+            .writer
+            .as_ref()
+            .ok_or_else(|| io::Error::other("the file is full"))?;
+        Ok(file)
+    }
+
     fn append(&mut self, number: u64, bytes: &[u8]) -> io::Result<FileValue> {
         let location = Location {
             file: number,
@@ -198,11 +238,31 @@ impl OpenFile {
             checksum: crc32fast::hash(bytes),
         };
 
-        self.file.write_all_at(bytes, self.length)?;
+        self.descriptor()?.write_all_at(bytes, self.length)?;
         self.length += bytes.len() as u64;
         Ok(FileValue {
             location,
-            file: Arc::clone(&self.file),
+            source: Arc::clone(&self.source),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_files_are_closed_and_their_values_outlast_a_removal() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut files = ValueFiles::open(dir.path()).unwrap();
+        let bytes = vec![7; usize::try_from(FULL_BYTES).unwrap()];
+
+        let value = files.append(Tree::Log, &bytes).unwrap();
+        files.sync().unwrap();
+        assert!(files.files.values().all(|file| file.writer.is_none()));
+
+        files.retain(&BTreeSet::new()).unwrap();
+        assert_eq!(fs::read_dir(dir.path().join(DIRECTORY)).unwrap().count(), 0);
+        assert_eq!(value.read().unwrap(), bytes);
     }
 }

@@ -15,7 +15,7 @@ use crate::dashboard::snapshot::DashboardSnapshot;
 /// The trust page.
 #[derive(Debug, Serialize)]
 pub(super) struct Trust {
-    /// Expiry of the clusterset CA and of this server's certificate.
+    /// Expiry of the clusterset CA.
     own: Vec<(&'static str, i64)>,
     domains: Vec<Domain>,
     /// Federated trust domains.

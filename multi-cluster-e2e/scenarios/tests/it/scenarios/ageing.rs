@@ -114,7 +114,7 @@ async fn clusterset_recovers_from_a_sleep_and_from_a_clock_that_was_ahead() -> a
         mesh.wait_healthy(offset).await?;
     }
 
-    mesh.set_clocks(&["west"], 3 * DAY - 600)?;
+    mesh.set_clocks(&["west"], 3 * DAY - 630)?;
     mesh.wait_problem("clock_differs", "cluster west is 10 min behind")
         .await?;
 

@@ -9,11 +9,12 @@ export const refreshOn = "news";
 export const request = () => "trust";
 export const command = () => "isthmus trust status";
 
-/** Certificates with less than this left are marked, in milliseconds. The overview reports them too. */
-const EXPIRES_SOON = 48 * 3_600_000;
+/** A CA is marked 60 days before its end, or in the last third of a shorter life. In milliseconds. */
+const MAX_NOTICE = 60 * 24 * 3_600_000;
+
 
 /** Labels of the certificates that the API names in `own`. */
-const OWN_LABELS = { "authority of the clusterset": "Clusterset CA", "certificate of this server": "Certificate of this server" };
+const OWN_LABELS = { "authority of the clusterset": "Clusterset CA" };
 
 export function view({ own, domains, federated }) {
   return [
@@ -25,9 +26,10 @@ export function view({ own, domains, federated }) {
   ];
 }
 
-function expiry(until) {
+function expiry(until, from = -Infinity) {
   const left = until - now();
-  const state = left < 0 ? "bad" : left < EXPIRES_SOON ? "weak" : "well";
+  const notice = Math.min(MAX_NOTICE, (until - from) / 3);
+  const state = left < 0 ? "bad" : left < notice ? "weak" : "well";
   return h("span", null, state !== "well" && icon(state, left < 0 ? "expired" : "expires soon"), left < 0 ? "expired " : "expires ", time(until));
 }
 
@@ -53,7 +55,7 @@ function ca({ id, key, from, until }) {
     h("code", { title: "Id of the CA, as in isthmus trust status" }, id),
     h("span", null, key),
     h("span", { class: "validity", title: `${day(start)} to ${day(end)}`, "aria-hidden": "true" }, h("i", { style: { width: `${elapsed.toFixed(1)}%` } })),
-    h("span", { class: "expiry" }, expiry(end)),
+    h("span", { class: "expiry" }, expiry(end, start)),
   );
 }
 
