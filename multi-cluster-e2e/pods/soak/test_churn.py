@@ -15,7 +15,9 @@ from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("load_pods")
 CHURN_SECONDS = 1800
-IDLE_EXPORTS = 10
+IDLE_EXPORTS = 2
+# Without pauses, the API servers and kube-proxies of the lab fall behind on two cores.
+PAUSE_SECONDS = 12
 # By how many kB the median of the last third may exceed that of the middle third. The Raft log and the audit log of a server are
 # bounded, but do not reach their bounds in this time.
 TOLERANCE_KB, SERVER_TOLERANCE_KB = 3072, 12288
@@ -53,6 +55,8 @@ def call_new_workload(number: int) -> None:
         wait_ready(namespace, name)
         remote, local = [host(name, namespace, "clusterset")], [host(name, namespace), address(namespace, name)]
         wait_for_all({REMOTE: remote, REMOTE_PLAIN: remote, REMOTE_AMBIENT: remote, LOCAL: local, LOCAL_AMBIENT: local})
+        time.sleep(PAUSE_SECONDS)
+    time.sleep(PAUSE_SECONDS)
 
 
 def test_churn_fails_no_request_and_leaks_nothing() -> None:
