@@ -60,8 +60,8 @@ pub(crate) fn ports<'a>(
 }
 
 impl RankedPort<'_> {
-    /// A port without a usable exporter keeps its listener, without endpoints: connections are
-    /// refused at once, and the listener does not come and go with the readiness of other clusters.
+    /// A port without a usable exporter stays, without endpoints, so that proxies refuse its
+    /// connections at once.
     pub(crate) fn import(&self) -> ImportedPort {
         let Self {
             service,

@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use agent_data_plane::{ServicePortId, Target, Via};
-use east_west_gateway_route::health::{FailedTarget, Failure, TargetHealth};
+use east_west_gateway_route::health::{FailedTarget, Failure, Outage, TargetHealth};
 use federation_model::ClusterId;
 use tokio::time::Instant;
 
@@ -216,6 +216,15 @@ impl HealthTracker {
             Some((key.clone(), failure, now.saturating_sub(since)))
         };
         failed_targets.iter().filter_map(failing).collect()
+    }
+
+    /// The targets that have failed since their last success.
+    pub fn outages(&self) -> HashMap<HealthKey, Outage> {
+        let now = self.now();
+        self.lock()
+            .iter()
+            .filter_map(|(key, target)| Some((key.clone(), target.outage(now)?)))
+            .collect()
     }
 
     fn now(&self) -> Duration {

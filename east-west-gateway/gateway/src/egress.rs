@@ -4,11 +4,13 @@
 //!
 //! A listener that cannot be bound is reported and retried, and does not affect the others. A
 //! listener that is no longer needed is closed immediately. Its open connections remain and are
-//! checked by the connection tracker.
+//! checked by the connection tracker. A TCP port has no listener while it has no target, or an
+//! [outage](outages).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_data_plane::{EgressListener, ServicePortId};
 use federation_kit::drain::DrainWatcher;
@@ -18,19 +20,25 @@ use tokio::sync::watch;
 pub(crate) mod clients;
 mod connection;
 mod listener_slot;
+mod outages;
 pub(crate) mod peer_watchdog;
 pub mod socket;
 pub mod state;
 #[cfg(test)]
 mod tests;
+mod trial;
 pub(crate) mod upstream;
 
 use listener_slot::{BindMode, ListenerSlot};
+use outages::Outages;
 pub use state::{EgressState, ListenerState, ListenerStatus};
 
 use crate::applied_config::AppliedConfig;
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;
+
+/// How often the listeners follow the health of their targets.
+const HEALTH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Settings of the egress listeners.
 #[derive(Debug)]
@@ -50,6 +58,7 @@ pub struct Egress {
     options: EgressOptions,
     state: watch::Sender<EgressState>,
     slots: BTreeMap<Address, ListenerSlot>,
+    outages: Outages,
     /// Released after the first attempt to bind the listeners.
     first: Option<ReadinessGate>,
 }
@@ -78,6 +87,7 @@ impl Egress {
             options,
             state,
             slots: BTreeMap::new(),
+            outages: Outages::default(),
             first,
         }
     }
@@ -110,12 +120,28 @@ impl Egress {
                 () = drain.wait() => return,
                 changed = changes.changed() => if changed.is_err() { return },
                 () = retry => {}
+                () = self.outages_changed(current.as_deref()) => {}
+            }
+        }
+    }
+
+    async fn outages_changed(&mut self, applied: Option<&AppliedConfig>) {
+        let Some(applied) = applied else {
+            return std::future::pending().await;
+        };
+
+        loop {
+            tokio::time::sleep(HEALTH_INTERVAL).await;
+            if self.outages.update(&self.proxy, &applied.config) {
+                return;
             }
         }
     }
 
     async fn reconcile(&mut self, applied: &AppliedConfig) {
-        let (desired, conflicts) = desired(applied, &self.options);
+        self.outages.update(&self.proxy, &applied.config);
+        let (mut desired, mut closed) = desired(applied, &self.options);
+        closed.extend(self.take_refusing(&mut desired, applied));
         self.close_unwanted(&desired).await;
 
         let mut listening = self
@@ -144,7 +170,31 @@ impl Egress {
             listening += usize::from(!before && slot.is_listening());
         }
 
-        self.publish(applied, conflicts);
+        self.publish(applied, closed);
+    }
+
+    /// Removes the TCP listeners whose connections would fail.
+    fn take_refusing(
+        &self,
+        desired: &mut BTreeMap<Address, DesiredListener<'_>>,
+        applied: &AppliedConfig,
+    ) -> Vec<ListenerStatus> {
+        let would_fail = |port: &ServicePortId| {
+            let listener = applied.config.egress.get(port);
+            listener.is_some_and(|it| it.groups.is_empty()) || self.outages.contains(port)
+        };
+
+        desired
+            .extract_if(.., |(transport, _), listener| {
+                *transport == Transport::Tcp && would_fail(listener.target)
+            })
+            .map(|((transport, listen), listener)| ListenerStatus {
+                transport,
+                listen,
+                target: listener.target.clone(),
+                state: ListenerState::Refusing,
+            })
+            .collect()
     }
 
     /// Closes listeners that are not needed, or that serve another service. Runs first, to free
@@ -170,16 +220,16 @@ impl Egress {
         }
     }
 
-    fn publish(&self, applied: &AppliedConfig, conflicts: Vec<ListenerStatus>) {
+    fn publish(&self, applied: &AppliedConfig, closed: Vec<ListenerStatus>) {
         let slots = self.slots.iter().map(|(listen, slot)| slot.status(*listen));
-        let listeners = slots.chain(conflicts).collect();
+        let listeners = slots.chain(closed).collect();
         let state = EgressState {
             version: Some(applied.version.clone()),
             listeners,
         };
-        self.proxy
-            .metrics
-            .set_listeners(state.listening(), state.listeners.len());
+        for name in ListenerState::NAMES {
+            self.proxy.metrics.set_listeners(name, state.count(name));
+        }
 
         self.state.send_if_modified(|before| {
             let changed = *before != state;

@@ -259,7 +259,7 @@ impl Metrics {
 
         gateway.register(
             "egress_listeners",
-            "Egress listeners, by state",
+            "Egress listeners, by state: listening, refusing (no working target) or failed",
             metrics.listeners.clone(),
         );
 
@@ -399,13 +399,10 @@ impl Metrics {
         }
     }
 
-    /// Sets the number of egress listeners: `listening` of `all` work.
-    pub fn set_listeners(&self, listening: usize, all: usize) {
-        let failed = all.saturating_sub(listening);
-        for (state, count) in [("listening", listening), ("failed", failed)] {
-            let gauge = self.listeners.get_or_create(&StateLabel { state });
-            gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
-        }
+    /// Sets the number of egress listeners in a state.
+    pub fn set_listeners(&self, state: &'static str, count: usize) {
+        let gauge = self.listeners.get_or_create(&StateLabel { state });
+        gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     /// Records a probe of a gateway of `cluster`; `answer` is `None` if it failed.

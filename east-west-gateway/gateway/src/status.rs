@@ -95,9 +95,10 @@ fn route(transport: Transport, (target, route): (&ServicePortId, &ExportedPort))
 }
 
 fn listener(listener: &ListenerStatus) -> Value {
-    let (state, error) = match &listener.state {
-        ListenerState::Listening => ("listening", None),
-        ListenerState::Failed(error) => ("failed", Some(error)),
+    let state = listener.state.name();
+    let error = match &listener.state {
+        ListenerState::Listening | ListenerState::Refusing => None,
+        ListenerState::Failed(error) => Some(error),
     };
 
     json!({

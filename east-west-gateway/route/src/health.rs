@@ -70,6 +70,27 @@ enum State {
     Healthy(Duration),
 }
 
+/// The failures of a target since its last success.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outage {
+    last: Failure,
+    is_repeated: bool,
+    duration: Duration,
+}
+
+impl Outage {
+    /// Whether the next connection to an endpoint will fail too.
+    pub fn is_certain_for_endpoint(self) -> bool {
+        (self.is_repeated && self.last == Failure::Refused) || self.is_certain_for_gateway()
+    }
+
+    /// Whether the next connection to a gateway will fail too. Its replicas can share one address,
+    /// so a few refusals prove nothing.
+    pub fn is_certain_for_gateway(self) -> bool {
+        self.is_repeated && self.last != Failure::Slow && self.duration >= UNRESPONSIVE_AFTER
+    }
+}
+
 impl FailedTarget {
     /// Ejects a target at its first failure.
     pub fn new(failure: Failure, now: Duration) -> Self {
@@ -165,6 +186,16 @@ impl FailedTarget {
             State::Healthy(_) => None,
             State::Ejected { failure, .. } => Some((failure, self.ejected_at)),
         }
+    }
+
+    /// `None` if a success came last.
+    pub fn outage(&self, now: Duration) -> Option<Outage> {
+        let (last, _) = self.failure()?;
+        Some(Outage {
+            last,
+            is_repeated: self.failures > 1,
+            duration: now.saturating_sub(self.failing_since?),
+        })
     }
 
     /// Whether its failures are old enough to forget them.

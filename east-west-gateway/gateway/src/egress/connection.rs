@@ -149,7 +149,7 @@ async fn connect(
             .await
             .map_err(|_disconnected| RefusalReason::ClientClosed)?;
 
-    let dial = |target| dial_target(proxy, target, address, is_http, key);
+    let dial = |target| dial_target(proxy, target, Some(address), is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target);
         let kind = ConnectionKind::Outbound {

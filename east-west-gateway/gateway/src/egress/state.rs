@@ -33,19 +33,35 @@ pub struct ListenerStatus {
 pub enum ListenerState {
     /// It accepts connections.
     Listening,
+    /// It is closed, because the port has no working target. The kernel refuses connections.
+    Refusing,
     /// It failed with this error and will be retried.
     Failed(String),
+}
+
+impl ListenerState {
+    /// All results of [`Self::name`].
+    pub const NAMES: [&str; 3] = ["listening", "refusing", "failed"];
+
+    /// The name in metrics and on the status page.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Listening => "listening",
+            Self::Refusing => "refusing",
+            Self::Failed(_) => "failed",
+        }
+    }
 }
 
 /// Maximum number of problems in a report, as the agent keeps no more.
 const MAX_PROBLEMS: usize = 48;
 
 impl EgressState {
-    /// Number of working listeners.
-    pub fn listening(&self) -> usize {
+    /// Number of listeners whose state has this name.
+    pub fn count(&self, name: &str) -> usize {
         self.listeners
             .iter()
-            .filter(|listener| listener.state == ListenerState::Listening)
+            .filter(|listener| listener.state.name() == name)
             .count()
     }
 
@@ -53,7 +69,7 @@ impl EgressState {
     /// a summary.
     pub fn problems(&self) -> Vec<String> {
         let failed = |listener: &ListenerStatus| match &listener.state {
-            ListenerState::Listening => None,
+            ListenerState::Listening | ListenerState::Refusing => None,
             ListenerState::Failed(error) => {
                 let udp = if listener.transport == Transport::Udp {
                     "/UDP"

@@ -1,6 +1,6 @@
 use std::num::NonZeroU16;
 
-use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, GatewayConfig};
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, GatewayConfig, Target, TargetGroup, Via};
 use federation_model::AppProtocol;
 use federation_testkit::addresses::unused_ports;
 use federation_trust::BundleSet;
@@ -26,7 +26,14 @@ fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
             app: AppProtocol::Tcp,
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
-            groups: Default::default(),
+            groups: Arc::new(vec![TargetGroup {
+                targets: vec![Target {
+                    address: "127.0.0.1:1".parse().unwrap(),
+                    weight: 1,
+                    cluster: "east".parse().unwrap(),
+                    via: Via::Plain,
+                }],
+            }]),
         };
 
         (port(service, 80), outbound)
@@ -64,7 +71,7 @@ fn states(egress: &Egress) -> Vec<(String, Option<String>)> {
     let state = egress.subscribe();
     let state = state.borrow();
     let failure = |state: &ListenerState| match state {
-        ListenerState::Listening => None,
+        ListenerState::Listening | ListenerState::Refusing => None,
         ListenerState::Failed(error) => Some(error.clone()),
     };
 

@@ -115,11 +115,11 @@ pub(super) fn record_failure(proxy: &ProxyState, target: &Target, failure: Failu
     }
 }
 
-/// Connects to a target for a client.
+/// Connects to a target. A trial has no client.
 pub(super) async fn dial_target(
     proxy: &ProxyState,
     target: &Target,
-    client: SocketAddr,
+    client: Option<SocketAddr>,
     is_http: bool,
     key: Option<ClientKey>,
 ) -> Result<Upstream, DialError> {
@@ -144,7 +144,7 @@ pub(super) async fn dial_target(
     // A session ends at the other gateway, so a sidecar behind it would not see the identity of
     // this one.
     if !target.via.reaches_workload()
-        && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, Some(client))
+        && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, client)
     {
         return Ok(
             match proxy

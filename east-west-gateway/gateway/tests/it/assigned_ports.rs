@@ -67,11 +67,11 @@ async fn import_is_served_on_assigned_port() {
     assert_eq!(call(16_001).await.unwrap(), "one:x");
     assert_eq!(call(16_002).await.unwrap(), "two:x");
     assert!(
-        call(16_003).await.is_err(),
+        TcpStream::connect((own, 16_003)).await.is_err(),
         "connection without endpoints was accepted"
     );
     gateway
-        .wait_for_metric("isthmus_gateway_egress_listeners{state=\"listening\"} 3")
+        .wait_for_metric("isthmus_gateway_egress_listeners{state=\"listening\"} 2")
         .await;
 
     // Two services swap their ports.

@@ -297,31 +297,3 @@ async fn address_in_use_is_reported_and_retried() {
     let mut stream = TcpStream::connect((in_use, 18_084)).await.unwrap();
     assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "here:x");
 }
-
-#[tokio::test]
-async fn connection_without_target_is_reset() {
-    let pki = TestPki::new();
-    let vip = unused_address();
-    let mut config = pki.config("east");
-    config
-        .egress
-        .insert(port("demo/echo", 18_085), outbound(vip, vec![]));
-
-    let agent = FakeAgent::start(&pki, "v1", &config).await;
-    let directory = tempfile::tempdir().unwrap();
-    let gateway = TestGateway::start(&agent.address, directory.path()).await;
-    gateway.ready().await;
-    gateway.wait_applied("v1").await;
-
-    let refused = eventually(DEADLINE, async || {
-        let Ok(mut stream) = TcpStream::connect((vip, 18_085)).await else {
-            return true;
-        };
-        send_and_read(&mut stream, "x").await.is_err()
-    });
-
-    refused.await.unwrap();
-    gateway
-        .wait_for_metric("isthmus_gateway_refused_total{reason=\"no_endpoint\"} 1")
-        .await;
-}

@@ -19,14 +19,14 @@ use crate::fixture::{DEADLINE, TestGateway, TestPki, outbound, port, route, thro
 use federation_testkit::addresses::unused_address;
 
 /// A gateway with its agent and data directory.
-struct RunningCluster {
-    gateway: TestGateway,
+pub(crate) struct RunningCluster {
+    pub(crate) gateway: TestGateway,
     _agent: FakeAgent,
     _directory: tempfile::TempDir,
 }
 
 /// Starts the gateway of a cluster that exports `demo/echo:80` with this endpoint.
-async fn exporter(pki: &TestPki, cluster: &str, endpoint: SocketAddr) -> RunningCluster {
+pub(crate) async fn exporter(pki: &TestPki, cluster: &str, endpoint: SocketAddr) -> RunningCluster {
     let mut config = pki.config(cluster);
     config
         .ingress
@@ -46,7 +46,7 @@ async fn exporter(pki: &TestPki, cluster: &str, endpoint: SocketAddr) -> Running
 
 /// Starts the gateway of east, which imports `demo/echo` from these targets in order. Returns its
 /// listen address.
-async fn importer(
+pub(crate) async fn importer(
     pki: &TestPki,
     listen: u16,
     targets: Vec<Target>,

@@ -22,6 +22,7 @@ mod http_pools;
 mod ingress;
 mod local_clients;
 mod long_links;
+mod outages;
 mod policies;
 mod probes;
 mod proxy_protocol;

@@ -116,3 +116,27 @@ fn slow_connections_cause_no_minimum_ejection() {
         assert_eq!(target.health(ms(at + 900)), TargetHealth::LastResort);
     }
 }
+
+#[test]
+fn outage_is_certain_after_two_refusals_or_three_seconds() {
+    let certain = |target: &FailedTarget, now| {
+        let outage = target.outage(ms(now))?;
+        Some((
+            outage.is_certain_for_endpoint(),
+            outage.is_certain_for_gateway(),
+        ))
+    };
+
+    let mut refusing = FailedTarget::new(Failure::Refused, ms(0));
+    assert_eq!(certain(&refusing, 60_000), Some((false, false)));
+    refusing.record_failure(Failure::Refused, ms(10));
+    assert_eq!(certain(&refusing, 10), Some((true, false)));
+    assert_eq!(certain(&refusing, 3_000), Some((true, true)));
+    refusing.record_success(ms(3_000));
+    assert_eq!(certain(&refusing, 3_000), None);
+
+    let mut silent = FailedTarget::new(Failure::NoResponse, ms(0));
+    silent.record_failure(Failure::NoResponse, ms(1_000));
+    assert_eq!(certain(&silent, 1_000), Some((false, false)));
+    assert_eq!(certain(&silent, 3_000), Some((true, true)));
+}
