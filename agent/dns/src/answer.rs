@@ -149,10 +149,20 @@ fn endpoints(service: &DnsService) -> impl Iterator<Item = &DnsEndpoint> {
     .flatten()
 }
 
+/// The endpoints under the name of the service. Drained ones are the last resort.
+fn serving(endpoints: &BTreeSet<DnsEndpoint>) -> impl Iterator<Item = &DnsEndpoint> {
+    let all_are_drained = endpoints.iter().all(|endpoint| endpoint.is_drained);
+    endpoints
+        .iter()
+        .filter(move |endpoint| all_are_drained || !endpoint.is_drained)
+}
+
 fn service_addresses(service: &DnsService) -> BTreeSet<IpAddr> {
     match &service.kind {
         DnsKind::Vip(vips) => vips.iter().copied().collect(),
-        DnsKind::Headless(endpoints) => endpoints.iter().map(|endpoint| endpoint.address).collect(),
+        DnsKind::Headless(endpoints) => serving(endpoints)
+            .map(|endpoint| endpoint.address)
+            .collect(),
     }
 }
 
@@ -176,8 +186,7 @@ fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &BTreeS
     let host = record::name(&format!("{}.", id.host()));
     let targets: BTreeSet<(Name, Vec<IpAddr>)> = match &service.kind {
         DnsKind::Vip(vips) => BTreeSet::from([(host, vips.clone())]),
-        DnsKind::Headless(endpoints) => endpoints
-            .iter()
+        DnsKind::Headless(endpoints) => serving(endpoints)
             .map(|e| {
                 (
                     record::name(&format!("{}.{}.{host}", e.hostname, e.cluster)),

@@ -28,7 +28,7 @@ use self::endpoints::{Exclusions, ServiceEndpoints, Usable};
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
 pub use builder::LocalViewBuilder;
-pub use pod_exports::is_name_of_pod;
+
 pub use zone_drains::DrainedZones;
 
 /// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit

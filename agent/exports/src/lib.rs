@@ -8,5 +8,5 @@ pub mod derive;
 pub mod listing;
 pub mod local;
 
-pub use derive::{ClusterFacts, DrainedZones, LocalViewBuilder, derive_local_view, is_name_of_pod};
+pub use derive::{ClusterFacts, DrainedZones, LocalViewBuilder, derive_local_view};
 pub use local::LocalView;

@@ -37,13 +37,15 @@ pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Op
 }
 
 /// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses.
-/// Exporters whose service type lost the conflict are left out.
+/// Exporters whose service type lost the conflict, and fenced ones, are left out.
 fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTreeSet<DnsEndpoint>> {
     // `may_call` does not depend on the time.
     let caller = context.caller(UnixMillis(0));
     let usable = |export: &&Export| {
+        let exporter = context.clusters.get(&export.cluster);
         service.import.clusters.contains(&export.cluster)
-            && caller.may_call(service.id, &export.cluster)
+            && caller.policy_allows(service.id, &export.cluster)
+            && !exporter.is_some_and(|exporter| exporter.is_fenced(service.id))
     };
     let exports = service.exports.iter().map(AsRef::as_ref);
     let found: BTreeSet<DnsEndpoint> = exports
@@ -65,6 +67,7 @@ fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTre
                         .as_ref()
                         .map_or_else(|| address_label(address), ToString::to_string),
                     address,
+                    is_drained: !caller.may_call(service.id, &export.cluster),
                 })
         })
         .collect();

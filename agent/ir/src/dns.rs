@@ -41,6 +41,8 @@ pub struct DnsEndpoint {
     /// Its DNS label under the cluster: its hostname, or its address with dashes.
     pub hostname: String,
     pub address: IpAddr,
+    /// Whether a drain has moved the traffic of the service away. The endpoint keeps its own name.
+    pub is_drained: bool,
 }
 
 /// One port, for SRV records.

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use agent_exports::is_name_of_pod;
 use federation_model::{ExportKind, ServiceId};
 
 use crate::{Action, DesiredObjects, Object, ObservedObjects};
@@ -41,7 +40,7 @@ impl AbsentPods {
 
         actions.retain(|action| {
             let is_absent = |id: &&ServiceId| {
-                is_name_of_pod(&id.name)
+                id.name.is_of_pod()
                     && namespaces.contains(&id.namespace)
                     && !desired.imports.contains_key(*id)
             };

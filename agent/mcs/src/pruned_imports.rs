@@ -7,8 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use agent_exports::is_name_of_pod;
-
 use crate::content::{DerivedContent, DerivedKind};
 use crate::observed::ObjectName;
 use crate::{Action, DesiredObjects, Object, ObservedObjects};
@@ -96,5 +94,5 @@ impl PrunedImports {
 fn is_pruned(service: &DerivedContent, desired: &DesiredObjects) -> bool {
     service.kind != DerivedKind::Headless
         && !desired.imports.contains_key(&service.import)
-        && !is_name_of_pod(&service.import.name)
+        && !service.import.name.is_of_pod()
 }

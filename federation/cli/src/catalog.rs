@@ -31,6 +31,8 @@ pub struct CatalogView {
     /// The drains of clusters, services and zones. Absent if they were not read, or if the servers
     /// have an earlier release.
     pub drains: Option<Vec<ActiveDrain>>,
+    /// Whether a simulated drain is no fence. Only simulations read it.
+    pub drains_are_last_resort: bool,
 }
 
 impl CatalogView {

@@ -110,6 +110,9 @@ impl Cluster {
     /// The share of normal traffic that the drains of the cluster and of `service` leave to its
     /// export.
     pub fn traffic_of(&self, service: &ServiceId) -> Traffic {
+        if service.name.is_of_pod() && !self.is_fenced(service) {
+            return Traffic::ALL;
+        }
         if self.partial_traffic.is_empty() {
             return self.traffic;
         }

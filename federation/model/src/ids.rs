@@ -217,6 +217,19 @@ text_id!(
     /// The name of a Kubernetes Service.
     ServiceName, "service name", check_label
 );
+
+impl ServiceName {
+    /// Whether it has the form `pod-HOSTNAME-HASH`, which names the export of a single pod of a
+    /// headless service.
+    pub fn is_of_pod(&self) -> bool {
+        let parts = self.as_str().strip_prefix("pod-");
+        let Some((_, hash)) = parts.and_then(|parts| parts.rsplit_once('-')) else {
+            return false;
+        };
+        hash.len() == 12 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
+    }
+}
+
 text_id!(
     /// The name of a Service port.
     PortName, "port name", check_label

@@ -28,6 +28,7 @@ fn endpoint(cluster: &str, hostname: &str, address: &str) -> DnsEndpoint {
         cluster: cluster.parse().unwrap(),
         hostname: hostname.to_owned(),
         address: address.parse().unwrap(),
+        is_drained: false,
     }
 }
 
@@ -270,4 +271,38 @@ fn empty_table_answers_nxdomain() {
         ),
         ["nxdomain"]
     );
+}
+
+#[test]
+fn drained_member_keeps_its_name_and_is_the_last_resort_of_the_service() {
+    let with_drained = |drained: &[&str]| {
+        let members =
+            [("west", "10.1.0.1"), ("east", "10.2.0.1")].map(|(cluster, address)| DnsEndpoint {
+                is_drained: drained.contains(&cluster),
+                ..endpoint(cluster, "db-0", address)
+            });
+        let db = DnsService {
+            kind: DnsKind::Headless(members.into()),
+            ports: vec![port(Some("pg"), Protocol::Tcp, 5432)],
+        };
+        let services = [("data/db".parse().unwrap(), Arc::new(db))].into();
+        DnsTable { services }
+    };
+    let service = "db.data.svc.clusterset.local.";
+    let member = format!("db-0.west.{service}");
+
+    let table = with_drained(&["west"]);
+    let ask = |name, kind| query(Some(&table), name, kind);
+    assert_eq!(
+        ask(service, RecordType::A),
+        [format!("{service} A 10.2.0.1")]
+    );
+    assert_eq!(
+        ask(&member, RecordType::A),
+        [format!("{member} A 10.1.0.1")]
+    );
+    assert!(!ask(service, RecordType::SRV).concat().contains("west"));
+
+    let table = with_drained(&["west", "east"]);
+    assert_eq!(query(Some(&table), service, RecordType::A).len(), 2);
 }

@@ -52,7 +52,7 @@ fn pod_export(
     drained: &DrainedZones,
 ) -> Option<LocalExport> {
     // Like the address of a pod, its VIP also works while the pod is not ready. Only DNS omits it.
-    // A completed drain of its zone ends that, as a drain of the cluster does.
+    // A completed drain of its zone ends that, as a fence of the cluster does.
     let serve = |backend: &LocalEndpoint| {
         if drained.is_complete(backend.zone.as_ref()) {
             backend.clone()
@@ -109,7 +109,8 @@ fn pod_export(
     })
 }
 
-/// `pod-<hostname>-<hash>`. It differs between clusters, so that no other pod can answer.
+/// `pod-<hostname>-<hash>`, as [`ServiceName::is_of_pod`] expects. It differs between clusters, so
+/// that no other pod can answer.
 fn service_name(headless: &Export, hostname: &PortName) -> Option<ServiceName> {
     let hash = stable_hash(&[
         headless.cluster.as_str(),
@@ -124,13 +125,4 @@ fn service_name(headless: &Export, hostname: &PortName) -> Option<ServiceName> {
     )
     .parse()
     .ok()
-}
-
-/// Whether the name has the form of a single pod's service.
-pub fn is_name_of_pod(name: &ServiceName) -> bool {
-    let hash = name
-        .as_str()
-        .strip_prefix("pod-")
-        .and_then(|rest| Some(rest.rsplit_once('-')?.1));
-    hash.is_some_and(|hash| hash.len() == 12 && hash.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }

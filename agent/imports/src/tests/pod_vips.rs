@@ -2,6 +2,7 @@ use std::net::IpAddr;
 
 use agent_exports::ClusterFacts;
 use agent_ir::dns::DnsKind;
+use federation_model::{Drain, DrainScope, Traffic, UnixMillis};
 
 use super::fixture::{Clusterset, facts};
 
@@ -71,4 +72,37 @@ fn name_of_a_pod_leads_from_another_network_only_to_this_pod() {
         *west.exports[port].endpoints,
         ["10.0.0.2:5432".parse().unwrap()].into()
     );
+}
+
+#[test]
+fn only_a_fence_takes_the_name_and_the_route_of_a_member() {
+    for scope in [
+        DrainScope::Cluster,
+        DrainScope::Service("demo/db".parse().unwrap()),
+    ] {
+        for is_last_resort in [true, false] {
+            let mut clusterset = clusterset();
+            let vip = address_of_db_1(&clusterset, "east");
+            let mut drain = Drain::constant(Traffic::NONE);
+            drain.options.is_last_resort = is_last_resort;
+            let west = clusterset
+                .view
+                .clusters
+                .get_mut(&facts("west").cluster)
+                .unwrap();
+            west.follow_drains([(scope.clone(), drain)].into(), UnixMillis(0));
+
+            let east = clusterset.plan("east");
+            if !is_last_resort {
+                assert!(!east.dns.services.contains_key(&"demo/db".parse().unwrap()));
+                continue;
+            }
+
+            assert_eq!(address_of_db_1(&clusterset, "east"), vip);
+            assert_eq!(address_of_db_1(&clusterset, "west").to_string(), "10.0.0.2");
+            for import in east.clusterset.imports.values() {
+                assert!(import.impaired.is_empty() && !import.by_gateway.is_empty());
+            }
+        }
+    }
 }

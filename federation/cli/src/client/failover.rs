@@ -70,6 +70,11 @@ impl Client {
             .map_err(invalid_response)
     }
 
+    /// Whether a drain is no fence by default.
+    pub async fn drains_are_last_resort(&self) -> Result<bool, Failure> {
+        Ok(self.call(self.admin.status()).await?.drains_are_last_resort)
+    }
+
     async fn call_if_supported<T>(
         &self,
         call: impl Future<Output = Result<T, ClientError>>,

@@ -74,7 +74,11 @@ pub async fn drain(
 }
 
 async fn preview(client: &Client, request: &Request, format: Format) -> Result<(), Failure> {
-    let catalog = simulate::inputs(client, None).await?;
+    let mut catalog = simulate::inputs(client, None).await?;
+    if let Some(is_fence) = request.is_fence {
+        catalog.drains_are_last_resort = !is_fence;
+    }
+
     if catalog.drains.is_none() && request.needs_start_drain() {
         return Err(outdated_servers());
     }

@@ -77,11 +77,12 @@ pub(super) async fn inputs(
     client: &Client,
     service: Option<&ServiceId>,
 ) -> Result<CatalogView, Failure> {
-    let (catalog, throughput, demand, drains) = tokio::join!(
+    let (catalog, throughput, demand, drains, drains_are_last_resort) = tokio::join!(
         client.catalog(None),
         client.throughput(None),
         client.demand(service),
-        client.drains()
+        client.drains(),
+        client.drains_are_last_resort()
     );
 
     let catalog = catalog?;
@@ -89,6 +90,7 @@ pub(super) async fn inputs(
         throughput,
         demand: demand?,
         drains: drains?,
+        drains_are_last_resort: drains_are_last_resort?,
         ..catalog
     })
 }
@@ -123,6 +125,7 @@ pub fn report(
     let before = catalog.routing();
     let mut routing = before.clone();
     let mut stranded = BTreeSet::new();
+    let is_fence = !catalog.drains_are_last_resort;
 
     if !drains.is_empty() {
         // A new drain replaces one of the same scope, so that one does not count as complete.
@@ -140,7 +143,7 @@ pub fn report(
             let clients = routing
                 .stranded_by(cluster, scope)
                 .into_iter()
-                .filter(|it| is_selected(&it.service));
+                .filter(|it| is_selected(&it.service) && !scope.spares(&it.service, is_fence));
             stranded.extend(clients.map(|it| StrandedClient {
                 service: it.service.to_string(),
                 from: it.client.to_string(),
@@ -150,11 +153,17 @@ pub fn report(
         routing = routing.after(&event.clone().into()).map_err(not_found)?;
     }
 
+    // A scenario treats each drain as a fence.
+    let is_spared = |id: &ServiceId| {
+        let spares =
+            |event: &Event| matches!(event, Event::Drained(_, scope) if scope.spares(id, is_fence));
+        !drains.is_empty() && scenario.events().iter().all(spares)
+    };
     let services: Vec<&ServiceId> = catalog
         .view
         .exports
         .keys()
-        .filter(|id| is_selected(id))
+        .filter(|id| is_selected(id) && !is_spared(id))
         .collect();
 
     let routes: Vec<Route<'_>> = services

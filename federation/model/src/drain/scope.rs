@@ -46,6 +46,12 @@ impl DrainScope {
         }
     }
 
+    /// Whether its drain leaves `service` reachable. The members of a StatefulSet are not
+    /// interchangeable, so only a fence or the drain of a zone takes the export of a single pod.
+    pub fn spares(&self, service: &ServiceId, is_fence: bool) -> bool {
+        service.name.is_of_pod() && !is_fence && !matches!(self, Self::Zone(_))
+    }
+
     /// Names this part of `cluster` in a sentence: `east`, `shop/catalog in east` or
     /// `zone a of east`.
     pub fn describe(&self, cluster: &ClusterId) -> String {

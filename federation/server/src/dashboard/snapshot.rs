@@ -113,7 +113,9 @@ pub(super) struct ThisServer {
     pub(super) publishers: i64,
     pub(super) memory_bytes: u64,
     pub(super) refused: BTreeMap<&'static str, u64>,
-    /// Expiry of the clusterset CA and of this server's certificate: name, and seconds since 1970.
+    /// Whether a drain is no fence by default.
+    pub(super) drains_are_last_resort: bool,
+    /// Expiry of the clusterset CA: name, and seconds since 1970.
     pub(super) certificates: Vec<(&'static str, i64)>,
 }
 
@@ -312,6 +314,7 @@ impl ThisServer {
             publishers: context.metrics.publishers.get(),
             memory_bytes: context.metrics.resident.get(),
             refused: context.metrics.refusal_counts(),
+            drains_are_last_resort: context.drains_are_last_resort(),
             certificates: vec![(
                 "authority of the clusterset",
                 context.trust.ca_lifetime().not_after,

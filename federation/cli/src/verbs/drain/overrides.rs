@@ -117,21 +117,23 @@ fn plan(survivors: &Survivors, request: &Request) -> Result<TrafficOverride, Fai
             .hint("list existing objects: isthmus clusters, isthmus services"));
     }
 
-    if request.traffic == Traffic::NONE && !request.force {
-        let alive = survivors.alive();
-        let mut stranded = catalog.stranded_by(cluster, scope);
-        stranded.retain(|it| alive.contains(&it.client));
-        refuse_stranded(&stranded, &format!("a drain of {}", request.subject()))?;
-    }
-
     let is_last_resort = survivors
         .operator_state()
         .is_some_and(|state| state.has_new_defaults);
+    let is_fence = request.is_fence.unwrap_or(!is_last_resort);
+
+    if request.traffic == Traffic::NONE && !request.force {
+        let alive = survivors.alive();
+        let mut stranded = catalog.stranded_by(cluster, scope);
+        stranded.retain(|it| alive.contains(&it.client) && !scope.spares(&it.service, is_fence));
+        refuse_stranded(&stranded, &format!("a drain of {}", request.subject()))?;
+    }
+
     Ok(TrafficOverride {
         cluster: cluster.clone(),
         scope: scope.clone(),
         traffic: request.traffic,
-        is_fence: request.traffic == Traffic::NONE && request.is_fence.unwrap_or(!is_last_resort),
+        is_fence: request.traffic == Traffic::NONE && is_fence,
         expires: options
             .expires_after_ms
             .map(|after| catalog.now.plus(after)),

@@ -71,7 +71,8 @@ pub(super) fn check(
             .filter(|(id, part, _)| *id != cluster || *part != scope),
     );
 
-    let stranded = routing.stranded_by(cluster, scope);
+    let mut stranded = routing.stranded_by(cluster, scope);
+    stranded.retain(|it| !scope.spares(&it.service, !request.options.is_last_resort));
     let Some(Stranded { service, client }) = stranded.first() else {
         return Ok(());
     };

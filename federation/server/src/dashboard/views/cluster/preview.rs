@@ -47,6 +47,9 @@ pub(super) fn preview(
     let after = before
         .after(&Event::Drained(cluster.clone(), DrainScope::Cluster).into())
         .ok()?;
+    let is_fence = !snapshot.server.drains_are_last_resort;
+    let mut own = own.to_vec();
+    own.retain(|export| !DrainScope::Cluster.spares(&export.service, is_fence));
     let services = own.iter().map(|export| &export.service).collect();
     let simulated =
         BTreeSet::from_iter(select_busiest(&after, services, MAX_PAIRS, |_| SIMULATIONS));
