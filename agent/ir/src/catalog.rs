@@ -7,8 +7,8 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_policy::{ClusterDomain, Destination, Domain, ExternalHost, HashKey};
-use federation_model::{AppProtocol, Namespace, ServiceId};
+use agent_policy::{ClusterDomain, Destination, Domain, ExternalHost, HashKey, ServiceRef};
+use federation_model::{AppProtocol, Namespace, ServiceId, ServiceName};
 
 use crate::{BackendId, ClientHashing};
 
@@ -17,6 +17,29 @@ use crate::{BackendId, ClientHashing};
 pub struct Catalog {
     pub services: BTreeMap<(Domain, ServiceId), CatalogEntry>,
     pub cluster_domain: ClusterDomain,
+    pub import_services: ImportServices,
+}
+
+/// The derived Services, such as `web-clusterset`, each with the name of its import.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImportServices(pub BTreeMap<ServiceId, ServiceName>);
+
+impl ImportServices {
+    /// The import that a resource means, if it names a derived Service.
+    pub fn import(&self, service: &ServiceRef) -> Option<ServiceRef> {
+        if !matches!(service.domain, None | Some(Domain::Cluster)) {
+            return None;
+        }
+
+        let id = ServiceId {
+            name: self.0.get(&service.id)?.clone(),
+            namespace: service.id.namespace.clone(),
+        };
+        Some(ServiceRef {
+            id,
+            domain: Some(Domain::Clusterset),
+        })
+    }
 }
 
 /// A local, imported or external service.
@@ -94,6 +117,14 @@ impl Catalog {
     /// # Errors
     /// If there is none. Its share of the requests then fails.
     pub fn resolve(&self, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
+        if let Some(service) = self.import_services.import(&to.service) {
+            let import = Destination {
+                service,
+                ..to.clone()
+            };
+            return self.resolve(&import, origin);
+        }
+
         // `example.com` can be an external service, and `web` is a Service also in the routes of an
         // external one.
         let domains: &[Domain] = match (to.service.domain, origin) {

@@ -34,7 +34,7 @@ use agent_policy::ClusterDomain;
 
 pub use ambient::{AmbientNode, AmbientNodes, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError};
-pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
+pub use catalog::{Catalog, CatalogEntry, ImportServices, Origin, Unresolved};
 pub use client::{BackendLayers, ClientBackends, ClientView, Scoped, ScopedTables};
 pub use clusterset::{Clusterset, ImportedPort, Imports};
 pub use east_west::GatewayEncoder;

@@ -113,6 +113,7 @@ pub fn check(
 ) -> Vec<Problem> {
     let mut resolved = Cow::Borrowed(objects);
     inventory.aliases.resolve(&mut resolved, settings);
+    crate::routing::import_services::attach_to_imports(&mut resolved);
 
     let objects = &*resolved;
     let entries = service_entries::entries(objects);

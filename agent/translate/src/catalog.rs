@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_ir::{Catalog, CatalogEntry, ClientHashing, Imports};
+use agent_ir::{Catalog, CatalogEntry, ClientHashing, ImportServices, Imports};
 use agent_policy::{Client, DestinationRules, Domain, Routing, RuleEntry, external_host};
 use federation_model::Namespace;
 
@@ -14,6 +14,7 @@ use crate::cluster::MeshObjects;
 pub(crate) fn catalog(
     mesh: &MeshObjects,
     imports: &Imports,
+    import_services: ImportServices,
     routing: &Routing,
     settings: &MeshSettings,
 ) -> Catalog {
@@ -90,6 +91,7 @@ pub(crate) fn catalog(
     Catalog {
         services,
         cluster_domain: settings.cluster_domain.clone(),
+        import_services,
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod aliases;
 pub(crate) mod cost;
 pub(crate) mod delegates;
 pub(crate) mod hosts;
+pub(crate) mod import_services;
 pub(crate) mod quota;
 pub(crate) mod scope;
 pub mod service_entries;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{
-    AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir,
-    RevokedIds, RouteTable, Routes, Workloads,
+    AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort,
+    ImportServices, Ir, RevokedIds, RouteTable, Routes, Workloads,
 };
 use agent_objects::source_state::Problem;
 use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
@@ -29,6 +29,7 @@ use crate::ingress::contents::{Contents, References};
 use crate::ingress::planner::GatewayPlanner;
 use crate::ingress::{EnvoyState, Ingresses};
 use crate::routing::hosts::RouteHosts;
+use crate::routing::import_services::import_services;
 use crate::routing::quota::Admission;
 use crate::routing::{routing, routing_resources};
 use crate::security::SecurityCache;
@@ -88,7 +89,7 @@ pub struct Translator {
     pub(crate) security: SecurityCache,
     local_ports: Memo<(Arc<MeshObjects>, Arc<Workloads>, ClusterId), LocalPorts>,
     nodes: Memo<Arc<Workloads>, AmbientNodes>,
-    catalog: Memo<(Services, Arc<Routing>), Catalog>,
+    catalog: Memo<(Services, ImportServices, Arc<Routing>), Catalog>,
     backends: Memo<BackendInput, Backends>,
     port_routes: MemoTable<BackendId, RouteInput, Routes>,
     client_backends: Memo<(BackendInput, ExternalInput, Arc<Contents>), ClientBackends>,
@@ -171,9 +172,19 @@ impl Translator {
         let local_ports = self.local_ports.get(key, |(mesh, all, cluster)| {
             workloads::local_ports(mesh, all, cluster, &settings.cluster_domain)
         });
-        let key = ((mesh.clone(), clusterset.clone()), routing.clone());
-        let catalog = self.catalog.get(key, |_| {
-            catalog(mesh, &clusterset.imports, &routing, settings)
+        let key = (
+            (mesh.clone(), clusterset.clone()),
+            import_services(objects),
+            routing.clone(),
+        );
+        let catalog = self.catalog.get(key, |(_, derived, _)| {
+            catalog(
+                mesh,
+                &clusterset.imports,
+                derived.clone(),
+                &routing,
+                settings,
+            )
         });
         let context = Context {
             mesh,

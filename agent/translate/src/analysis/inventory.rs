@@ -16,6 +16,7 @@ use crate::catalog::catalog;
 use crate::cluster::{EndpointFilter, MeshObjects, MeshPod};
 use crate::routing::aliases::Aliases;
 use crate::routing::hosts::RouteHosts;
+use crate::routing::import_services::import_services;
 use crate::routing::quota::Admission;
 use crate::routing::routing;
 use crate::{MeshSettings, Translation};
@@ -97,6 +98,7 @@ impl Inventory {
         let catalog = Arc::new(catalog(
             &known,
             &imports,
+            import_services(objects),
             &routing(&resources, &hosts, settings),
             settings,
         ));

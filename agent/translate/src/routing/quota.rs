@@ -20,6 +20,7 @@ use self::charges::{Remedy, over_quota};
 use super::admission::{Admitted, admit_entries};
 use super::aliases::Aliases;
 use super::cost::{self, ServiceSizes, Targets, service_sizes};
+use super::import_services::attach_to_imports;
 use super::routing_resources;
 use crate::MeshSettings;
 use crate::cluster::MeshObjects;
@@ -92,6 +93,7 @@ impl Admission {
         }
 
         Aliases::new(mesh, imports, &settings.cluster_domain).resolve(&mut objects, settings);
+        attach_to_imports(&mut objects);
         let resources = LocalObjects {
             gateways: objects.gateways.clone(),
             listener_sets: objects.listener_sets.clone(),
