@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::containers::security_context;
 use crate::gateway::{GATEWAY_POD_LABEL, MANAGED_LABEL};
-use crate::options::PodOptions;
+use crate::options::{PodOptions, amount};
 use crate::resources::requirements;
 use crate::{
     NotInjected, OTHER_SIDECARS, SIDECAR_LABEL, Settings, add_pull_secrets, array, field, object,
@@ -36,6 +36,9 @@ pub const NODE_PROXY: &str = "isthmus-node";
 
 /// The default namespace of the node proxies and of the capture DaemonSet.
 pub const DEFAULT_NODE_NAMESPACE: &str = "kube-system";
+
+/// The most CPU that the init container requests and gets.
+const WAIT_MILLICORES: f64 = 50.0;
 
 type Labels = BTreeMap<String, String>;
 
@@ -102,13 +105,14 @@ pub fn add_wait_container(
 
     PodOptions::parse(&texts(pod, "annotations"))?;
 
+    let [request, limit] = wait_cpu(list("containers"));
     let container = Container {
         name: WAIT_CONTAINER.into(),
         image: Some(image.into()),
         command: Some(vec!["isthmus-node".into(), "wait".into()]),
-        // Requests that equal the limits keep a pod in the QoS class Guaranteed.
+
         resources: Some(requirements([
-            ("cpu", "50m", "50m"),
+            ("cpu", &request, &limit),
             ("memory", "32Mi", "32Mi"),
         ])),
         security_context: Some(security_context(settings.user, None)),
@@ -119,4 +123,27 @@ pub fn add_wait_container(
     array(spec, "initContainers").insert(0, json!(container));
     add_pull_secrets(spec, settings);
     Ok(())
+}
+
+/// The CPU request and limit of the init container. Kubernetes reserves its request for the pod's
+/// whole life, so neither exceeds that of the application. A pod of the QoS class Guaranteed so
+/// gets equal values, and stays in its class.
+fn wait_cpu<'a>(containers: impl Iterator<Item = &'a Value>) -> [String; 2] {
+    let mut request = 0.0;
+    let mut limit = 0.0;
+    for container in containers {
+        let millicores = |kind| {
+            let quantity = field(container, &["resources", kind, "cpu"])?;
+            Some(amount(quantity.as_str()?)? * 1_000.0)
+        };
+
+        request += millicores("requests")
+            .or(millicores("limits"))
+            .unwrap_or(0.0);
+        limit += millicores("limits")
+            .filter(|limit| *limit > 0.0)
+            .unwrap_or(WAIT_MILLICORES);
+    }
+
+    [request, limit].map(|sum: f64| format!("{:.0}m", sum.min(WAIT_MILLICORES)))
 }

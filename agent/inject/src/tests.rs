@@ -334,3 +334,27 @@ fn rules_exempt_only_the_user_of_the_namespace_in_both_capture_modes() {
         Err(NotInjected::ProxyUser("app".to_owned(), 5999))
     );
 }
+
+#[test]
+fn ambient_pod_reserves_no_more_cpu_than_its_application() {
+    let cpu = |amount| json!({"cpu": amount});
+    for (resources, expected) in [
+        (json!({}), ["0m", "50m"]),
+        (json!({"requests": cpu("15m")}), ["15m", "50m"]),
+        (
+            json!({"requests": cpu("20m"), "limits": cpu("20m")}),
+            ["20m", "20m"],
+        ),
+        (json!({"limits": cpu("2")}), ["50m", "50m"]),
+    ] {
+        let mut pod = json!({"spec": {"containers": [{"name": "app", "resources": resources}]}});
+        ambient::add_wait_container(&mut pod, "isthmus", &settings()).unwrap();
+
+        let added = &pod["spec"]["initContainers"][0]["resources"];
+        assert_eq!(
+            [&added["requests"]["cpu"], &added["limits"]["cpu"]],
+            expected,
+            "{resources}"
+        );
+    }
+}

@@ -78,6 +78,9 @@ def container(name: str = "app", **fields: Any) -> Json:
 
 def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, grace_seconds: int = 1) -> Json:
     labels = {"app": name, **(TARGET if name == "server" else {})}
+    if namespace == AMBIENT:
+        # Without a request, a busy node starves the pod.
+        containers = ({"resources": CPU_SHARE, **containers[0]}, *containers[1:])
     volume = {"name": "workload", "configMap": {"name": "workload"}}
     pod: Json = {"containers": containers, "volumes": [volume], "terminationGracePeriodSeconds": grace_seconds}
     pod["nodeSelector"] = ON_CONTROL_PLANE if name == "client" else {SERVERS_LABEL: "true"}
