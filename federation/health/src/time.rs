@@ -1,5 +1,5 @@
-//! Problems that come with time: clocks that differ, rotations that wait, and clusters that were off
-//! for too long.
+//! Problems that come with time: clocks that differ, rotations that wait, and clusters that were
+//! off for too long.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +14,8 @@ pub const STALLED_ROTATION_MILLIS: u64 = 3_600_000;
 /// The evidence of all servers that have answered.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TimeHealth {
-    /// The milliseconds by which a wall clock is ahead of the clusterset's clock, by its owner. Only
-    /// those that differ.
+    /// The milliseconds by which a wall clock is ahead of the clusterset's clock, by its owner.
+    /// Only those that differ.
     pub clock_offsets: BTreeMap<String, i64>,
     /// By the cluster whose CA is rotated.
     pub stalled_rotations: BTreeMap<String, StalledRotation>,

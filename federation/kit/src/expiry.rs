@@ -18,8 +18,9 @@ struct Source {
     read: Box<dyn Fn() -> Option<Lifetime> + Send + Sync>,
 }
 
-/// Exports `isthmus_certificate_remaining_seconds{certificate}`, with the earliest end of each kind.
-/// The value is negative after the end, and absent without a certificate. Clones share the list.
+/// Exports `isthmus_certificate_remaining_seconds{certificate}`, with the earliest end of each
+/// kind. The value is negative after the end, and absent without a certificate. Clones share the
+/// list.
 #[derive(Clone, Default)]
 pub struct Certificates(Arc<Mutex<Vec<Source>>>);
 

@@ -17,8 +17,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay after the first failed attempt.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The schedule of one certificate. It is due if it is missing, not valid yet, or has lived for half
-/// of its length.
+/// The schedule of one certificate. It is due if it is missing, not valid yet, or has lived for
+/// half of its length.
 #[derive(Debug)]
 pub struct RenewalSchedule {
     backoff: Backoff,

@@ -1,5 +1,6 @@
-//! When the clusterset's clock steps to the leader's wall clock, for example after a sleep, or after
-//! a start with a wrong date. All values are offsets from the clusterset's clock, in milliseconds.
+//! When the clusterset's clock steps to the leader's wall clock, for example after a sleep, or
+//! after a start with a wrong date. All values are offsets from the clusterset's clock, in
+//! milliseconds.
 
 /// Clocks that differ by more than this are a problem.
 pub const MAX_CLOCK_OFFSET_MS: i64 = 60_000;

@@ -149,8 +149,8 @@ impl Rotation {
     }
 
     /// Whether the step has waited long enough for a disconnected cluster: a quarter of the last
-    /// third of `old_ca`, in which rotations begin. The time is not read from the CA's end, because a
-    /// wrong clock would then skip all clusters.
+    /// third of `old_ca`, in which rotations begin. The time is not read from the CA's end, because
+    /// a wrong clock would then skip all clusters.
     pub fn has_waited_enough(&self, cluster: &Cluster, old_ca: Lifetime, now: UnixMillis) -> bool {
         let Lease::Expired { at } = cluster.lease else {
             return false;

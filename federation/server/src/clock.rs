@@ -65,8 +65,8 @@ pub(crate) async fn correct(context: Arc<Context>) {
     }
 }
 
-/// A server that has just started knows no agent's clock. It waits for them, unless its clock is the
-/// only one that the servers have.
+/// A server that has just started knows no agent's clock. It waits for them, unless its clock is
+/// the only one that the servers have.
 fn may_step(context: &Context) -> bool {
     let is_alone = context.node.status().members.len() == 1;
     context.node.read(|state, _| state.supports_ageing())

@@ -60,9 +60,9 @@ pub struct Config {
     /// Whether a drain without `--fence` or `--no-fence` leaves its cluster as the last resort.
     /// Absent: true, except in clustersets that were created by release 0.3 or earlier.
     pub drains_are_last_resort: Option<bool>,
-    /// Days after its expiry for which an agent can renew its certificate. A cluster that was off for
-    /// longer needs a join token. 0: no limit. Absent: 0, but 90 in clustersets that were created by
-    /// release 0.3 or earlier.
+    /// Days after its expiry for which an agent can renew its certificate. A cluster that was off
+    /// for longer needs a join token. 0: no limit. Absent: 0, but 90 in clustersets that were
+    /// created by release 0.3 or earlier.
     pub max_offline_days: Option<u32>,
     /// Ranges of the VIPs. Ignored once a VIP is allocated.
     #[serde(default)]

@@ -93,8 +93,8 @@ impl RevokedIdentities {
 }
 
 /// Whether a certificate was issued before its removed cluster joined again, or the cluster never
-/// did. Only a cluster that has joined again through a server of release 0.3 has no owner, and needs
-/// this comparison until its agent connects.
+/// did. Only a cluster that has joined again through a server of release 0.3 has no owner, and
+/// needs this comparison until its agent connects.
 fn predates_rejoin(removed: &RemovedCluster, caller: &Caller) -> bool {
     !removed.rejoined || Trust::issued_at(caller.lifetime) <= removed.at
 }

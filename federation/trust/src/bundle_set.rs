@@ -253,8 +253,8 @@ impl BundleSet {
     }
 
     /// The set for servers, agents and operators, from the bundle of their clusterset. The dates of
-    /// its first CA do not count: the servers extend that CA, and a client may have been off for any
-    /// time.
+    /// its first CA do not count: the servers extend that CA, and a client may have been off for
+    /// any time.
     pub fn of_clusterset(bundle: &Bundle) -> Self {
         let (mut set, _unusable) = Self::from_bundles([bundle]);
 

@@ -139,7 +139,8 @@ impl DomainCa {
         self.lifetime
     }
 
-    /// The period in which it signs: that of its certificate, or of [its anchor](Self::with_anchor).
+    /// The period in which it signs: that of its certificate, or of [its
+    /// anchor](Self::with_anchor).
     pub fn signing_lifetime(&self) -> Lifetime {
         self.signing_lifetime
     }
@@ -182,7 +183,8 @@ impl DomainCa {
     /// Issues a certificate for `id` and the key of the request. Returns the leaf, this CA, and its
     /// issuers without the root.
     ///
-    /// The leaf lies within [`Self::signing_lifetime`]. The caller must verify that the requester owns `id`.
+    /// The leaf lies within [`Self::signing_lifetime`]. The caller must verify that the requester
+    /// owns `id`.
     ///
     /// # Errors
     /// If `id` belongs to another trust domain, or the CA is not valid at any time of `lifetime`.

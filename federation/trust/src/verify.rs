@@ -70,8 +70,8 @@ pub fn verify_peer(
     }
 }
 
-/// Like [`verify_peer`], but the dates of an agent's certificate do not count. Such a certificate is
-/// good only for its renewal: its cluster may have been off, or a clock was wrong.
+/// Like [`verify_peer`], but the dates of an agent's certificate do not count. Such a certificate
+/// is good only for its renewal: its cluster may have been off, or a clock was wrong.
 ///
 /// # Errors
 /// See [`verify_peer`].

@@ -202,8 +202,8 @@ impl CaSlot {
         Ok(Some(self.extend(data, &stored)?.unwrap_or(stored)))
     }
 
-    /// Replaces the anchor of the CA in this slot, if it ends too early or is not valid now. The key
-    /// and the certificate stay. Blocking.
+    /// Replaces the anchor of the CA in this slot, if it ends too early or is not valid now. The
+    /// key and the certificate stay. Blocking.
     ///
     /// # Errors
     /// If the key cannot sign.

@@ -220,8 +220,8 @@ async fn join_again(
 }
 
 /// Joins again whenever the token file contains a new token: an operator has removed the cluster
-/// and wants it back, or the certificate has expired. The client uses the new identity and CAs for its next
-/// connection.
+/// and wants it back, or the certificate has expired. The client uses the new identity and CAs for
+/// its next connection.
 pub async fn follow_new_tokens(
     data: Arc<DataDir>,
     config: Arc<Config>,

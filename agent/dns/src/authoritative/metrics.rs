@@ -81,7 +81,8 @@ impl AuthoritativeMetrics {
             .inc();
     }
 
-    /// The first answer for a cluster also removes the series of the clusters that `is_current` denies.
+    /// The first answer for a cluster also removes the series of the clusters that `is_current`
+    /// denies.
     pub(super) fn count_answer(
         &self,
         cluster: &ClusterId,

@@ -96,8 +96,8 @@ struct PodIp {
     ip: String,
 }
 
-/// Whether two addresses could come from one virtual network of a cloud. Overlay networks have ranges
-/// of their own.
+/// Whether two addresses could come from one virtual network of a cloud. Overlay networks have
+/// ranges of their own.
 fn is_same_network(pod: IpAddr, node: IpAddr) -> bool {
     match (pod, node) {
         (IpAddr::V4(pod), IpAddr::V4(node)) => pod.to_bits() >> 16 == node.to_bits() >> 16,

@@ -1,6 +1,6 @@
 //! Renews the operator's certificate, if the key of the clusterset CA is in the directory above it.
-//! `install` and `ca init` write that layout. Servers never renew it, so that a certificate for some
-//! days stays one.
+//! `install` and `ca init` write that layout. Servers never renew it, so that a certificate for
+//! some days stays one.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -13,7 +13,8 @@ use rustls_pki_types::UnixTime;
 use crate::output::note;
 use crate::verbs::ca::{OutputDir, read};
 
-/// The certificate to use. It is a new one if `stored` is not valid or half of its length has passed.
+/// The certificate to use. It is a new one if `stored` is not valid or half of its length has
+/// passed.
 pub(super) fn renewed(dir: &Path, stored: Identity) -> Identity {
     let now = SystemTime::now();
     let lifetime = stored.lifetime();

@@ -17,8 +17,8 @@ impl State {
         &self.decisions
     }
 
-    /// Whether the installation began after release 0.3. Its drains then leave a cluster as the last
-    /// resort, and its clusters may be offline for any time.
+    /// Whether the installation began after release 0.3. Its drains then leave a cluster as the
+    /// last resort, and its clusters may be offline for any time.
     pub fn has_new_defaults(&self) -> bool {
         self.has_new_defaults
     }

@@ -132,8 +132,8 @@ impl HistoryFiles {
         }
     }
 
-    /// Keeps the `kept` files that are nearest to `hour`. A rule by age would let a wrong clock delete
-    /// all of them.
+    /// Keeps the `kept` files that are nearest to `hour`. A rule by age would let a wrong clock
+    /// delete all of them.
     fn remove_distant_files(&self, kind: &str, hour: u64, kept: u64) {
         let prefix = format!("traffic-{kind}-");
         let hour_of = |entry: fs::DirEntry| -> Option<u64> {

@@ -12,8 +12,8 @@ const REFRESH_HINT: u32 = 300;
 
 pub(super) struct Authority {
     pub(super) ca: DomainCa,
-    /// The extended certificate if there is one, the configured certificate, which join tokens name,
-    /// and then `trusted`.
+    /// The extended certificate if there is one, the configured certificate, which join tokens
+    /// name, and then `trusted`.
     pub(super) bundle: Bundle,
     /// The CAs that are trusted but do not sign.
     trusted: Vec<CaCertificate>,

@@ -26,9 +26,9 @@ use crate::names::with_names;
 use crate::svid::{lifetime_of, parse_certificate};
 
 impl DomainCa {
-    /// The certificate for the domain's bundle, with the [extended period](crate::Lifetime::extended_at).
-    /// It is the CA certificate itself if that fits. Store it, because each call can produce a
-    /// different certificate.
+    /// The certificate for the domain's bundle, with the [extended
+    /// period](crate::Lifetime::extended_at). It is the CA certificate itself if that fits. Store
+    /// it, because each call can produce a different certificate.
     ///
     /// # Errors
     /// When the key cannot sign.

@@ -1,5 +1,5 @@
-//! A clusterset after years, after a sleep, and with wrong clocks. The lab's CAs live for 30 days, so
-//! each test also needs their extension.
+//! A clusterset after years, after a sleep, and with wrong clocks. The lab's CAs live for 30 days,
+//! so each test also needs their extension.
 
 mod clocks;
 

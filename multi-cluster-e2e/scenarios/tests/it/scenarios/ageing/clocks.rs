@@ -1,4 +1,5 @@
-//! A lab whose servers, clusters and operator each have a clock that a test can set, by libfaketime.
+//! A lab whose servers, clusters and operator each have a clock that a test can set, by
+//! libfaketime.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
