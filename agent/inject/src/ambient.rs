@@ -138,7 +138,7 @@ fn wait_cpu<'a>(containers: impl Iterator<Item = &'a Value>) -> [String; 2] {
         };
 
         request += millicores("requests")
-            .or(millicores("limits"))
+            .or_else(|| millicores("limits"))
             .unwrap_or(0.0);
         limit += millicores("limits")
             .filter(|limit| *limit > 0.0)

@@ -94,7 +94,6 @@ mod tests {
     use federation_model::testing::parse;
     use serde_json::json;
 
-    use super::*;
     use crate::Translation;
     use crate::cluster::MeshObjects;
     use crate::testing::resources::{istio, objects};

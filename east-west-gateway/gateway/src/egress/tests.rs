@@ -107,7 +107,7 @@ async fn listener_above_limit_fails_until_another_closes() {
     // The retry succeeds because another listener was closed.
     let fewer = applied("v2", &all[1..]);
     tokio::time::pause();
-    tokio::time::advance(std::time::Duration::from_secs(60)).await;
+    tokio::time::advance(Duration::from_secs(60)).await;
     egress.reconcile(&fewer).await;
     assert_eq!(
         states(&egress),

@@ -95,9 +95,10 @@ async fn import_is_served_on_assigned_port() {
 
     // A port in use affects only its own import.
     let _holder = TcpListener::bind((own, 16_004)).await.unwrap();
-    config
-        .egress
-        .insert(port("demo/three", 80), listening(16_004, vec![]));
+    config.egress.insert(
+        port("demo/three", 80),
+        listening(16_004, vec![vec![local(one.address)]]),
+    );
     agent.send_config("v3", &config);
     let report = agent.report(|report| report.version == "v3").await;
     assert!(

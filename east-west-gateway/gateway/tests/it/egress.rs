@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use federation_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

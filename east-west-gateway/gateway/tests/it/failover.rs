@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use agent_data_plane::Target;
+use agent_data_plane::{Target, Via};
 use east_west_gateway_gateway::config::Limits;
 use federation_testkit::eventually;
 use serde_json::Value;
@@ -55,6 +55,7 @@ pub(crate) async fn importer(
     let mut config = pki.config("east");
     config.peers = targets
         .iter()
+        .filter(|it| it.via != Via::Plain)
         .map(|it| (it.cluster.clone(), BTreeSet::from([it.address])))
         .collect();
 
