@@ -48,7 +48,10 @@ def call_new_workload(number: int) -> None:
     idle = [
         resources.resource(kind, f"{name}-{index}", namespace, **spec)
         for index in range(IDLE_EXPORTS)
-        for kind, spec in (("Service", {"selector": {"app": name}, "ports": [{"name": "http", "port": HTTP}]}), ("ServiceExport", {}))
+        for kind, spec in (
+            ("Service", {"selector": {"app": name}, "ports": [{"name": "http", "port": HTTP}]}),
+            ("ServiceExport", {}),
+        )
     ]
 
     with applied(account, pods, service, export, policy, *idle):
@@ -73,7 +76,9 @@ def test_churn_fails_no_request_and_leaks_nothing() -> None:
     third = len(samples) // 3
     middle, last = samples[third : 2 * third], samples[2 * third :]
     lasting = sorted(set(middle[0]).intersection(*middle, *last))
-    print(f"{len(samples) - 1} workloads and {(len(samples) - 1) * (IDLE_EXPORTS + 1)} exports; kB and descriptors in two thirds:")
+    print(
+        f"{len(samples) - 1} workloads and {(len(samples) - 1) * (IDLE_EXPORTS + 1)} exports; kB and descriptors in two thirds:"
+    )
 
     grown = []
     for process in lasting:

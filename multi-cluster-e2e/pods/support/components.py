@@ -7,7 +7,20 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from http.client import HTTPConnection
 
-from support.lab import DEPLOY, ENVIRONMENT, SYSTEM, clusters, docker, kubectl, nodes, replace_pods, run, stopped, wait_for, wait_ready
+from support.lab import (
+    DEPLOY,
+    ENVIRONMENT,
+    SYSTEM,
+    clusters,
+    docker,
+    kubectl,
+    nodes,
+    replace_pods,
+    run,
+    stopped,
+    wait_for,
+    wait_ready,
+)
 
 AGENT, GATEWAY, SERVER = "isthmus-agent", "isthmus-gateway", "isthmus-server"
 API_SERVER = "/etc/kubernetes/manifests/kube-apiserver.yaml"
