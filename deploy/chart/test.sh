@@ -195,6 +195,21 @@ for step in false=ClusterIP true=LoadBalancer; do
     [ "$(kubectl --namespace isthmus-system get service isthmus-gateway -o 'jsonpath={.spec.type}')" = "${step#*=}" ] ||
         problem "with connectivity.inbound=${step%=*}, the Service of the gateways is no ${step#*=}"
 done
+# new_defaults COUNT: so many settings have the default of a new installation after an upgrade with further arguments.
+new_defaults() {
+    count=$1
+    shift
+    release helm upgrade isthmus "$here" --reuse-values --set ambient.enabled=true "$@"
+    kubectl get configmaps --all-namespaces --selector app.kubernetes.io/part-of=isthmus -o 'jsonpath={..data}' >installed.json
+    [ "$(grep -o -e 'pod_vips = true' -e 'client_address = ' -e 'default_cpu = ' installed.json | wc -l)" = "$count" ] ||
+        problem "helm upgrade $*: not $count new defaults"
+}
+new_defaults 4
+# As after the installation of release 0.3.
+kubectl --namespace isthmus-system annotate configmap isthmus-agent isthmus.dev/compatibility-version- >/dev/null
+new_defaults 0
+new_defaults 1 --set podVips=true
+new_defaults 4 --set compatibilityVersion=0.4
 release helm uninstall isthmus
 # Argo CD has no `lookup`, but passes the kinds of the cluster.
 "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --api-versions extensions.istio.io/v1alpha1/WasmPlugin 2>/dev/null |

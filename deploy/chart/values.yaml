@@ -12,9 +12,12 @@ network: ""
 region: ""
 # Zone of endpoints that have none.
 zone: ""
-# Whether each pod of an exported headless Service gets a VIP if it has a hostname, as in a StatefulSet. Clusters in other networks then
-# reach it through the gateways. Otherwise, they resolve its name to the address of the pod.
-podVips: false
+# The release whose defaults apply where a new default could break applications: "0.3" or "0.4". Empty: the release with which the
+# cluster was first installed. Tools that only render the chart, such as Argo CD, cannot see that release, and get "0.4".
+compatibilityVersion: ""
+# Whether clusters in other networks reach the pods of exported headless Services through the gateways. With false, their names resolve
+# to the addresses of the pods. auto: true, but false with compatibilityVersion 0.3.
+podVips: auto
 # SPIFFE trust domain of the cluster. Default: <cluster>.<clusterset>. Another one needs `isthmus token create --trust-domain`, except with `isthmus install` and `join`.
 trustDomain: ""
 # DNS domain of the Services in this cluster.
@@ -372,9 +375,12 @@ sidecars:
   enabled: false
   # Image with Envoy 1.40.
   image: envoyproxy/envoy:distroless-v1.40.0
-  # CPU and memory of sidecars without annotations, as in a container. Default: requests of 10m and 48Mi, limits of 2 and 512Mi.
-  # requests.cpu also replaces the default of ingress gateways and waypoints, 100m.
+  # CPU and memory of sidecars without annotations, as in a container. Default: requests of 50m (10m with compatibilityVersion 0.3)
+  # and 48Mi, limits of 2 and 512Mi. requests.cpu also replaces the default of ingress gateways and waypoints, 100m.
   resources: {}
+  # What the applications of new pods see as the address of their clients. original: the client's. fixed: 169.254.15.6. pod: their own,
+  # which they can mistake for a local process. auto: fixed, but pod with compatibilityVersion 0.3.
+  clientAddress: auto
   # What redirects the connections of a pod to its sidecar. pod: an init container of the pod, which needs NET_ADMIN. node: a
   # DaemonSet in nodeNamespace, so that pods comply with the restricted pod security standard.
   capture: pod
@@ -417,6 +423,8 @@ ambient:
   waypoints: false
   # Lets virtual machines join. The east-west gateways then forward their connections to the agent, and the agent may read Secrets by name.
   machines: false
+  # Like sidecars.clientAddress. auto: original, but pod with compatibilityVersion 0.3.
+  clientAddress: auto
   # How long a replaced node proxy serves its open connections.
   drainSeconds: 300
   # Maximum number of connections of one pod, for each direction.

@@ -20,8 +20,8 @@ results=$state/conformance
 passed=true
 # The report is that of the last run, which has the default of a new installation.
 for addresses in vip clusterIP; do
-    # The suite expects the addresses of pods in the records of headless services.
-    lab_for_suite east,west "podVips=false,imports.addresses=$addresses"
+    # The suite expects the addresses of pods in the records of headless services, as in a shared pod network.
+    lab_for_suite east,west "network=shared,imports.addresses=$addresses"
     began=$(now)
     mkdir -p "$results"
     rm -f "$results"/report.*

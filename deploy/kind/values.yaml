@@ -5,8 +5,6 @@ image:
   # up.sh loads the images into the nodes.
   pullPolicy: Never
 logFormat: text
-# The pods of different clusters cannot reach each other.
-podVips: true
 gateway:
   # kind has no load balancers, so other clusters use the node's address.
   service: {type: NodePort}

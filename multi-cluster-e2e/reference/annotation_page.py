@@ -67,6 +67,7 @@ WRITTEN = [
     ("isthmus.dev/address", "Lease annotation", "The address of the leading agent."),
     ("isthmus.dev/corefile", "CoreDNS pod annotation", "The hash of the configuration with which the pod started."),
     ("isthmus.dev/stub-domain", "kube-dns ConfigMap annotation", "The address that the agent has added to `stubDomains`."),
+    ("isthmus.dev/compatibility-version", "ConfigMap annotation", "The release whose defaults an upgrade keeps."),
     ("isthmus.dev/sidecars-implied", "ConfigMap annotation", "Only ambient mode or ingress gateways enable the webhook."),
     (
         "isthmus.dev/zone isthmus.dev/name-server isthmus.dev/name-servers",

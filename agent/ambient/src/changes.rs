@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
 
 /// The newest version of [`Changes`]. Version 2 adds the routes of classes, and the waypoints of
-/// other clusters. Version 3 adds the exported ports of pods. `docs/internals/protocols.md` has the
+/// other clusters. Version 3 adds the exported ports of pods, and the forwarded exports. `docs/internals/protocols.md` has the
 /// rules for a new one.
 pub const PROTOCOL_VERSION: u32 = 3;
 
@@ -82,6 +82,7 @@ impl Changes {
         }
         for member in self.members_mut() {
             member.exported_ports.clear();
+            member.forwarded_exports = None;
         }
 
         if version >= 2 {

@@ -1,6 +1,6 @@
 //! The configuration of a node proxy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -77,6 +77,22 @@ impl NodeConfig {
             via,
         );
         Some(Route::to(vec![target]).into())
+    }
+
+    /// The destinations that have no target for any client.
+    pub fn without_endpoints(&self) -> BTreeSet<SocketAddr> {
+        let is_empty =
+            |route: &Route| route.http.is_none() && route.port.targets().next().is_none();
+        let empty = self.routes.iter().filter(|(_, route)| is_empty(route));
+        let mut addresses: BTreeSet<_> = empty.map(|(address, _)| *address).collect();
+
+        for ((_, address), route) in &self.class_routes {
+            if !is_empty(route) {
+                addresses.remove(address);
+            }
+        }
+
+        addresses
     }
 
     /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::workload_info::WorkloadInfo;
-use agent_ir::{Ir, TargetPorts, Workload};
+use agent_ir::{ForwardedExports, Ir, TargetPorts, Workload};
 use agent_policy::{Call, Connection, ConnectionChecks, Domain, PolicyStage, Sent, Verdict};
 use federation_model::{AppProtocol, ServiceId, SpiffeId};
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,9 @@ pub struct Member {
     /// The ports to which its exports lead. Since version 3 of the protocol.
     #[serde(default, skip_serializing_if = "TargetPorts::is_empty")]
     pub exported_ports: TargetPorts,
+    /// The exports that it accepts from the local east-west gateways. Since version 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forwarded_exports: Option<Arc<ForwardedExports>>,
     /// The first Service for each of its ports, with its DNS name.
     pub port_services: BTreeMap<u16, (ServiceId, Arc<str>)>,
 }
@@ -46,7 +49,7 @@ pub struct Inbound {
     pub destination: SocketAddr,
     /// The SNI; empty without one.
     pub server_name: String,
-    /// The service port in the SNI, if the pod was one of its endpoints when the connection began.
+    /// The service port in the SNI, if the pod [served](Member::serves) it when the connection began.
     pub service: Option<ServicePortId>,
     /// Decided when the connection began.
     pub hop: Hop,
@@ -85,6 +88,7 @@ impl Member {
             waypoint: PodWaypoint::new(ir, pod, &policies),
             services: ir.services_of(pod).cloned().collect(),
             exported_ports: ir.exported_ports(pod),
+            forwarded_exports: ir.forwarded_exports.get(&pod.namespace).cloned(),
             port_services: pod
                 .port_services
                 .iter()
@@ -93,9 +97,26 @@ impl Member {
         })
     }
 
-    /// Whether a connection to `port` counts as a connection to `service`. A client with a route to
-    /// the pod chooses both.
-    pub fn serves(&self, service: &ServicePortId, port: u16) -> bool {
+    /// Whether a connection counts as a connection to `service`, which its SNI names. A client with
+    /// a route to the pod chooses the SNI and the port.
+    pub fn serves(
+        &self,
+        service: &ServicePortId,
+        inbound: &Inbound,
+        federation: &Federation,
+    ) -> bool {
+        let is_forwarded = self.forwarded_exports.as_ref().is_some_and(|forwarded| {
+            forwarded.includes(
+                service,
+                inbound.source,
+                &inbound.server_name,
+                &federation.trust.cluster,
+            )
+        });
+        is_forwarded || self.is_endpoint(service, inbound.destination.port())
+    }
+
+    fn is_endpoint(&self, service: &ServicePortId, port: u16) -> bool {
         self.services.contains(service)
             && self
                 .exported_ports

@@ -20,6 +20,9 @@ const HEX_DIGITS: usize = 12;
 pub struct ClusterTag(u64);
 
 impl ClusterTag {
+    /// Each SNI of a service port with a tag contains this text.
+    pub const MARKER: &str = "_.c_";
+
     /// The tag of a cluster.
     pub fn of(cluster: &ClusterId) -> Self {
         Self(stable_hash(&[cluster.as_str()]) >> (64 - 4 * HEX_DIGITS))

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use federation_model::SpiffeId;
@@ -64,6 +65,9 @@ pub struct ExportedPort {
     /// See [`EgressListener::sticky`].
     #[serde(default)]
     pub sticky: bool,
+    /// See [`EgressListener::affinity_seconds`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affinity_seconds: Option<NonZeroU32>,
     /// Parts of the endpoints, by lower-case name. Clients name one in the SNI.
     #[serde(default)]
     pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,

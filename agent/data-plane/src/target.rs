@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU32};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +35,10 @@ pub struct EgressListener {
     /// `sessionAffinity: ClientIP`).
     #[serde(default)]
     pub sticky: bool,
+    /// With `sticky`: how long a proxy remembers the target of an idle client. `None` if the agent
+    /// has an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affinity_seconds: Option<NonZeroU32>,
     /// Targets by priority. A group is used only if no target of an earlier group is reachable.
     /// Shared between configurations; the `Vec` makes comparison of equal pointers cheap.
     pub groups: Arc<Vec<TargetGroup>>,
@@ -51,6 +55,7 @@ impl EgressListener {
             app,
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
+            affinity_seconds: None,
             groups,
         }
     }

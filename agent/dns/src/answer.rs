@@ -89,7 +89,7 @@ pub fn look_up(table: Option<&DnsTable>, name: &Name, kind: RecordType) -> Optio
 
             match service.ports.iter().find(named) {
                 Some(port) if kind == RecordType::SRV => {
-                    srv_records(name, &id, service, &BTreeSet::from([port.port]))
+                    srv_records(name, &id, service, std::slice::from_ref(port))
                 }
                 Some(_) => Answer::NoData,
                 None => Answer::NxDomain,
@@ -170,47 +170,50 @@ fn service_addresses(service: &DnsService) -> BTreeSet<IpAddr> {
 /// but its conformance suite expects it, and CoreDNS does the same.
 fn service_records(name: &Name, id: &ServiceId, service: &DnsService, kind: RecordType) -> Answer {
     match kind {
-        RecordType::SRV => srv_records(
-            name,
-            id,
-            service,
-            &service.ports.iter().map(|port| port.port).collect(),
-        ),
+        RecordType::SRV => srv_records(name, id, service, &service.ports),
         _ => address_records(name, service_addresses(service), kind),
     }
 }
 
-/// SRV records for these port numbers. `ports` is a set because an SRV record has no protocol: TCP
-/// and UDP on the same port are one record.
-fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &BTreeSet<u16>) -> Answer {
+/// SRV records for these ports. A record has no protocol, so TCP and UDP on the same port are one
+/// record.
+fn srv_records(name: &Name, id: &ServiceId, service: &DnsService, ports: &[DnsPort]) -> Answer {
     let host = record::name(&format!("{}.", id.host()));
-    let targets: BTreeSet<(Name, Vec<IpAddr>)> = match &service.kind {
-        DnsKind::Vip(vips) => BTreeSet::from([(host, vips.clone())]),
-        DnsKind::Headless(endpoints) => serving(endpoints)
-            .map(|e| {
-                (
-                    record::name(&format!("{}.{}.{host}", e.hostname, e.cluster)),
-                    vec![e.address],
-                )
-            })
-            // The root stands for a name that is too long.
-            .filter(|(target, _)| !target.is_root())
-            .collect(),
-    };
+    let mut targets = BTreeSet::new();
+    let mut addresses = BTreeSet::new();
 
-    let names: BTreeSet<&Name> = targets.iter().map(|(target, _)| target).collect();
-    let srv = |target: &Name| {
-        ports
-            .iter()
-            .map(|port| record::srv(name, *port, target.clone()))
-            .collect::<Vec<_>>()
-    };
+    match &service.kind {
+        DnsKind::Vip(vips) => {
+            targets.extend(ports.iter().map(|port| (host.clone(), port.port)));
+            addresses.extend(vips.iter().map(|vip| (host.clone(), *vip)));
+        }
+        DnsKind::Headless(endpoints) => {
+            for endpoint in serving(endpoints) {
+                let DnsEndpoint {
+                    hostname, cluster, ..
+                } = endpoint;
+                let target = record::name(&format!("{hostname}.{cluster}.{host}"));
 
-    let answers = names.into_iter().flat_map(srv).collect();
-    let additionals = targets
+                // The root stands for a name that is too long.
+                if !target.is_root() {
+                    targets.extend(
+                        ports
+                            .iter()
+                            .map(|port| (target.clone(), endpoint.port(port))),
+                    );
+                    addresses.insert((target, endpoint.address));
+                }
+            }
+        }
+    }
+
+    let answers = targets
+        .into_iter()
+        .map(|(target, port)| record::srv(name, port, target));
+    let additionals = addresses
         .iter()
-        .flat_map(|(target, all)| all.iter().map(|a| record::address(target, *a)));
-    Answer::records(answers, additionals.collect())
+        .map(|(target, address)| record::address(target, *address));
+    Answer::records(answers.collect(), additionals.collect())
 }
 
 fn address_records(name: &Name, all: impl IntoIterator<Item = IpAddr>, kind: RecordType) -> Answer {

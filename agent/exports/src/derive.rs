@@ -25,8 +25,10 @@ use k8s_openapi::api::core::v1::ServiceSpec;
 use self::annotations::ExportOptions;
 use self::builder::ExportObjects;
 use self::endpoints::{Exclusions, ServiceEndpoints, Usable};
+use self::pod_exports::PodExports;
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
+pub use behavior::session_affinity;
 pub use builder::LocalViewBuilder;
 
 pub use zone_drains::DrainedZones;
@@ -43,7 +45,7 @@ pub struct ClusterFacts {
     pub trust_domain: TrustDomain,
     /// The zone of endpoints that have none, if the cluster has only one zone.
     pub zone: Option<Zone>,
-    /// Whether pods of headless exports get a VIP if they have a hostname.
+    /// Whether the pods of headless exports get addresses for clients in other networks.
     pub pod_vips: bool,
 }
 
@@ -56,7 +58,7 @@ pub fn derive_local_view(objects: &LocalObjects, facts: &ClusterFacts) -> LocalV
 struct DerivedExport {
     export: LocalExport,
     /// The exports of its single pods.
-    pods: Vec<LocalExport>,
+    pods: PodExports,
     options: ExportOptions,
     /// What is wrong with the present settings, if the last valid ones are used.
     error: Option<InvalidExport>,
@@ -115,7 +117,7 @@ fn derive_export(
         generation: Generation(0),
         kind,
         ports,
-        session_affinity: behavior::session_affinity(spec)?,
+        session_affinity: session_affinity(spec)?,
         internal_traffic_policy: behavior::internal_traffic_policy(spec)?,
         traffic_distribution: behavior::traffic_distribution(spec)?,
         recovery: Recovery::Stable,
@@ -157,7 +159,7 @@ fn derive_export(
     let pods = if facts.pod_vips {
         pod_exports::split(&mut export, drained)
     } else {
-        Vec::new()
+        PodExports::default()
     };
 
     Ok(DerivedExport {

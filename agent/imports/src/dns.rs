@@ -68,6 +68,7 @@ fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTre
                         .map_or_else(|| address_label(address), ToString::to_string),
                     address,
                     is_drained: !caller.may_call(service.id, &export.cluster),
+                    target_ports: endpoint.target_ports.clone(),
                 })
         })
         .collect();

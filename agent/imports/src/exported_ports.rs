@@ -78,6 +78,7 @@ pub(crate) fn routes(
                     endpoints,
                     traits,
                     sticky,
+                    affinity_seconds: export.session_affinity.timeout_seconds(),
                     subsets,
                     clients,
                     proxy_protocol,

@@ -92,6 +92,7 @@ impl RankedPort<'_> {
             app: self.port.application_protocol(),
             connect_timeout: self.connect_timeout(),
             sticky: service.import.session_affinity.is_client_ip(),
+            affinity_seconds: service.import.session_affinity.timeout_seconds(),
             priorities: self.priorities(Client::WorkloadProxy),
         };
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::probes::Probe;
 use crate::scrape::ScrapeTarget;
-use crate::{Settings, as_object};
+use crate::{ClientAddress, Settings, as_object, capture, object};
 
 /// The port of the readiness endpoint.
 pub const READY_PORT: u16 = 15_021;
@@ -76,6 +76,8 @@ pub struct Pod {
     pub scrape_targets: Vec<ScrapeTarget>,
     /// The name of its application in traces, without the namespace. Empty if no label has it.
     pub application: String,
+    /// What its application sees as the address of clients.
+    pub client_address: ClientAddress,
 }
 
 /// Renders the configuration as JSON.
@@ -138,6 +140,11 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
     if pod.is_gateway {
         as_object(&mut bootstrap).insert("overload_manager".to_owned(), overload_manager());
     }
+    if pod.client_address == ClientAddress::Original {
+        let metadata = object(crate::object_value(&mut bootstrap, "node"), "metadata");
+        metadata.insert("isthmus_original_source".to_owned(), true.into());
+    }
+
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);
     }
@@ -171,7 +178,10 @@ fn static_clusters(settings: &Settings, pod: &Pod) -> Vec<Value> {
 
     let mut clusters = vec![agent_cluster(settings), admin];
 
-    clusters.extend(probes::clusters(&pod.probes).chain(metrics::clusters(&pod.scrape_targets)));
+    let priority = capture::probe_priority(pod.client_address);
+    let to_application =
+        probes::clusters(&pod.probes).chain(metrics::clusters(&pod.scrape_targets));
+    clusters.extend(to_application.map(|cluster| application::cluster(cluster, priority)));
     clusters.extend(status::cluster(pod));
     clusters
 }

@@ -7,6 +7,7 @@ use agent_data_plane::sidecars::PortSet;
 use ipnet::IpNet;
 
 use crate::bootstrap::{METRICS_PORT, READY_PORT};
+use crate::client_address::{CLIENTS, ClientAddress, DROP_UNTRANSLATED, PROBES, swap_chains};
 use crate::options::PodOptions;
 use crate::probes::{FIRST_PORT, MAX_PROBES};
 
@@ -21,14 +22,35 @@ const CLOSED_PORT: u16 = 0;
 /// The address of its listener that detects HTTP a second time, with the same port.
 const LATE_DETECTION: &str = "127.0.0.6";
 /// Connections to this port reach the readiness endpoint, but only with these rules.
-pub(crate) const STARTED_PORT: u16 = 15_020;
+const STARTED_PORT: u16 = 15_020;
+/// The same for the rules that change the address of clients. A capture DaemonSet of an earlier
+/// release does not write those, and the pod must not start without them.
+const STARTED_WITH_NAT_PORT: u16 = 15_019;
 /// `SO_PRIORITY` of the sidecar's connections to the application.
 pub(crate) const TO_APPLICATION: u8 = 6;
+/// `SO_PRIORITY` of its probes and scrapes, if they have their own source address.
+const TO_APPLICATION_AS_PROBE: u8 = 5;
 /// The ports that a sidecar serves itself to any client, without mTLS. Those of probes are only for
 /// the kubelet.
 pub const PLAINTEXT_PORTS: [u16; 3] = [STARTED_PORT, READY_PORT, METRICS_PORT];
 /// Cloud providers serve credentials of the node or pod here. Their clients do not expect a proxy.
 const METADATA_SERVICE: &str = "169.254.169.254/32";
+
+/// The port of the sidecar's startup probe.
+pub(crate) fn started_port(client_address: ClientAddress) -> u16 {
+    match client_address {
+        ClientAddress::Pod => STARTED_PORT,
+        ClientAddress::Original | ClientAddress::Fixed => STARTED_WITH_NAT_PORT,
+    }
+}
+
+/// `SO_PRIORITY` of the sidecar's probes and scrapes.
+pub(crate) fn probe_priority(client_address: ClientAddress) -> u8 {
+    match client_address {
+        ClientAddress::Pod => TO_APPLICATION,
+        ClientAddress::Original | ClientAddress::Fixed => TO_APPLICATION_AS_PROBE,
+    }
+}
 
 /// The input of `nft` for an Envoy that runs as the user `uid`. It replaces the rules of an earlier
 /// run in one transaction.
@@ -45,6 +67,13 @@ pub fn rules(options: &PodOptions, uid: u32) -> String {
     let own_ports = [METRICS_PORT.to_string(), READY_PORT.to_string(), probes];
     let inbound = except("tcp dport", own_ports.iter()) + &inbound_exceptions(options);
     let outbound = outbound_exceptions(options);
+
+    let client_address = options.client_address.unwrap_or_default();
+    let started_ports = one_of([STARTED_PORT, started_port(client_address)]);
+    let priorities =
+        one_of([TO_APPLICATION, probe_priority(client_address)].map(|it| format!("0:{it}")));
+    let optional_chains =
+        source_chains(client_address, uid) + &closed_ports_chain(&options.refused_when_closed);
 
     format!(
         "add table inet isthmus
@@ -68,12 +97,12 @@ table inet isthmus {{
   chain inbound {{
     type nat hook prerouting priority -100
     tcp dport {{ {OUTBOUND_PORT}, {INBOUND_PORT} }} redirect to :{CLOSED_PORT}
-    tcp dport {STARTED_PORT} redirect to :{READY_PORT}
+    tcp dport {started_ports} redirect to :{READY_PORT}
 {inbound}    meta l4proto tcp redirect to :{INBOUND_PORT}
   }}
   chain outbound {{
     type nat hook output priority -100
-    meta skuid {uid} meta priority 0:{TO_APPLICATION} return
+    meta skuid {uid} meta priority {priorities} return
     meta skuid {uid} tcp dport {{ {READY_PORT}, {METRICS_PORT} }} return
     meta skuid {uid} oifname \"lo\" ip daddr != 127.0.0.0/8 meta l4proto tcp redirect to :{INBOUND_PORT}
     meta skuid {uid} oifname \"lo\" ip6 daddr != ::1 meta l4proto tcp redirect to :{INBOUND_PORT}
@@ -81,8 +110,59 @@ table inet isthmus {{
     oifname \"lo\" return
 {outbound}    meta l4proto tcp redirect to :{OUTBOUND_PORT}
   }}
-}}
+{optional_chains}}}
 "
+    )
+}
+
+/// Matches either value.
+fn one_of<T: Display + PartialEq>([first, second]: [T; 2]) -> String {
+    if first == second {
+        first.to_string()
+    } else {
+        format!("{{ {first}, {second} }}")
+    }
+}
+
+/// The chains that change the source of Envoy's connections to the application. With the original
+/// address, the fixed one remains for the ports that a Sidecar resource forwards.
+fn source_chains(client_address: ClientAddress, uid: u32) -> String {
+    let with_priority = |priority| format!("meta skuid {uid} meta priority 0:{priority}");
+    let clients = with_priority(TO_APPLICATION);
+    let swap = match client_address {
+        ClientAddress::Original => swap_chains(&clients),
+        ClientAddress::Fixed => String::new(),
+        ClientAddress::Pod => return String::new(),
+    };
+
+    format!(
+        "{swap}{DROP_UNTRANSLATED}  chain fixed_source {{
+    type nat hook postrouting priority 99
+    oifname != \"lo\" return
+{}{}  }}
+",
+        CLIENTS.rules(&clients),
+        PROBES.rules(&with_priority(TO_APPLICATION_AS_PROBE))
+    )
+}
+
+/// Refuses the connections to these ports while no socket listens. Both rules for sockets match
+/// only if there is one.
+fn closed_ports_chain(ports: &BTreeSet<u16>) -> String {
+    if ports.is_empty() {
+        return String::new();
+    }
+
+    format!(
+        "  chain closed_ports {{
+    type filter hook prerouting priority -110
+    iifname \"lo\" return
+{}    socket transparent 0 return
+    socket transparent 1 return
+    tcp flags & (syn | ack) == syn reject with tcp reset
+  }}
+",
+        except("tcp dport !=", ports.iter())
     )
 }
 

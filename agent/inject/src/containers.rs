@@ -45,7 +45,7 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
     let started_port = if is_gateway {
         bootstrap::READY_PORT
     } else {
-        capture::STARTED_PORT
+        capture::started_port(pod.client_address)
     };
 
     let resources = if is_gateway {

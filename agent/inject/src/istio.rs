@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 pub use self::proxy_config::{ProxyConfig, Topology};
+use crate::ClientAddress;
 use crate::options::{
     Annotations, CPU, CPU_LIMIT, EXCLUDE_INBOUND_PORTS, EXCLUDE_OUTBOUND_IPS,
     EXCLUDE_OUTBOUND_PORTS, INCLUDE_INBOUND_PORTS, INCLUDE_OUTBOUND_IPS, InvalidAnnotation, MEMORY,
@@ -17,6 +18,9 @@ use crate::options::{
 pub(crate) const INJECT: &str = "sidecar.istio.io/inject";
 
 const TEMPLATES: &str = "inject.istio.io/templates";
+const INTERCEPTION_MODE: &str = "sidecar.istio.io/interceptionMode";
+/// The mode in which the application sees the address of its client.
+const TPROXY: &str = "TPROXY";
 const LOG_LEVEL: &str = "sidecar.istio.io/logLevel";
 const VOLUMES: &str = "sidecar.istio.io/userVolume";
 const MOUNTS: &str = "sidecar.istio.io/userVolumeMount";
@@ -24,11 +28,12 @@ const LOG_LEVELS: [&str; 8] = [
     "trace", "debug", "info", "warn", "warning", "error", "critical", "off",
 ];
 /// Values that describe what Isthmus does.
-const DEFAULTS: [(&str, &str); 5] = [
+const DEFAULTS: [(&str, &str); 6] = [
     (TEMPLATES, "sidecar"),
     (TEMPLATES, "gateway"),
     ("sidecar.istio.io/rewriteAppHTTPProbers", "true"),
-    ("sidecar.istio.io/interceptionMode", "REDIRECT"),
+    (INTERCEPTION_MODE, "REDIRECT"),
+    (INTERCEPTION_MODE, TPROXY),
     ("sidecar.istio.io/nativeSidecar", "true"),
 ];
 
@@ -100,6 +105,15 @@ pub(crate) fn add_options(
         .filter(|level| !LOG_LEVELS.contains(level))
     {
         return Err(invalid(LOG_LEVEL, level, "a log level of Envoy"));
+    }
+
+    if annotations
+        .get(INTERCEPTION_MODE)
+        .is_some_and(|mode| mode == TPROXY)
+    {
+        options
+            .client_address
+            .get_or_insert(ClientAddress::Original);
     }
 
     options.volumes = named_objects(annotations, VOLUMES)?;

@@ -1,13 +1,14 @@
 //! Adds a sidecar to a pod: a container that redirects its connections, and an Envoy. Pure.
 //!
 //! Reading order: [`Settings`] → [`ProxyUser`] → [`options`] (the pod's annotations) → [`capture`]
-//! (redirection) → [`probes`] → [`scrape`] → [`bootstrap`] (Envoy's configuration) → [`containers`]
+//! (redirection) → [`client_address`] → [`probes`] → [`scrape`] → [`bootstrap`] (Envoy's configuration) → [`containers`]
 //! → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the objects for the Envoys of a
 //! Gateway, and [`ambient`] what pods without a sidecar need.
 
 pub mod ambient;
 pub mod bootstrap;
 pub mod capture;
+pub mod client_address;
 mod containers;
 pub mod fields;
 pub mod gateway;
@@ -25,6 +26,8 @@ use federation_model::{ClusterId, TrustDomain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+pub use self::client_address::ClientAddress;
+use self::client_address::FixedSource;
 use self::options::{Annotations, InvalidAnnotation, PodOptions};
 use self::resources::DefaultResources;
 pub use self::user::ProxyUser;
@@ -69,6 +72,9 @@ pub struct Settings {
     /// CPU and memory of sidecars without annotations.
     #[serde(default)]
     pub resources: DefaultResources,
+    /// What the applications of pods without an annotation see as the address of their clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_address: Option<ClientAddress>,
     /// Whether proxies report the standard metrics, and follow Telemetry resources.
     #[serde(default)]
     pub telemetry: bool,
@@ -181,7 +187,17 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         Default::default()
     };
 
+    // A capture DaemonSet reads the default of the cluster from the annotation.
+    options.client_address = options.client_address.or(settings.client_address);
+    if let Some(address) = options.client_address {
+        translated.insert(
+            options::CLIENT_ADDRESS.to_owned(),
+            address.as_str().to_owned(),
+        );
+    }
+
     let for_bootstrap = bootstrap::Pod {
+        client_address: options.client_address.unwrap_or_default(),
         is_gateway: false,
         has_status_port,
         application: WorkloadInfo::new("", "", &texts(pod, "labels")).canonical_service,
@@ -226,6 +242,11 @@ fn add_containers(
     );
 
     add_volumes(spec, settings, options);
+
+    if for_bootstrap.client_address != ClientAddress::Pod {
+        let sources = [client_address::CLIENTS, client_address::PROBES];
+        array(spec, "hostAliases").extend(sources.into_iter().flat_map(FixedSource::host_aliases));
+    }
 }
 
 fn add_metadata(

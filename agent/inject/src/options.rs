@@ -8,6 +8,8 @@ use agent_data_plane::sidecars::PortSet;
 use ipnet::IpNet;
 use serde_json::Value;
 
+use crate::ClientAddress;
+
 /// Outgoing connections to these ports are not redirected.
 pub const EXCLUDE_OUTBOUND_PORTS: &str = "isthmus.dev/exclude-outbound-ports";
 /// Outgoing connections to these address ranges are not redirected.
@@ -20,6 +22,11 @@ pub const INCLUDE_OUTBOUND_IPS: &str = "isthmus.dev/include-outbound-ips";
 pub const EXCLUDE_INBOUND_PORTS: &str = "isthmus.dev/exclude-inbound-ports";
 /// Only incoming connections to these ports are redirected.
 pub const INCLUDE_INBOUND_PORTS: &str = "isthmus.dev/include-inbound-ports";
+/// The address that the application sees for its clients: `original`, `fixed` or `pod`.
+pub const CLIENT_ADDRESS: &str = "isthmus.dev/client-address";
+/// Incoming connections to these ports of a pod with a sidecar are refused while the application
+/// does not listen. The kernel needs the nftables module `socket`.
+pub const REFUSE_WHEN_CLOSED: &str = "isthmus.dev/refuse-when-closed";
 /// The CPU request of the sidecar.
 pub const CPU: &str = "isthmus.dev/proxy-cpu";
 /// The CPU limit of the sidecar.
@@ -48,6 +55,10 @@ pub struct PodOptions {
     pub include_outbound_ips: Option<BTreeSet<IpNet>>,
     /// The ports whose incoming connections are redirected.
     pub inbound_ports: PortSet,
+    /// See [`CLIENT_ADDRESS`]; `None`: the default of the cluster.
+    pub client_address: Option<ClientAddress>,
+    /// See [`REFUSE_WHEN_CLOSED`].
+    pub refused_when_closed: BTreeSet<u16>,
     /// What the sidecar needs: `cpu` and `memory`.
     pub requests: BTreeMap<&'static str, String>,
     /// What the sidecar gets at most.
@@ -100,6 +111,8 @@ impl PodOptions {
             exclude_outbound_users: users(annotations)?,
             include_outbound_ips: ranges(annotations, INCLUDE_OUTBOUND_IPS)?,
             inbound_ports: inbound_ports(annotations)?,
+            client_address: client_address(annotations)?,
+            refused_when_closed: ports(annotations, REFUSE_WHEN_CLOSED)?.unwrap_or_default(),
             requests: quantities(CPU, MEMORY)?,
             limits: quantities(CPU_LIMIT, MEMORY_LIMIT)?,
             ..Self::default()
@@ -123,6 +136,14 @@ pub fn inbound_ports(annotations: &Annotations) -> Result<PortSet, InvalidAnnota
             exceptions: &included - &excluded,
         },
     })
+}
+
+fn client_address(annotations: &Annotations) -> Result<Option<ClientAddress>, InvalidAnnotation> {
+    let parse = |text: &String| {
+        ClientAddress::parse(text)
+            .ok_or_else(|| invalid(CLIENT_ADDRESS, text, "original, fixed or pod"))
+    };
+    annotations.get(CLIENT_ADDRESS).map(parse).transpose()
 }
 
 fn ports(

@@ -25,6 +25,9 @@ pub struct DefaultResources {
     pub requests: Quantities,
     /// What a sidecar gets at most. Default: 2 and 512Mi.
     pub limits: Quantities,
+    /// Replaces the default CPU request of sidecars, but not of gateways.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    default_cpu: Option<Quantity>,
 }
 
 /// Amounts of CPU and memory.
@@ -60,7 +63,7 @@ impl TryFrom<Value> for Quantity {
 impl DefaultResources {
     /// The requirements of a sidecar: those of its pod, then these, then the built-in ones.
     pub(crate) fn of_sidecar(&self, options: &PodOptions) -> ResourceRequirements {
-        self.resolve("10m", options)
+        self.resolve(text(&self.default_cpu).unwrap_or("10m"), options)
     }
 
     /// The same for a gateway. Of the settings for `sidecars`, only the CPU request applies,
@@ -71,7 +74,9 @@ impl DefaultResources {
     }
 
     fn resolve(&self, cpu_request: &str, options: &PodOptions) -> ResourceRequirements {
-        let Self { requests, limits } = self;
+        let Self {
+            requests, limits, ..
+        } = self;
         let cpu = replace(("cpu", "0", "2"), Some(cpu_request), None);
         let defaults = [
             replace(cpu, text(&requests.cpu), text(&limits.cpu)),

@@ -19,6 +19,7 @@ pub(crate) fn settings() -> Settings {
         telemetry: false,
         pull_secrets: Vec::new(),
         resources: Default::default(),
+        client_address: None,
         version: None,
         user: ProxyUser::default(),
     }
@@ -357,4 +358,55 @@ fn ambient_pod_reserves_no_more_cpu_than_its_application() {
             "{resources}"
         );
     }
+}
+
+#[test]
+fn annotations_precede_the_client_address_of_the_cluster() {
+    let tproxy = ("sidecar.istio.io/interceptionMode", "TPROXY");
+    let own = (options::CLIENT_ADDRESS, "pod");
+    let settings = Settings {
+        client_address: Some(ClientAddress::Fixed),
+        istio_annotations: true,
+        capture_image: None,
+        ..settings()
+    };
+
+    for (annotations, has_nat, is_swapped) in [
+        (vec![], true, false),
+        (vec![tproxy], true, true),
+        (vec![tproxy, own], false, false),
+    ] {
+        let annotations: std::collections::BTreeMap<_, _> = annotations.into_iter().collect();
+        let mut pod = json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [{ "name": "app" }] } });
+        inject(&mut pod, &settings).unwrap();
+
+        let rules = node_capture::awaited_rules(&pod).unwrap().unwrap();
+        assert_eq!(
+            rules.contains("snat ip to 169.254.15.6"),
+            has_nat,
+            "{rules}"
+        );
+        assert_eq!(pod["spec"]["hostAliases"].is_array(), has_nat);
+        assert_eq!(rules.contains("swap_source"), is_swapped, "{rules}");
+        assert_eq!(
+            pod.to_string().contains("isthmus_original_source"),
+            is_swapped
+        );
+    }
+}
+
+#[test]
+fn default_cpu_of_sidecars_leaves_that_of_gateways() {
+    let configured: DefaultResources =
+        serde_json::from_value(json!({ "default_cpu": "50m" })).unwrap();
+    let options = PodOptions::default();
+    let all = [
+        configured.of_sidecar(&options),
+        DefaultResources::default().of_gateway(&configured, &options),
+    ];
+
+    assert_eq!(
+        all.map(|it| it.requests.unwrap()["cpu"].0.clone()),
+        ["50m", "100m"]
+    );
 }

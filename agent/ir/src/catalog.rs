@@ -31,13 +31,17 @@ impl ImportServices {
             return None;
         }
 
-        let id = ServiceId {
-            name: self.0.get(&service.id)?.clone(),
-            namespace: service.id.namespace.clone(),
-        };
         Some(ServiceRef {
-            id,
+            id: self.import_id(&service.id)?,
             domain: Some(Domain::Clusterset),
+        })
+    }
+
+    /// The import of a derived Service.
+    pub fn import_id(&self, service: &ServiceId) -> Option<ServiceId> {
+        Some(ServiceId {
+            name: self.0.get(service)?.clone(),
+            namespace: service.namespace.clone(),
         })
     }
 }
@@ -181,13 +185,20 @@ impl Catalog {
 
     /// The backend of an authorizer or a collector: a local Service, or else an imported one.
     pub fn provider(&self, ServicePortId { service, port }: &ServicePortId) -> Option<BackendId> {
-        [Domain::Cluster, Domain::Clusterset]
-            .into_iter()
-            .find_map(|domain| {
-                let entry = self
-                    .get(domain, service)
-                    .filter(|entry| entry.tcp.contains_key(port))?;
-                Some(self.backend_id(entry, domain, service, *port, None))
+        let find = |domain, service: &ServiceId| {
+            let entry = self
+                .get(domain, service)
+                .filter(|entry| entry.tcp.contains_key(port))?;
+            Some(self.backend_id(entry, domain, service, *port, None))
+        };
+
+        find(Domain::Cluster, service)
+            .or_else(|| find(Domain::Clusterset, service))
+            .or_else(|| {
+                find(
+                    Domain::Clusterset,
+                    &self.import_services.import_id(service)?,
+                )
             })
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use federation_model::endpoint::TargetPort;
 use federation_model::export::Protocol;
 use federation_model::{ClusterId, PortName, ServiceId};
 
@@ -43,6 +44,18 @@ pub struct DnsEndpoint {
     pub address: IpAddr,
     /// Whether a drain has moved the traffic of the service away. The endpoint keeps its own name.
     pub is_drained: bool,
+    /// The ports of the service that have another number at this endpoint.
+    pub target_ports: Vec<TargetPort>,
+}
+
+impl DnsEndpoint {
+    /// The number for its SRV record.
+    pub fn port(&self, port: &DnsPort) -> u16 {
+        let mut targets = self.target_ports.iter();
+        targets
+            .find(|it| it.protocol == port.protocol && it.port.get() == port.port)
+            .map_or(port.port, |it| it.target.get())
+    }
 }
 
 /// One port, for SRV records.

@@ -94,6 +94,7 @@ impl From<&PortEndpoints> for EgressListener {
             app: port.app,
             connect_timeout: port.connect_timeout,
             sticky: port.sticky,
+            affinity_seconds: port.affinity_seconds,
             groups: Arc::new(groups.collect()),
         }
     }

@@ -5,6 +5,7 @@ mod revoked;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ pub struct PortEndpoints {
     pub connect_timeout: Duration,
     /// Whether the connections of one client go to the same endpoint.
     pub sticky: bool,
+    /// With `sticky`: how long an idle client keeps its endpoint.
+    pub affinity_seconds: Option<NonZeroU32>,
     /// A priority is used only if no endpoint of an earlier one is reachable.
     pub priorities: Arc<Vec<Priority>>,
 }
@@ -110,6 +113,7 @@ impl PortEndpoints {
             app,
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
+            affinity_seconds: None,
             priorities: priorities.into(),
         }
     }

@@ -15,6 +15,7 @@ pub mod dns;
 mod east_west;
 mod endpoint;
 mod external;
+mod forwarded_exports;
 mod hashing;
 mod ingress;
 mod locality;
@@ -31,6 +32,7 @@ use std::sync::Arc;
 
 use agent_data_plane::{ServicePortId, Trust, Via};
 use agent_policy::ClusterDomain;
+use federation_model::Namespace;
 
 pub use ambient::{AmbientNode, AmbientNodes, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError};
@@ -40,6 +42,7 @@ pub use clusterset::{Clusterset, ImportedPort, Imports};
 pub use east_west::GatewayEncoder;
 pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint, RevokedIds};
 pub use external::{EgressScope, ExternalPort, StreamRoute, declarations, preferred};
+pub use forwarded_exports::ForwardedExports;
 pub use hashing::ClientHashing;
 pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
 pub use locality::{ClusterLocality, LocalityOrder, Topology, TopologyHints};
@@ -66,6 +69,8 @@ pub struct Ir {
     pub workloads: Arc<Workloads>,
     /// The exports of single StatefulSet pods, which have no Service, by the address of the pod.
     pub pod_exports: BTreeMap<IpAddr, TargetPorts>,
+    /// What all pods of a namespace accept from the local east-west gateways.
+    pub forwarded_exports: BTreeMap<Namespace, Arc<ForwardedExports>>,
     /// The nodes with a node proxy.
     pub nodes: Arc<AmbientNodes>,
     /// The waypoints of ambient pods.
@@ -103,6 +108,7 @@ impl Ir {
             local_ports: Arc::default(),
             workloads: Arc::default(),
             pod_exports: BTreeMap::new(),
+            forwarded_exports: BTreeMap::new(),
             nodes: Arc::default(),
             waypoints: Arc::default(),
             ingresses: BTreeMap::new(),

@@ -104,9 +104,13 @@ impl Ir {
     pub fn checks(&self, workload: &Workload) -> ConnectionChecks {
         let scope =
             |id: &ServicePortId| Some((id.clone(), self.clusterset.exports.get(id)?.scope.clone()));
+        let forwarded = self.forwarded_exports.get(&workload.namespace);
+        let mut exports = forwarded.map(|it| it.exports.clone()).unwrap_or_default();
+        exports.extend(self.services_of(workload).filter_map(scope));
+
         ConnectionChecks {
             trust: Arc::clone(self.trust()),
-            exports: Arc::new(self.services_of(workload).filter_map(scope).collect()),
+            exports: Arc::new(exports),
             mtls_required: workload.mtls_required.clone(),
             policies: self.policies.get(&workload.class()),
         }

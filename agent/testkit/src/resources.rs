@@ -68,6 +68,10 @@ pub fn settings() -> MeshSettings {
     MeshSettings {
         root: "isthmus-system".parse().unwrap(),
         ingress_namespace: "isthmus-system".parse().ok(),
+        gateway_accounts: vec![(
+            "isthmus-system".parse().unwrap(),
+            "isthmus-gateway".to_owned(),
+        )],
         ..MeshSettings::default()
     }
 }

@@ -113,7 +113,7 @@ pub fn check(
 ) -> Vec<Problem> {
     let mut resolved = Cow::Borrowed(objects);
     inventory.aliases.resolve(&mut resolved, settings);
-    crate::routing::import_services::attach_to_imports(&mut resolved);
+    crate::routing::import_services::attach_to_imports(&mut resolved, &settings.cluster_domain);
 
     let objects = &*resolved;
     let entries = service_entries::entries(objects);

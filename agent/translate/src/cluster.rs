@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU32};
 use std::sync::Arc;
 
 use agent_data_plane::sidecars::PortSet;
@@ -12,7 +12,7 @@ use agent_inject::gateway::MANAGED_LABEL;
 use agent_inject::istio::Topology;
 use agent_ir::{PodNetwork, TopologyHints};
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
-use federation_model::export::Protocol;
+use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, Zone};
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 
@@ -22,7 +22,7 @@ pub mod machines;
 mod pod;
 mod topology;
 
-use agent_exports::derive::{cluster_ip_ports, service_backends};
+use agent_exports::derive::{cluster_ip_ports, service_backends, session_affinity};
 use agent_exports::local::InvalidExport;
 pub use ambient::{AmbientSettings, waypoint_labels};
 pub use endpoints::EndpointFilter;
@@ -146,6 +146,8 @@ pub struct MeshService {
     pub udp: Vec<MeshPort>,
     /// Whether connections of one client go to the same endpoint.
     pub sticky: bool,
+    /// With `sticky`: how long an idle client keeps its endpoint.
+    pub affinity_seconds: Option<NonZeroU32>,
     /// Whether clients use only endpoints on their own node (`internalTrafficPolicy: Local`).
     pub node_local: bool,
     /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
@@ -228,6 +230,9 @@ impl MeshService {
             ports,
             udp,
             sticky,
+            affinity_seconds: session_affinity(spec)
+                .ok()
+                .and_then(SessionAffinity::timeout_seconds),
             node_local,
             hints: topology::hints(slices),
             grpc_web: all

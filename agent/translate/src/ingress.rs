@@ -166,6 +166,7 @@ pub fn relevant(objects: &LocalObjects) -> LocalObjects {
         tcp_routes: objects.tcp_routes.clone(),
         udp_routes: objects.udp_routes.clone(),
         backend_tls_policies: objects.backend_tls_policies.clone(),
+        derived_services: objects.derived_services.clone(),
         istio_gateways: objects.istio_gateways.clone(),
         virtual_services: objects.virtual_services.clone(),
         ..LocalObjects::default()

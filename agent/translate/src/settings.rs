@@ -47,6 +47,8 @@ pub struct MeshSettings {
     pub cluster_local_failover: bool,
     /// `None` disables ambient mode.
     pub ambient: Option<AmbientSettings>,
+    /// The service accounts of the east-west gateways.
+    pub gateway_accounts: Vec<(Namespace, String)>,
 }
 
 impl MeshSettings {

@@ -214,6 +214,12 @@ impl Translator {
             has_mesh: true,
             scoped: scoped.into(),
             pod_exports: workloads::pod_exports(mesh, clusterset),
+            forwarded_exports: workloads::forwarded_exports(
+                clusterset,
+                &workloads,
+                &policies.all.targets,
+                settings,
+            ),
             nodes: self.nodes.get(workloads.clone(), |all| {
                 workloads::ambient_nodes(all, settings.ambient.as_ref())
             }),

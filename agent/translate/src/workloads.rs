@@ -1,5 +1,6 @@
 //! From pods and Services to workloads and their endpoints.
 
+mod forwarded_exports;
 mod nodes;
 pub mod peer_authentication;
 mod waypoints;
@@ -21,6 +22,7 @@ use federation_model::{AppProtocol, ClusterId, ServiceId, TrustDomain};
 use self::peer_authentication::PeerPolicies;
 use crate::cluster::{MeshObjects, MeshPod, MeshPort, MeshService};
 
+pub(crate) use self::forwarded_exports::forwarded_exports;
 pub(crate) use self::nodes::ambient_nodes;
 
 /// The default port of HTTP.
@@ -254,6 +256,7 @@ pub(crate) fn local_port(
     PortEndpoints {
         vip: service.addresses.clone(),
         sticky: service.sticky,
+        affinity_seconds: service.affinity_seconds,
         ..PortEndpoints::new(*app, endpoints)
     }
 }

@@ -80,7 +80,7 @@ impl Encoder {
                 self.inbound.add(
                     proxy,
                     pod,
-                    meta,
+                    &envoy.node,
                     ipv6,
                     &mut envoy.has_late_chains,
                     &mut snapshot,

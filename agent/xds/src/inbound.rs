@@ -61,9 +61,19 @@ type ListenerInput = (
     BTreeMap<u16, AppProtocol>,
     Option<BTreeSet<u16>>,
     BTreeSet<u16>,
-    BTreeMap<u16, SocketAddr>,
+    Forwards,
     bool,
 );
+
+/// Where Envoy connects to instead of the original destination.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Forwards {
+    /// Whether it connects to the address of the client. The rules of the pod then swap both
+    /// addresses, so that the application sees the client.
+    to_client: bool,
+    /// The addresses that a Sidecar resource sets. They take precedence.
+    by_port: BTreeMap<u16, SocketAddr>,
+}
 
 /// The listener. Its filter chains depend only on what must close their connections: the first
 /// moment at which all ports require mTLS, and the first port with late detection. [`peers`] and
@@ -128,11 +138,7 @@ fn listener(
     http::settings::apply(listener, settings)
 }
 
-fn filter_chain(
-    chain: Chain,
-    forwards: &BTreeMap<u16, SocketAddr>,
-    behavior: SecurityBehavior,
-) -> lds::FilterChain {
+fn filter_chain(chain: Chain, forwards: &Forwards, behavior: SecurityBehavior) -> lds::FilterChain {
     let cluster = if Chain::LATE.contains(&chain) {
         late_detection::NAME
     } else {
@@ -146,8 +152,11 @@ fn filter_chain(
         Vec::new()
     };
 
-    if !forwards.is_empty() {
-        filters.push(filter_state::address_by_port(forwards));
+    if forwards.to_client {
+        filters.push(filter_state::address_of_client());
+    }
+    if !forwards.by_port.is_empty() {
+        filters.push(filter_state::address_by_port(&forwards.by_port));
     }
 
     match chain {

@@ -23,6 +23,8 @@ pub const METADATA_KEY: &str = "isthmus";
 /// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where
 /// earlier agents would reject it.
 pub const TELEMETRY_KEY: &str = "isthmus_telemetry";
+/// The same for [`NodeInfo::keeps_client_address`].
+const ORIGINAL_SOURCE_KEY: &str = "isthmus_original_source";
 
 /// The node of an Envoy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +37,8 @@ pub struct NodeInfo {
     pub meta: NodeMeta,
     /// Whether its bootstrap can serve the standard metrics. Otherwise, it gets no telemetry.
     pub has_telemetry: bool,
+    /// Whether the rules of its pod swap the addresses of its connections to the application.
+    pub keeps_client_address: bool,
 }
 
 /// The settings of an Envoy, in its node metadata under `isthmus`.
@@ -174,6 +178,7 @@ impl NodeInfo {
             version,
             meta,
             has_telemetry: field(TELEMETRY_KEY).is_some(),
+            keeps_client_address: field(ORIGINAL_SOURCE_KEY).is_some(),
         })
     }
 }

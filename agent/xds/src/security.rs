@@ -36,7 +36,7 @@ use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpF
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::memo::Cache;
-use agent_ir::{BackendId, Ir, Proxy, Role, TargetPorts};
+use agent_ir::{BackendId, ForwardedExports, Ir, Proxy, Role, TargetPorts};
 use agent_policy::{EffectivePolicies, ExportScopes, PolicySet, SecurityPolicies};
 use prost::Name;
 
@@ -173,12 +173,18 @@ fn gate_name(stage: Stage) -> &'static str {
     }
 }
 
+type PeerInput = (
+    Arc<ExportScopes>,
+    TargetPorts,
+    Option<Arc<ForwardedExports>>,
+    PortSet,
+);
 type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 
 /// Compiles [`ConnectionChecks`] to filters, once for all Envoys with the same checks.
 #[derive(Debug, Default)]
 pub(crate) struct SecurityFilters {
-    peers: Cache<Arc<Trust>, (Arc<ExportScopes>, TargetPorts, PortSet), ResourceSet>,
+    peers: Cache<Arc<Trust>, PeerInput, ResourceSet>,
     policies: Cache<Input, Option<Arc<PolicySet>>, Resources>,
 }
 
@@ -188,19 +194,23 @@ impl SecurityFilters {
         let checks = LazyCell::new(|| proxy.checks());
 
         if has_peer_filters(proxy.role) {
-            let ports = match proxy.role {
-                Role::Sidecar(Some(pod)) => ir.exported_ports(pod),
-                _ => TargetPorts::new(),
+            let (ports, forwarded) = match proxy.role {
+                Role::Sidecar(Some(pod)) => (
+                    ir.exported_ports(pod),
+                    ir.forwarded_exports.get(&pod.namespace),
+                ),
+                _ => (TargetPorts::new(), None),
             };
 
             let key = (
                 Arc::clone(&checks.exports),
                 ports.clone(),
+                forwarded.cloned(),
                 checks.mtls_required.clone(),
             );
 
             let filters = self.peers.get(Arc::clone(&checks.trust), key, |_| {
-                peers::filters(&checks, &ports)
+                peers::filters(&checks, &ports, forwarded.map(AsRef::as_ref))
             });
             snapshot.add(ResourceType::Extension, ResourceSet::clone(&filters));
         }

@@ -7,7 +7,7 @@ network = {{ toJson . }}
 {{- with .Values.region }}
 region = {{ toJson . }}
 {{- end }}
-{{- if .Values.podVips }}
+{{- if eq (include "isthmus.newDefault" (list . .Values.podVips true)) "true" }}
 pod_vips = true
 {{- end }}
 {{- with .Values.zone }}
@@ -76,6 +76,12 @@ pull_secrets = {{ toJson . }}
 {{- range $name, $amount := $amounts }}
 resources.{{ $kind }}.{{ $name }} = {{ toString $amount | toJson }}
 {{- end }}
+{{- end }}
+{{- with include "isthmus.newDefault" (list . "auto" "50m") }}
+resources.default_cpu = {{ toJson . }}
+{{- end }}
+{{- with include "isthmus.newDefault" (list . .Values.sidecars.clientAddress "fixed") }}
+client_address = {{ toJson . }}
 {{- end }}
 {{- if .Values.sidecars.istio }}
 istio_annotations = true

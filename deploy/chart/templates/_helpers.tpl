@@ -97,6 +97,29 @@ the port in use, because rules of the operator may name it. */}}
 {{- $port }}
 {{- end }}
 
+{{- /* The release whose defaults apply. The ConfigMap of the agent records it; that of release 0.3 has no such annotation. */}}
+{{- define "isthmus.compatibilityVersion" -}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "isthmus-agent" }}
+{{- if .Values.compatibilityVersion }}
+{{- .Values.compatibilityVersion }}
+{{- else if $installed }}
+{{- dig "metadata" "annotations" "isthmus.dev/compatibility-version" "0.3" $installed }}
+{{- else }}
+{{- "0.4" }}
+{{- end }}
+{{- end }}
+
+{{- /* A value whose default changed after release 0.3. The arguments are the context, the value, and what "auto" means since then.
+Empty for the earlier default, because the programs of that release reject the keys. */}}
+{{- define "isthmus.newDefault" -}}
+{{- $value := index . 1 }}
+{{- if not (or (kindIs "invalid" $value) (eq (toString $value) "auto")) }}
+{{- $value }}
+{{- else if ne (include "isthmus.compatibilityVersion" (first .)) "0.3" }}
+{{- last . }}
+{{- end }}
+{{- end }}
+
 {{- /* Otherwise AKS changes the selectors of the webhooks, and the next server-side apply has a conflict. */}}
 {{- define "isthmus.webhookAnnotations" -}}
 annotations: {admissions.enforcer/disabled: "true"}

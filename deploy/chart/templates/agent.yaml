@@ -7,11 +7,12 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "isthmus.labels" . | nindent 4 }}
-  {{- if and (include "isthmus.hasSidecars" .) (not .Values.sidecars.enabled) }}
   annotations:
+    isthmus.dev/compatibility-version: {{ include "isthmus.compatibilityVersion" . | quote }}
+    {{- if and (include "isthmus.hasSidecars" .) (not .Values.sidecars.enabled) }}
     # Another feature has enabled the webhook, so `isthmus check --connectivity` starts no pod with a sidecar.
     isthmus.dev/sidecars-implied: "true"
-  {{- end }}
+    {{- end }}
 data:
   agent.toml: |
     {{- include "isthmus.agentToml" . | nindent 4 }}

@@ -2,6 +2,9 @@
 http_listen = "{{ .Values.listenAddress }}:15020"
 max_connections = {{ int .Values.ambient.maxConnections }}
 access_log = {{ .Values.ambient.accessLog }}
+{{- with include "isthmus.newDefault" (list . .Values.ambient.clientAddress "original") }}
+client_address = {{ toJson . }}
+{{- end }}
 [host.kubernetes]
 agent = "https://isthmus-agent.{{ .Release.Namespace }}.svc:15012"
 agent_ca = "/etc/isthmus/ca.pem"

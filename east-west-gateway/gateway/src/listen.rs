@@ -245,7 +245,11 @@ pub(crate) async fn route(
             )
             .await?;
         }
-        Decision::Relay { target, endpoints } => {
+        Decision::Relay {
+            target,
+            mut endpoints,
+        } => {
+            ingress::prefer_last_endpoint(proxy, &applied.config, &inbound.hello, &mut endpoints);
             return ingress::relay(proxy, target, &endpoints, inbound)
                 .await
                 .map(Some);

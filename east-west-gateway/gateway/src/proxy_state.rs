@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::affinity::AffinityTable;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{self, FirstData};
 use east_west_gateway_data_path::health::{HealthKey, HealthTracker};
@@ -50,6 +51,9 @@ const MAX_SPARE_SESSIONS: usize = 1_024;
 /// So many sessions of other gateways do not count as ingress connections.
 const UNCOUNTED_SESSIONS: usize = 2_048;
 
+/// Maximum number of clients whose targets the gateway remembers, for each direction.
+const MAX_STICKY_CLIENTS: usize = 50_000;
+
 /// State of the data plane. Everything in it can be updated while connections are open.
 #[derive(Debug)]
 pub struct ProxyState {
@@ -64,6 +68,10 @@ pub struct ProxyState {
     pub peer_activities: PeerActivities,
     /// Targets that are ejected after failures.
     pub health: HealthTracker,
+    /// The targets of local clients with session affinity.
+    pub egress_affinity: AffinityTable,
+    /// The endpoints of remote clients. Separate, because these clients name themselves.
+    pub ingress_affinity: AffinityTable,
     /// Probe results for the gateways of other clusters.
     pub links: PeerLinks,
     /// This cluster's record for other clusters.
@@ -147,6 +155,8 @@ impl ProxyState {
             tracker: ConnectionTracker::default(),
             peer_activities: PeerActivities::default(),
             health: HealthTracker::default(),
+            egress_affinity: AffinityTable::new(MAX_STICKY_CLIENTS),
+            ingress_affinity: AffinityTable::new(MAX_STICKY_CLIENTS),
             links: PeerLinks::default(),
             records: RecordSource::default(),
             peers: Peers::new(pools, metrics.peer_traffic.clone()),

@@ -63,6 +63,7 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         tunnels,
         settings,
         config: watch::Sender::default(),
+        without_endpoints: watch::Sender::default(),
         bundles: SharedBundles::default(),
         pods: watch::Sender::default(),
         report: watch::Sender::new(NodeReport {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 
+use agent_inject::ClientAddress;
 use east_west_gateway_data_path::agent::AgentAddress;
 use serde::Deserialize;
 
@@ -20,6 +21,10 @@ pub(crate) struct Config {
     /// Whether each connection is logged when it ends.
     #[serde(default)]
     pub(crate) access_log: bool,
+    /// What applications see as the address of their clients, unless their pod has an annotation:
+    /// `original`, `fixed` or `pod` (default).
+    #[serde(default)]
+    pub(crate) client_address: ClientAddress,
     /// The table `kubernetes`, which the chart writes, or `machine`, which `isthmus-node join`
     /// writes.
     pub(crate) host: Host,

@@ -10,7 +10,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use agent_ambient::{Hop, Inbound};
-use agent_inject::ambient::rules::TO_APPLICATION;
+use agent_inject::ClientAddress;
+use east_west_gateway_data_path::affinity::AffinityTable;
 use east_west_gateway_data_path::copy::{Direction, copy, reset};
 use east_west_gateway_data_path::dial::hedge::Hedger;
 use east_west_gateway_data_path::dial::{Credentials, DialError, FirstData, connect_socket};
@@ -23,11 +24,13 @@ use federation_model::traffic::TrafficKey;
 use federation_trust::verify::VerifiedPeer;
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::application::HalfCloseKeepalive;
 use crate::handshake_limit::HandshakeLimit;
+use crate::refusals::Refusals;
 use crate::session::{Budget, Sessions};
 use crate::state::{Access, Node, Pod};
 use crate::stream::{self, Client, Server};
@@ -45,6 +48,10 @@ pub(crate) struct PodProxy {
     pub(crate) network: Arc<Network>,
     /// For each pod, because NetworkPolicies differ.
     pub(crate) health: HealthTracker,
+    pub(crate) affinity: AffinityTable,
+    pub(crate) refusals: Refusals,
+    /// What the application sees as the address of new clients.
+    pub(crate) client_address: watch::Sender<ClientAddress>,
     pub(crate) sessions: Sessions,
     pub(crate) handshakes: HandshakeLimit,
     /// For the sessions of its namespace, in both directions.
@@ -88,35 +95,21 @@ impl PodProxy {
         first: FirstData,
         limit: Duration,
     ) -> Result<TcpStream, DialError> {
-        let socket = self.network.enter(if address.is_ipv4() {
-            TcpSocket::new_v4
-        } else {
-            TcpSocket::new_v6
-        });
-
-        let socket = socket.map_err(DialError::Connect)?;
-        SockRef::from(&socket)
-            .set_mark(mark)
-            .map_err(DialError::Connect)?;
+        let socket = self.socket(address, mark).map_err(DialError::Connect)?;
         connect_socket(socket, address, first, limit)
             .await
             .inspect(reset)
     }
 
-    /// Connects over loopback and without NAT, so the connection needs no keepalive. A probe could
-    /// cross a probe of the application, which then gets no answer; grpc-go closes the connection
-    /// after that.
-    pub(crate) async fn connect_application(
-        &self,
-        address: SocketAddr,
-    ) -> Result<TcpStream, DialError> {
-        let stream = self
-            .connect(address, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT)
-            .await?;
-        SockRef::from(&stream)
-            .set_keepalive(false)
-            .map_err(DialError::Connect)?;
-        Ok(stream)
+    /// A socket in the network namespace of the pod, for the IP family of `address`.
+    pub(crate) fn socket(&self, address: SocketAddr, mark: u32) -> io::Result<TcpSocket> {
+        let socket = self.network.enter(if address.is_ipv4() {
+            TcpSocket::new_v4
+        } else {
+            TcpSocket::new_v6
+        })?;
+        SockRef::from(&socket).set_mark(mark)?;
+        Ok(socket)
     }
 }
 
@@ -185,7 +178,10 @@ impl<'a> Connection<'a> {
             moved(Direction::ToServer, sent_bytes);
         }
 
-        let result = self.while_allowed(copy(client, server, moved)).await;
+        let mut kept_alive = HalfCloseKeepalive::new(server, self.inbound.is_some());
+        let result = self
+            .while_allowed(copy(client, &mut kept_alive, moved))
+            .await;
         if result.is_ok() {
             stream::close_client(client);
             stream::close_server(server);

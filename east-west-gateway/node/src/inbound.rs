@@ -14,9 +14,10 @@ use tokio_util::either::Either;
 use crate::connection::{Accepted, Connection, PodProxy};
 use crate::handshake::{self, HANDSHAKE_TIMEOUT, Handshake};
 use crate::late_detection::{self, Detected};
+use crate::refusals::{self, Subject};
 use crate::session::{self, SEND_BUFFER, SESSION_ALPN};
 use crate::stream::{Client, Server, TlsClient, close_server, plain};
-use crate::waypoint;
+use crate::{application, waypoint};
 
 /// The beginning of a connection, or of the session that carries it.
 struct Origin {
@@ -207,13 +208,14 @@ async fn connect(
         routed_for: None,
         source: source.ip(),
         destination,
-        service: sni::parse(server_name)
-            .ok()
-            .map(|(port, _)| port)
-            .filter(|port| member.serves(port, destination.port())),
+        service: None,
         server_name: server_name.clone(),
         hop,
     };
+    let federation = Arc::clone(&proxy.pod.access.borrow().federation);
+    let named = sni::parse(server_name).ok().map(|(port, _)| port);
+    inbound.service = named.filter(|port| member.serves(port, &inbound, &federation));
+
     let resolved = inbound
         .resolve_client(member.waypoint.as_ref(), protocols)
         .map_err(String::from);
@@ -229,9 +231,9 @@ async fn connect(
         Some(inbound) if hop == Hop::ToWaypoint => {
             waypoint::connect(proxy, connection, inbound, source.port()).await
         }
-        _ => proxy
-            .connect_application(destination)
+        _ => application::connect(proxy, source.ip(), destination)
             .await
+            .inspect_err(|error| refusals::suspect(proxy, destination, Subject::Application, error))
             .map(plain)
             .map_err(|error| chain(&error).to_string()),
     };

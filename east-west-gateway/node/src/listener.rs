@@ -10,6 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_inject::ClientAddress;
+use east_west_gateway_data_path::affinity::AffinityTable;
 use east_west_gateway_data_path::copy::reset;
 use east_west_gateway_data_path::dial::set_socket_options;
 use east_west_gateway_data_path::health::HealthTracker;
@@ -17,11 +19,12 @@ use federation_kit::netns::Network;
 use federation_kit::tasks::Tasks;
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::{Accepted, PodProxy};
 use crate::handshake_limit::HandshakeLimit;
+use crate::refusals::{self, Refusals, RefusedSets};
 use crate::session::Sessions;
 use crate::state::{Node, Pod};
 use crate::{inbound, outbound};
@@ -32,6 +35,8 @@ const INBOUND_PORTS: Range<u16> = 15_100..15_110;
 const OUTBOUND_PORTS: Range<u16> = 15_110..15_120;
 
 const BACKLOG: i32 = 4_096;
+/// Maximum number of service ports whose endpoints the proxy remembers for a pod.
+const MAX_STICKY_PORTS: usize = 1_024;
 
 /// The pause after an error, such as too many open files.
 const ACCEPT_DELAY: Duration = Duration::from_millis(100);
@@ -55,6 +60,7 @@ impl Listeners {
             network.enter(|| bind(Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED, INBOUND_PORTS))?;
         let (outbound_port, outbound) =
             network.enter(|| bind(Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST, OUTBOUND_PORTS))?;
+        let refused_sets = RefusedSets::open(network, outbound_port)?;
         let health = HealthTracker::default();
         let ended = CancellationToken::new();
 
@@ -65,6 +71,9 @@ impl Listeners {
             pod,
             network: Arc::clone(network),
             health,
+            affinity: AffinityTable::new(MAX_STICKY_PORTS),
+            refusals: Refusals::new(),
+            client_address: watch::Sender::new(node.settings.client_address),
             sessions: Sessions::default(),
             handshakes: HandshakeLimit::new(),
             ended,
@@ -73,6 +82,10 @@ impl Listeners {
         let tasks = Tasks::new();
         spawn(&tasks, inbound, &proxy, inbound::serve);
         spawn(&tasks, outbound, &proxy, outbound::serve);
+        tasks.spawn(
+            "refusals",
+            refusals::write(Arc::clone(&proxy), refused_sets),
+        );
 
         Ok(Self {
             inbound_port,
@@ -80,6 +93,17 @@ impl Listeners {
             proxy,
             _tasks: tasks,
         })
+    }
+
+    /// Applies the annotation of the pod to new connections.
+    pub(crate) fn set_client_address(&self, annotated: Option<ClientAddress>) {
+        let address = annotated.unwrap_or(self.proxy.node.settings.client_address);
+        self.proxy.client_address.send_replace(address);
+    }
+
+    /// New rules have empty sets.
+    pub(crate) fn refill_refusals(&self) {
+        self.proxy.refusals.write_again();
     }
 
     /// False if the pod was missing in a configuration since their start. They would not get its

@@ -175,6 +175,7 @@ impl Machine {
         let rules = rules::redirect(redirection);
         if rules != self.rules || !has_rules() {
             self.network.nft(&rules)?;
+            self.listeners.iter().for_each(Listeners::refill_refusals);
         }
 
         if rules != self.rules {

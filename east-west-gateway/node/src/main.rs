@@ -3,12 +3,13 @@
 //!
 //! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox`
 //! (rules and listeners of a pod) → `outbound` → `session` → `inbound` → `late_detection` →
-//! `connection` → `traffic`. `ownership` coordinates two processes during an upgrade. `self_test`,
+//! `application` → `connection` → `refusals` → `traffic`. `ownership` coordinates two processes during an upgrade. `self_test`,
 //! `cni` and `probes` prepare the node. On a virtual machine, `machine` replaces the reconciler.
 //! The tests are in `agent/agent/tests/it/ambient` and `multi-cluster-e2e/pods/ambient`.
 
 mod agent;
 mod app;
+mod application;
 mod cni;
 mod config;
 mod connection;
@@ -22,6 +23,7 @@ mod outbound;
 mod ownership;
 mod probes;
 mod reconciler;
+mod refusals;
 mod sandbox;
 mod self_test;
 mod session;

@@ -27,6 +27,7 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy};
+use crate::refusals::{self, Subject};
 use crate::session;
 use crate::stream::{Mtls, Server, TlsServer, plain, socket};
 
@@ -60,7 +61,12 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             let server = proxy
                 .connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT)
                 .await;
-            server.map(|server| (plain(server), None)).map_err(Some)
+            server
+                .inspect_err(|error| {
+                    refusals::suspect(&proxy, destination, Subject::Outside, error)
+                })
+                .map(|server| (plain(server), None))
+                .map_err(Some)
         }
         Some(route) => {
             connection.service.clone_from(&route.service);
@@ -72,23 +78,28 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             };
 
             let Ok(is_http) = is_http else { return };
-            let route = match &route.http {
+            let chosen = match &route.http {
                 Some(http) if is_http || route.port.app != AppProtocol::Undeclared => http,
                 _ => &route,
             };
-            let key = route.port.sticky.then(|| ClientKey::of(source.ip()));
+            let dialer = Dialer {
+                proxy: &proxy,
+                route: chosen,
+                is_http,
+                key: chosen.port.sticky.then(|| ClientKey::of(source.ip())),
+            };
 
             // Boxed, so that an open connection does not keep the memory of its attempts.
-            Box::pin(
-                Dialer {
-                    proxy: &proxy,
-                    route,
-                    is_http,
-                    key,
-                }
-                .connect(destination.port()),
-            )
-            .await
+            let connected = Box::pin(dialer.connect(destination.port())).await;
+            if let Err(Some(error)) = &connected {
+                refusals::suspect(
+                    &proxy,
+                    destination,
+                    Subject::Route(Arc::clone(&route)),
+                    error,
+                );
+            }
+            connected
         }
     };
 
@@ -157,14 +168,14 @@ impl Dialer<'_> {
                 best(target).map_or(TargetHealth::Unresponsive, |(health, _)| health)
             };
 
-            let target = pick::targets(
-                &route.port,
-                Choice::new(rand::random(), self.key),
-                1,
-                status,
-            )
-            .pop()?;
+            let choice = Choice::new(rand::random(), self.key);
+            let mut order = pick::targets(&route.port, choice, 1, status);
+            if let Some(key) = self.key {
+                let affinity = &self.proxy.affinity;
+                affinity.prefer_target((port.as_ref(), key), &route.port, status, &mut order);
+            }
 
+            let target = order.pop()?;
             let (_, address) = best(target)?;
             tried.push((&target.cluster, address));
 

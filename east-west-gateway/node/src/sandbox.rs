@@ -99,6 +99,7 @@ impl Sandbox {
             .is_none_or(|(written, _)| *written != rules)
         {
             self.network.nft(&rules).map_err(io::Error::other)?;
+            self.listeners.iter().for_each(Listeners::refill_refusals);
             tracing::info!(
                 pod = config.name,
                 redirected = config.member.is_some(),
@@ -131,11 +132,7 @@ impl Sandbox {
             None => Listeners::start(node, pod, &self.network)?,
         };
 
-        let Listeners {
-            inbound_port,
-            outbound_port,
-            ..
-        } = *self.listeners.insert(listeners);
+        let listeners = self.listeners.insert(listeners);
 
         let annotations = &config.network.annotations;
         let options = PodOptions::parse(annotations).unwrap_or_else(|error| {
@@ -146,11 +143,13 @@ impl Sandbox {
             }
         });
 
+        listeners.set_client_address(options.client_address);
+
         let probe_ports = &config.network.probe_ports;
         Ok(Some(rules::redirect(&Redirection {
             options: &options,
-            inbound_port,
-            outbound_port,
+            inbound_port: listeners.inbound_port,
+            outbound_port: listeners.outbound_port,
             probe_secret: Some(key.secret(config)),
             probe_ports,
         })))

@@ -1,6 +1,7 @@
 //! What the tasks of the node proxy share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_ambient::{ConnectionPolicy, Federation, Member, NodeConfig};
@@ -23,6 +24,8 @@ pub(crate) struct Node {
     /// Set on a virtual machine.
     pub(crate) tunnels: Option<Tunnels>,
     pub(crate) config: watch::Sender<NodeConfig>,
+    /// The destinations of the configuration that have no ready endpoint.
+    pub(crate) without_endpoints: watch::Sender<BTreeSet<SocketAddr>>,
     /// Updated before the pods learn of a new configuration.
     pub(crate) bundles: SharedBundles,
     /// By UID. A pod that leaves ambient mode keeps its entry for its open connections.
@@ -58,6 +61,8 @@ impl Node {
         let Some(federation) = &config.federation else {
             return;
         };
+
+        send_if_changed(&self.without_endpoints, config.without_endpoints());
 
         self.pods.send_modify(|pods| {
             pods.retain(|uid, _| config.pods.contains_key(uid));

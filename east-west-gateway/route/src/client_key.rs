@@ -11,7 +11,7 @@ use crate::random::mix;
 const ALPN_PREFIX: &str = "isthmus-client/";
 
 /// Identifies a client. All gateways compute the same key and therefore choose the same targets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ClientKey(NonZeroU64);
 
 impl ClientKey {

@@ -122,10 +122,7 @@ fn decide_service(
     let may_relay = route.end_to_end || (is_exported && !offers_session(hello));
 
     let client = if route.sticky {
-        hello
-            .alpn
-            .iter()
-            .find_map(|protocol| ClientKey::from_alpn(protocol))
+        client_key(hello)
     } else {
         None
     };
@@ -144,6 +141,12 @@ fn decide_service(
             None => Decision::Terminate { target, subset },
         },
     )
+}
+
+/// The key for session affinity, if the client has sent one.
+pub fn client_key(hello: &ClientHello) -> Option<ClientKey> {
+    let mut protocols = hello.alpn.iter();
+    protocols.find_map(|protocol| ClientKey::from_alpn(protocol))
 }
 
 /// Whether the client offers [`PROXIED_ALPN`].

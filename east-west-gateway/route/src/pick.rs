@@ -102,7 +102,7 @@ fn choose<'a>(mut left: Vec<&'a Target>, choice: &mut Choice, limit: usize) -> V
 
 /// What session affinity hashes. A forwarding gateway has one address for several clusters, so the
 /// cluster changes its port.
-fn hashed_address(target: &Target) -> SocketAddr {
+pub fn hashed_address(target: &Target) -> SocketAddr {
     let cluster = target.via.cluster_tag().map_or(0, ClusterTag::low_bits);
     SocketAddr::new(target.address.ip(), target.address.port() ^ cluster)
 }

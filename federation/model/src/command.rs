@@ -393,6 +393,8 @@ pub const RECOVERY_COMMAND_SET: u32 = 8;
 /// The first set whose servers step the clock, give rotations a deadline, and forget old
 /// revocations and removals.
 pub const AGEING_COMMAND_SET: u32 = 9;
+/// The first set whose servers store the target ports of headless exports.
+pub const TARGET_PORTS_COMMAND_SET: u32 = 9;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
@@ -152,6 +153,14 @@ impl SessionAffinity {
     /// Whether connections of one client IP go to the same endpoint.
     pub fn is_client_ip(self) -> bool {
         matches!(self, Self::ClientIp { .. })
+    }
+
+    /// How long an idle client keeps its endpoint.
+    pub fn timeout_seconds(self) -> Option<NonZeroU32> {
+        match self {
+            Self::None => None,
+            Self::ClientIp { timeout_seconds } => NonZeroU32::new(timeout_seconds),
+        }
     }
 }
 

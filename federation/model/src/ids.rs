@@ -228,6 +228,11 @@ impl ServiceName {
         };
         hash.len() == 12 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
     }
+
+    /// Whether it names the export that the pods without a hostname share.
+    pub fn is_of_unnamed_pods(&self) -> bool {
+        self.is_of_pod() && self.as_str().starts_with("pod--")
+    }
 }
 
 text_id!(

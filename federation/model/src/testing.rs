@@ -179,6 +179,7 @@ pub fn endpoint(address: &str) -> Endpoint {
         zone: None,
         ready: true,
         vip_service: None,
+        target_ports: Vec::new(),
     }
 }
 

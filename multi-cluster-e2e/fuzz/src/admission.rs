@@ -22,6 +22,7 @@ static SETTINGS: LazyLock<Settings> = LazyLock::new(|| Settings {
     telemetry: true,
     pull_secrets: vec!["registry".to_owned()],
     resources: Default::default(),
+    client_address: None,
     version: None,
     user: Default::default(),
 });

@@ -44,6 +44,7 @@ static PUBLIC: LazyLock<authoritative::Responder> = LazyLock::new(|| {
 static CLUSTERSET: LazyLock<Responder> = LazyLock::new(|| {
     let endpoint = |n| DnsEndpoint {
         is_drained: false,
+        target_ports: Vec::new(),
         cluster: parse("west"),
         hostname: format!("db-{n}"),
         address: [10, 0, 0, n].into(),

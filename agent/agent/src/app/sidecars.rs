@@ -90,6 +90,7 @@ impl SidecarTasks {
             istio_semantics: sidecars.semantics.is_istio(),
             pull_secrets: sidecars.pull_secrets.clone(),
             resources: sidecars.resources.clone(),
+            client_address: sidecars.client_address,
             telemetry: sidecars.telemetry.is_some(),
             version: Some(build_info::VERSION.to_owned()),
             user: Default::default(),

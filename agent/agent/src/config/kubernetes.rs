@@ -91,6 +91,8 @@ impl KubernetesConfig {
             return root.into();
         };
 
+        let accounts = self.control.iter().flat_map(|control| &control.accounts);
+
         MeshSettings {
             // It is a key of the whole configuration: `Config::mesh_settings` sets it.
             cluster_domain: ClusterDomain::default(),
@@ -107,6 +109,9 @@ impl KubernetesConfig {
             envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
             cluster_local_failover: sidecars.cluster_local_failover,
             global_hosts: Default::default(),
+            gateway_accounts: accounts
+                .map(|it| (it.namespace.clone(), it.name.clone()))
+                .collect(),
             ambient: sidecars.ambient.map(|ambient| AmbientSettings {
                 has_machines: ambient.machines.is_some(),
                 system: self.namespace.clone(),

@@ -34,7 +34,7 @@ pub(super) struct Raw {
     region: Option<String>,
     /// Zone of endpoints that have none.
     zone: Option<String>,
-    /// Whether pods of headless exports get a VIP if they have a hostname.
+    /// Whether the pods of headless exports get addresses for clusters in other networks.
     #[serde(default)]
     pod_vips: bool,
     /// SPIFFE trust domain of the workloads. Default: `CLUSTER.CLUSTERSET`.

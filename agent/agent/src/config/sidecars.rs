@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use agent_inject::ClientAddress;
 use agent_inject::ambient::DEFAULT_NODE_NAMESPACE;
 use agent_inject::gateway::Exposure;
 use agent_inject::resources::DefaultResources;
@@ -29,6 +30,8 @@ pub struct SidecarConfig {
     pub pull_secrets: Vec<String>,
     /// CPU and memory of sidecars without annotations.
     pub resources: DefaultResources,
+    /// What applications see as the address of their clients.
+    pub client_address: Option<ClientAddress>,
     /// Whether Istio's annotations of pods mean the same as ours.
     pub istio_annotations: bool,
     /// What happens to connections to destinations that are no Services or pods of the mesh.
@@ -90,6 +93,9 @@ pub(super) struct RawSidecars {
     /// CPU and memory of sidecars without annotations.
     #[serde(default)]
     resources: DefaultResources,
+    /// What the applications of new pods see as the address of their clients: `original`, `fixed` or `pod`
+    /// (default).
+    client_address: Option<ClientAddress>,
     /// Whether Istio's annotations of pods mean the same as those of Isthmus.
     #[serde(default)]
     istio_annotations: bool,
@@ -167,6 +173,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         capture_image: raw.capture_image,
         pull_secrets: raw.pull_secrets,
         resources: raw.resources,
+        client_address: raw.client_address,
         istio_annotations: raw.istio_annotations || raw.semantics.is_istio(),
         outbound_traffic_policy: raw.outbound_traffic_policy,
         webhook: webhook?,

@@ -76,6 +76,7 @@ mod tests {
             telemetry: false,
             pull_secrets: Vec::new(),
             resources: Default::default(),
+            client_address: None,
             version: None,
             user: Default::default(),
         };

@@ -93,6 +93,7 @@ pub fn exported_route() -> ExportedPort {
         end_to_end: true,
         endpoints: Arc::default(),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,

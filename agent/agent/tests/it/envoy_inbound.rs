@@ -33,6 +33,7 @@ fn route(scope: ExportScope) -> ExportedPort {
         end_to_end: true,
         endpoints: Arc::default(),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,

@@ -1,6 +1,7 @@
 //! The guarantees that depend on Envoy's TLS, with peers and CAs that misbehave.
 
 mod clients;
+pub(crate) mod forwarded_exports;
 mod guarded;
 pub(crate) mod handshakes;
 pub(crate) mod peer;

@@ -5,6 +5,7 @@ use agent_data_plane::{
 };
 use federation_model::AppProtocol;
 use federation_model::export::MAX_NAMES;
+use std::num::NonZeroU32;
 use wire::mtls::Expect as WireExpect;
 use wire::target::Via as WireVia;
 
@@ -47,6 +48,7 @@ impl TryFrom<wire::EgressListener> for (ServicePortId, EgressListener) {
                 app,
                 connect_timeout,
                 sticky,
+                affinity_seconds: NonZeroU32::new(from.affinity_seconds),
                 groups: groups.into(),
             },
         ))
@@ -119,6 +121,7 @@ impl From<(&ServicePortId, &EgressListener)> for wire::EgressListener {
             app: app.into(),
             undeclared: listener.app == AppProtocol::Undeclared,
             sticky: listener.sticky,
+            affinity_seconds: listener.affinity_seconds.map_or(0, NonZeroU32::get),
             listen_port: listener.listen_port.map_or(0, |port| port.get().into()),
         }
     }

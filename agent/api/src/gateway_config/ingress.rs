@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
@@ -64,6 +65,7 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
                 endpoints,
                 traits,
                 sticky,
+                affinity_seconds: NonZeroU32::new(from.affinity_seconds),
                 subsets,
                 clients,
                 proxy_protocol,
@@ -126,6 +128,7 @@ impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
             endpoints: route.endpoints.iter().map(ToString::to_string).collect(),
             traits: traits.collect(),
             sticky: route.sticky,
+            affinity_seconds: route.affinity_seconds.map_or(0, NonZeroU32::get),
             proxy_protocol: route.proxy_protocol,
             subsets: route.subsets.iter().map(subset).collect(),
             deny: clients::rules(&route.clients.deny),

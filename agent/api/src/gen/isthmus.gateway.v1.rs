@@ -246,6 +246,9 @@ pub struct IngressRoute {
     /// What clients select endpoints by. Endpoints without an entry follow `end_to_end`.
     #[prost(message, repeated, tag = "13")]
     pub traits: ::prost::alloc::vec::Vec<EndpointTraits>,
+    /// With `sticky`: how long a gateway remembers the endpoint of an idle client; 0: not at all.
+    #[prost(uint32, tag = "14")]
+    pub affinity_seconds: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndpointTraits {
@@ -343,6 +346,9 @@ pub struct EgressListener {
     /// The port declares no protocol. `app` is then TCP, which gateways of earlier releases accept.
     #[prost(bool, tag = "9")]
     pub undeclared: bool,
+    /// With `sticky`: how long a gateway remembers the target of an idle client; 0: not at all.
+    #[prost(uint32, tag = "10")]
+    pub affinity_seconds: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TargetGroup {

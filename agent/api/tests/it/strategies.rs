@@ -86,6 +86,7 @@ fn ingress_route() -> impl Strategy<Value = ExportedPort> {
             end_to_end,
             endpoints,
             sticky: end_to_end,
+            affinity_seconds: std::num::NonZeroU32::new(end_to_end.into()),
             proxy_protocol: false,
         })
 }
@@ -138,6 +139,7 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
                 app,
                 connect_timeout,
                 sticky,
+                affinity_seconds: std::num::NonZeroU32::new(sticky.into()),
                 groups: groups.into(),
             }
         },

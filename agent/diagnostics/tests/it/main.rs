@@ -473,6 +473,7 @@ pub(crate) fn exported() -> ExportedPort {
         end_to_end: true,
         endpoints: Arc::default(),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,

@@ -29,6 +29,7 @@ fn endpoint(cluster: &str, hostname: &str, address: &str) -> DnsEndpoint {
         hostname: hostname.to_owned(),
         address: address.parse().unwrap(),
         is_drained: false,
+        target_ports: Vec::new(),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::SharedTable;
 fn table(addresses: u8) -> DnsTable {
     let endpoint = |n| DnsEndpoint {
         is_drained: false,
+        target_ports: Vec::new(),
         cluster: "west".parse().unwrap(),
         hostname: format!("db-{n}"),
         address: [10, 0, 0, n].into(),

@@ -44,6 +44,7 @@ fn table() -> DnsTable {
 
     let endpoint = |n: u8| DnsEndpoint {
         is_drained: false,
+        target_ports: Vec::new(),
         cluster: "west".parse().unwrap(),
         hostname: format!("db-{n}"),
         address: IpAddr::V4(Ipv4Addr::new(10, 0, 0, n)),

@@ -14,7 +14,8 @@ const DEFAULT_AFFINITY_SECONDS: i32 = 10_800;
 /// Maximum `timeoutSeconds` (core/v1 ClientIPConfig).
 const MAX_AFFINITY_SECONDS: i32 = 86_400;
 
-pub(super) fn session_affinity(spec: &ServiceSpec) -> Result<SessionAffinity, InvalidExport> {
+/// The session affinity of a Service.
+pub fn session_affinity(spec: &ServiceSpec) -> Result<SessionAffinity, InvalidExport> {
     match spec.session_affinity.as_deref() {
         None | Some("" | "None") => Ok(SessionAffinity::None),
         Some("ClientIP") => {

@@ -10,6 +10,7 @@ use federation_model::{ServiceId, UnixMillis};
 use k8s_openapi::api::core::v1::Service;
 
 use super::annotations::ExportOptions;
+use super::pod_exports::PodExports;
 use super::{ClusterFacts, DerivedExport, DrainedZones, derive_export};
 use crate::local::{FailingEndpoints, InvalidExport, LocalExport, LocalView};
 
@@ -21,6 +22,8 @@ pub struct LocalViewBuilder {
     pub drained: DrainedZones,
     /// These count as not ready too.
     pub failing: FailingEndpoints,
+    /// Whether a cluster is in another network. Otherwise, pods need no exports of their own.
+    pub has_other_networks: bool,
     facts: ClusterFacts,
     derived: BTreeMap<ServiceId, CachedExport>,
 }
@@ -30,7 +33,7 @@ struct CachedExport {
     objects: ExportObjects,
     result: Result<Arc<LocalExport>, InvalidExport>,
     /// The exports of its single pods.
-    pods: Vec<Arc<LocalExport>>,
+    pods: PodExports,
     /// The last valid settings.
     options: Option<ExportOptions>,
     /// What is wrong with the present settings, if `options` are older.
@@ -57,6 +60,7 @@ impl LocalViewBuilder {
         Self {
             drained: DrainedZones::default(),
             failing: FailingEndpoints::new(),
+            has_other_networks: true,
             facts,
             derived: BTreeMap::new(),
         }
@@ -79,21 +83,22 @@ impl LocalViewBuilder {
                 Err(reason) => drop(view.invalid.insert(id.clone(), reason.clone())),
             }
 
-            for pod in derived
-                .pods
-                .iter()
-                .filter(|pod| !objects.exports.contains_key(&pod.export.service))
-            {
-                view.exports
-                    .insert(pod.export.service.clone(), Arc::clone(pod));
+            let mut warnings = Vec::from_iter(derived.warning.as_deref());
+            if self.has_other_networks {
+                let pods = derived.pods.exports.iter();
+                for pod in pods.filter(|pod| !objects.exports.contains_key(&pod.export.service)) {
+                    view.exports
+                        .insert(pod.export.service.clone(), Arc::clone(pod));
+                }
+                warnings.extend(derived.pods.warning.as_deref());
             }
 
             if let Some(error) = &derived.error {
                 view.invalid.insert(id.clone(), error.clone());
             }
 
-            if let Some(warning) = &derived.warning {
-                view.warnings.insert(id.clone(), warning.clone());
+            if !warnings.is_empty() {
+                view.warnings.insert(id.clone(), warnings.join("; "));
             }
 
             self.derived.insert(id.clone(), derived);
@@ -119,14 +124,8 @@ impl LocalViewBuilder {
                 options,
                 error,
                 warning,
-            }) => (
-                Ok(export),
-                pods.into_iter().map(Arc::new).collect(),
-                Some(options),
-                error,
-                warning,
-            ),
-            Err(reason) => (Err(reason), Vec::new(), last_options, None, None),
+            }) => (Ok(export), pods, Some(options), error, warning),
+            Err(reason) => (Err(reason), PodExports::default(), last_options, None, None),
         };
 
         if let (

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use agent_objects::Slices;
-use federation_model::endpoint::MAX_ENDPOINTS;
+use federation_model::endpoint::{MAX_ENDPOINTS, TargetPort};
 use federation_model::endpoint_list::{EndpointId, EndpointState};
 use federation_model::export::{Locality, MAX_LOCALITIES, Protocol};
 use federation_model::{Endpoint, PortName, ServicePort, Zone};
@@ -27,7 +27,7 @@ pub(super) struct ServiceEndpoints {
 }
 
 /// Identifies an endpoint. Several slices may list the same one (discovery/v1).
-type EndpointKey = (IpAddr, Vec<MatchedPort>);
+type EndpointKey = (IpAddr, Vec<TargetPort>);
 
 /// An endpoint, and a name of its pod.
 #[derive(Debug)]
@@ -35,14 +35,6 @@ struct Found {
     endpoint: Endpoint,
     pod: String,
     state: EndpointState,
-}
-
-/// A port of the Service, and the target port in a slice.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct MatchedPort {
-    protocol: Protocol,
-    port: NonZeroU16,
-    target: NonZeroU16,
 }
 
 /// Which endpoints may receive traffic.
@@ -193,7 +185,7 @@ fn summarize(
     for (
         (address, ports),
         Found {
-            endpoint,
+            mut endpoint,
             pod,
             state,
         },
@@ -202,7 +194,8 @@ fn summarize(
         let id = EndpointId::of(&pod);
         *pods.entry((endpoint.zone.clone(), pod)).or_default() |= endpoint.ready;
 
-        for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol)
+        for TargetPort { port, target, .. } in
+            ports.iter().copied().filter(|m| m.protocol == protocol)
         {
             let address = SocketAddr::new(address, target.get());
             let Endpoint {
@@ -226,6 +219,8 @@ fn summarize(
             backend.state = backend.state.min(state);
         }
 
+        endpoint.target_ports = ports;
+        endpoint.target_ports.retain(|it| it.port != it.target);
         endpoints.insert(endpoint);
     }
 
@@ -261,7 +256,7 @@ fn matched_ports(
     name: &str,
     slice: &EndpointSlice,
     service_ports: &[ServicePort],
-) -> Result<Vec<MatchedPort>, InvalidExport> {
+) -> Result<Vec<TargetPort>, InvalidExport> {
     let mut matched = BTreeSet::new();
     for (index, port) in slice.ports.iter().flatten().enumerate() {
         let path = |leaf: &str| format!("EndpointSlice {name}: ports[{index}].{leaf}");
@@ -283,7 +278,7 @@ fn matched_ports(
         for service_port in service_ports {
             let wanted = service_port.name.as_ref().map(PortName::as_str);
             if wanted == own && service_port.protocol == protocol {
-                matched.insert(MatchedPort {
+                matched.insert(TargetPort {
                     protocol,
                     port: service_port.port,
                     target: number,
@@ -357,5 +352,6 @@ fn parse_endpoint(
         zone,
         ready,
         vip_service: None,
+        target_ports: Vec::new(),
     })
 }

@@ -33,6 +33,7 @@ pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
             id: pod.to_owned(),
             version: None,
             has_telemetry: account == "cart",
+            keeps_client_address: false,
             meta,
         }
     };

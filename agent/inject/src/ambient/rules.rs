@@ -4,10 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use crate::capture::{except, inbound_exceptions, outbound_exceptions};
+use crate::client_address::{DROP_UNTRANSLATED, swap_chains};
 use crate::options::PodOptions;
 
-/// `SO_MARK` of the node proxy's connections to the application. They use loopback, and need none.
+/// `SO_MARK` of the node proxy's connections to the application from the pod's own address. They use
+/// loopback, and need none.
 pub const TO_APPLICATION: u32 = 0;
+
+/// `SO_MARK` of its connections whose [addresses are swapped](crate::client_address).
+pub const SWAPPED: u32 = 0x15a2;
 
 /// `SO_MARK` of its other connections.
 pub const TO_PEER: u32 = 0x15a1;
@@ -16,8 +21,12 @@ pub const TO_PEER: u32 = 0x15a1;
 /// container detects them without privileges.
 pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 15_020);
 
-/// Removes all rules.
-pub const REMOVE: &str = "add table inet isthmus-ambient\ndelete table inet isthmus-ambient\n";
+/// The table that redirects connections.
+pub const TABLE: &str = "isthmus-ambient";
+
+/// The table that swaps addresses. It stays when the pod leaves the mesh, or when the proxy of an
+/// earlier release takes over: without it, a connection for the application would reach the client.
+const SWAP_TABLE: &str = "isthmus-ambient-swap";
 
 /// Connections from before the rules are new to connection tracking too, and must not be
 /// redirected.
@@ -50,7 +59,62 @@ pub struct Redirection<'a> {
 /// Redirects the connections of a pod. The filters drop a SYN that has avoided the translation of
 /// its address, and packets outside of the window, which would cause a reset.
 pub fn redirect(redirection: &Redirection<'_>) -> String {
-    pod_table(&chains(redirection))
+    let table = pod_table(&(chains(redirection) + &refusals(redirection)));
+    format!(
+        "{table}{}table inet {SWAP_TABLE} {{\n{}}}\n",
+        remove_table(SWAP_TABLE),
+        swap()
+    )
+}
+
+/// Removes all rules.
+pub fn remove() -> String {
+    remove_table(TABLE) + &remove_table(SWAP_TABLE)
+}
+
+fn remove_table(name: &str) -> String {
+    format!("add table inet {name}\ndelete table inet {name}\n")
+}
+
+fn swap() -> String {
+    swap_chains(&format!("meta mark {SWAPPED}")) + DROP_UNTRANSLATED
+}
+
+/// The sets of refused destinations in [`TABLE`], for IPv4 and IPv6. Their names contain the port of
+/// a listener, so that only the process with that listener can fill them.
+pub fn refused_sets(outbound_port: u16) -> [String; 2] {
+    ["ipv4", "ipv6"].map(|family| format!("refused_{family}_{outbound_port}"))
+}
+
+/// Refuses the connections to the destinations in [`refused_sets`], before their redirection.
+fn refusals(redirection: &Redirection<'_>) -> String {
+    let [ipv4, ipv6] = refused_sets(redirection.outbound_port);
+    let refuse = format!(
+        "    ip daddr . tcp dport @{ipv4} reject with tcp reset
+    ip6 daddr . tcp dport @{ipv6} reject with tcp reset
+"
+    );
+
+    format!(
+        "  set {ipv4} {{
+    type ipv4_addr . inet_service
+  }}
+  set {ipv6} {{
+    type ipv6_addr . inet_service
+  }}
+  chain inbound_refusals {{
+    type filter hook prerouting priority -110
+    iifname \"lo\" return
+    fib daddr type != local return
+{}{refuse}  }}
+  chain outbound_refusals {{
+    type filter hook output priority -110
+    meta mark {SWAPPED} return
+{}{refuse}  }}
+",
+        redirection.inbound_exceptions(),
+        redirection.outbound_exceptions()
+    )
 }
 
 /// A copy of [`redirect`] as one line for `nft --interactive`. It ends with that process, and no
@@ -58,36 +122,44 @@ pub fn redirect(redirection: &Redirection<'_>) -> String {
 pub fn owned_copy(redirection: &Redirection<'_>) -> String {
     format!(
         "table inet isthmus-ambient-owned {{ flags owner; {} }}\n",
-        chains(redirection).replace('\n', ";")
+        (chains(redirection) + &swap()).replace('\n', ";")
     )
 }
 
-fn chains(
-    Redirection {
-        options,
+impl Redirection<'_> {
+    /// The rules for incoming packets that are not redirected.
+    fn inbound_exceptions(&self) -> String {
+        let probes = self.probe_secret.map(|ProbeSecret(first, second)| {
+            except(
+                &format!("tcp ackseq {first} tcp urgptr {second} tcp dport"),
+                self.probe_ports.iter(),
+            )
+        });
+
+        format!(
+            "{ONLY_SYN}{}{}",
+            probes.unwrap_or_default(),
+            inbound_exceptions(self.options)
+        )
+    }
+
+    /// The same for outgoing packets.
+    fn outbound_exceptions(&self) -> String {
+        format!(
+            "{ONLY_SYN}    meta skuid 0 meta mark {TO_PEER} return\n    oifname \"lo\" return\n{}",
+            outbound_exceptions(self.options)
+        )
+    }
+}
+
+fn chains(redirection: &Redirection<'_>) -> String {
+    let Redirection {
         inbound_port,
         outbound_port,
-        probe_secret,
-        probe_ports,
-    }: &Redirection<'_>,
-) -> String {
-    let probes = probe_secret.iter().map(|ProbeSecret(first, second)| {
-        except(
-            &format!("tcp ackseq {first} tcp urgptr {second} tcp dport"),
-            probe_ports.iter(),
-        )
-    });
-
-    let inbound = format!(
-        "{ONLY_SYN}{}{}",
-        probes.collect::<String>(),
-        inbound_exceptions(options)
-    );
-
-    let outbound = format!(
-        "{ONLY_SYN}    meta skuid 0 meta mark {TO_PEER} return\n    oifname \"lo\" return\n{}",
-        outbound_exceptions(options)
-    );
+        ..
+    } = redirection;
+    let inbound = redirection.inbound_exceptions();
+    let outbound = redirection.outbound_exceptions();
 
     format!(
         "  chain inbound {{
@@ -141,9 +213,9 @@ pub fn release() -> String {
 /// previous release, which sets TTLs, has another name. So the probes of each pod pass while an
 /// upgrade or a rollback replaces the rules of one pod after the other.
 pub fn mark_probes(pods: &BTreeMap<IpAddr, ProbeSecret>) -> String {
-    let remove = "add table inet isthmus-probes\ndelete table inet isthmus-probes\n";
+    let remove = remove_table("isthmus-probes");
     if pods.is_empty() {
-        return remove.to_owned();
+        return remove;
     }
 
     let rules = pods.iter().map(|(address, ProbeSecret(first, second))| {
@@ -164,13 +236,14 @@ pub fn mark_probes(pods: &BTreeMap<IpAddr, ProbeSecret>) -> String {
 
 fn pod_table(chains: &str) -> String {
     format!(
-        "{REMOVE}table inet isthmus-ambient {{
+        "{}table inet {TABLE} {{
   chain marker {{
     type filter hook input priority 0
     ip daddr {} udp dport {} reject with icmp type admin-prohibited
   }}
 {chains}}}
 ",
+        remove_table(TABLE),
         MARKER.ip(),
         MARKER.port()
     )

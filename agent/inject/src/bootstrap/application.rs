@@ -3,14 +3,12 @@
 use serde_json::{Value, json};
 
 use super::with;
-use crate::capture::TO_APPLICATION;
 
 /// Marks the connections of a cluster, so that the redirection leaves them alone.
-pub(super) fn cluster(cluster: Value) -> Value {
+pub(super) fn cluster(cluster: Value, priority: u8) -> Value {
     // `SOL_SOCKET` and `SO_PRIORITY` on Linux.
-    let priority =
-        json!({ "socket_options": [{ "level": 1, "name": 12, "int_value": TO_APPLICATION }] });
-    with(cluster, "upstream_bind_config", priority)
+    let options = json!({ "socket_options": [{ "level": 1, "name": 12, "int_value": priority }] });
+    with(cluster, "upstream_bind_config", options)
 }
 
 /// Each request has a new connection, as with a kubelet: a server can close an idle one just when

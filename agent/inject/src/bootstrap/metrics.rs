@@ -86,6 +86,6 @@ pub(super) fn clusters(targets: &[ScrapeTarget]) -> impl Iterator<Item = Value> 
     let ports: BTreeSet<u16> = targets.iter().map(|target| target.port).collect();
     ports.into_iter().map(|port| {
         let cluster = static_cluster(&format!("application_metrics_{port}"), "$(POD_IP)", port);
-        application::cluster(application::with_protocol(cluster, "http_protocol_options"))
+        application::with_protocol(cluster, "http_protocol_options")
     })
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::application::{self, with_protocol};
+use super::application::with_protocol;
 use super::{filter, http_listener, lua, manager, static_cluster, with};
 use crate::as_object;
 use crate::probes::{Check, FIRST_PORT, Probe};
@@ -88,7 +88,7 @@ pub(super) fn clusters(probes: &[Probe]) -> impl Iterator<Item = Value> {
         }
     }
 
-    clusters.into_values().map(application::cluster)
+    clusters.into_values()
 }
 
 /// A redirect can lead to another port or scheme, so the script names the address.

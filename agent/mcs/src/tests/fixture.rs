@@ -321,6 +321,7 @@ fn endpoint(spec: &EndpointSpec) -> Endpoint {
     Endpoint {
         address: spec.address,
         vip_service: None,
+        target_ports: Vec::new(),
         hostname: spec.hostname.as_ref().map(|name| name.parse().unwrap()),
         zone: spec.zone.clone(),
         ready: !spec.not_ready,

@@ -38,7 +38,9 @@ pub(super) fn add_gateway_access(
         return;
     }
 
+    let sources = view.exports.clone();
     for (id, own) in &mut view.exports {
+        let source = sources.get(&own.source).unwrap_or(own);
         let pods: Vec<&Workload> = own
             .backends
             .iter()
@@ -57,7 +59,7 @@ pub(super) fn add_gateway_access(
         for &ServicePort { port, .. } in &own.export.ports {
             clients.insert(
                 port,
-                port_rules(own, port, &groups, &attached, &mut unchecked),
+                port_rules(own, source, port, &groups, &attached, &mut unchecked),
             );
         }
         *own = Arc::new(LocalExport {
@@ -119,6 +121,7 @@ fn candidate_groups<'a>(
 /// Adds the names of the policies that a gateway cannot check to `unchecked`.
 fn port_rules(
     own: &LocalExport,
+    source: &LocalExport,
     number: NonZeroU16,
     groups: &[Vec<Candidate<'_>>],
     attached: &[Candidate<'_>],
@@ -142,7 +145,7 @@ fn port_rules(
         gateway.ports.clear();
     }
 
-    gateway.ports.insert(number.get());
+    gateway.ports.extend(service_ports(own, source, number));
     rules.push(gateway.rules(attached));
     for ClientRules { deny, allow } in rules {
         all.deny.extend(deny);
@@ -150,6 +153,27 @@ fn port_rules(
     }
 
     all
+}
+
+/// The ports of the Service that the port `number` of an export stands for. They differ if the
+/// export of a single pod offers a target port.
+fn service_ports(own: &LocalExport, source: &LocalExport, number: NonZeroU16) -> BTreeSet<u16> {
+    let backends = own.backends.iter().chain(&own.udp_backends);
+    let addresses: BTreeSet<_> = backends
+        .filter(|backend| backend.port == number)
+        .map(|backend| backend.address)
+        .collect();
+
+    let of_service = source.backends.iter().chain(&source.udp_backends);
+    let ports: BTreeSet<u16> = of_service
+        .filter(|backend| addresses.contains(&backend.address))
+        .map(|backend| backend.port.get())
+        .collect();
+
+    if ports.is_empty() || ports.contains(&number.get()) {
+        return [number.get()].into();
+    }
+    ports
 }
 
 /// A policy, and whether it certainly applies.

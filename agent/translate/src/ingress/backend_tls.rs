@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use agent_data_plane::ServicePortId;
+use agent_ir::Imports;
 use agent_objects::backend_tls_policy::{BackendValidation, PolicyTarget};
 use agent_objects::{BackendTlsPolicy, LocalObjects, ObjectKey};
 use agent_policy::{BackendTls, Destination, Domain, SubjectName};
@@ -16,14 +17,23 @@ use crate::cluster::MeshObjects;
 use crate::status::conditions::Cause;
 
 /// The TCP ports of services that policies are for.
-pub type TargetPorts = BTreeMap<ServiceId, Vec<(Option<PortName>, NonZeroU16)>>;
+pub type TargetPorts = BTreeMap<ServiceId, TargetService>;
+
+/// A Service that a policy is for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TargetService {
+    /// Its TCP ports. Those of an import have no names.
+    ports: Vec<(Option<PortName>, NonZeroU16)>,
+    /// Set if it is the derived Service of this import.
+    import: Option<ServiceId>,
+}
 
 /// What all policies say.
 #[derive(Debug, Default)]
 pub(super) struct BackendPolicies {
     /// The ports that expect TLS. Those with an invalid policy have an error: requests must not be
     /// sent without TLS.
-    ports: BTreeMap<ServicePortId, Result<BackendTls, ()>>,
+    ports: BTreeMap<(Domain, ServicePortId), Result<BackendTls, ()>>,
     pub(super) results: BTreeMap<ObjectKey, PolicyResult>,
 }
 
@@ -36,7 +46,7 @@ pub(super) struct PolicyResult {
 }
 
 /// The ports of the services that policies are for.
-pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
+pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects, imports: &Imports) -> TargetPorts {
     let policies = objects.backend_tls_policies.iter();
     let services = policies.flat_map(|(key, policy)| {
         policy
@@ -46,17 +56,28 @@ pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
             .filter_map(|to| service(key, to))
     });
 
-    let ports = |id: ServiceId| {
-        let service = mesh.services.get(&id)?;
-        let ports = service
-            .ports
-            .iter()
-            .map(|port| (port.name.clone(), port.port))
-            .collect();
-        Some((id, ports))
-    };
+    let target = |id: &ServiceId| {
+        let Some(derived) = objects.derived_services.get(id) else {
+            let ports = mesh.services.get(id)?.ports.iter();
+            return Some(TargetService {
+                ports: ports.map(|port| (port.name.clone(), port.port)).collect(),
+                import: None,
+            });
+        };
 
-    services.filter_map(ports).collect()
+        let import = ServiceId {
+            namespace: id.namespace.clone(),
+            name: derived.import.clone(),
+        };
+        let ports = imports.keys().filter(|port| port.service == import);
+        Some(TargetService {
+            ports: ports.map(|port| (None, port.port)).collect(),
+            import: Some(import),
+        })
+    };
+    services
+        .filter_map(|id| Some((id.clone(), target(&id)?)))
+        .collect()
 }
 
 fn service(policy: &ObjectKey, target: &PolicyTarget) -> Option<ServiceId> {
@@ -83,20 +104,21 @@ impl BackendPolicies {
             policies.results.insert(key.clone(), result);
         }
 
-        for (service, ports) in ports {
+        for (service, TargetService { ports, import }) in ports {
             for (name, port) in ports {
                 let of_port = name
                     .as_ref()
                     .and_then(|name| used.get(&(service.clone(), Some(name.as_str()))));
 
                 if let Some(tls) = of_port.or_else(|| used.get(&(service.clone(), None))) {
-                    policies.ports.insert(
-                        ServicePortId {
+                    let of_import = import.iter().map(|import| (Domain::Clusterset, import));
+                    for (domain, service) in of_import.chain([(Domain::Cluster, service)]) {
+                        let id = ServicePortId {
                             service: service.clone(),
                             port: *port,
-                        },
-                        tls.clone(),
-                    );
+                        };
+                        policies.ports.insert((domain, id), tls.clone());
+                    }
                 }
             }
         }
@@ -106,14 +128,14 @@ impl BackendPolicies {
 
     /// Whether the policy for a destination is invalid.
     pub(super) fn forbid(&self, to: &Destination) -> bool {
-        let (Some(port), Some(Domain::Cluster)) = (to.port, to.service.domain) else {
+        let (Some(port), Some(domain)) = (to.port, to.service.domain) else {
             return false;
         };
         let id = ServicePortId {
             service: to.service.id.clone(),
             port,
         };
-        self.ports.get(&id).is_some_and(Result::is_err)
+        self.ports.get(&(domain, id)).is_some_and(Result::is_err)
     }
 
     /// The valid settings. `certificate` is that of the Gateway.
@@ -131,7 +153,7 @@ impl BackendPolicies {
         };
 
         valid
-            .map(|(id, tls)| ((Domain::Cluster, id.clone()), with_certificate(tls)))
+            .map(|(id, tls)| (id.clone(), with_certificate(tls)))
             .collect()
     }
 }
@@ -211,7 +233,7 @@ fn claim_targets<'a>(
         let mut names = ports
             .get(&id)
             .into_iter()
-            .flatten()
+            .flat_map(|service| &service.ports)
             .filter_map(|(name, _)| name.as_ref());
 
         if let Some(section) = target.section_name.as_deref()

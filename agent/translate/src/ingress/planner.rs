@@ -84,7 +84,7 @@ impl GatewayPlanner {
 
         let input = PlanInput {
             namespaces: mesh.namespaces.clone(),
-            ports: target_ports(&objects, mesh),
+            ports: target_ports(&objects, mesh, &input.clusterset.imports),
             contents: contents.clone(),
             states: envoys.clone(),
             objects,

@@ -1,12 +1,13 @@
-//! Routes and DestinationRules that attach to the derived Service of an import apply to that
+//! Routes, DestinationRules and Sidecars that name the derived Service of an import apply to that
 //! import. [`agent_ir::Catalog::resolve`] does the same for destinations.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_ir::ImportServices;
 use agent_objects::{LocalObjects, Table};
-use agent_policy::{HttpRoutes, RuleHost};
+use agent_policy::{ClusterDomain, Domain, EgressHost, Hostname, HttpRoutes, RuleHost, Sidecar};
 
 pub(crate) fn import_services(objects: &LocalObjects) -> ImportServices {
     let derived = objects.derived_services.iter();
@@ -18,7 +19,7 @@ pub(crate) fn import_services(objects: &LocalObjects) -> ImportServices {
 }
 
 /// Replaces the derived Services among the hosts and parents.
-pub(crate) fn attach_to_imports(objects: &mut Cow<'_, LocalObjects>) {
+pub(crate) fn attach_to_imports(objects: &mut Cow<'_, LocalObjects>, domain: &ClusterDomain) {
     let services = import_services(objects);
     let with_imports = |routes: &HttpRoutes| {
         let mut parents = routes.parents.iter();
@@ -57,14 +58,51 @@ pub(crate) fn attach_to_imports(objects: &mut Cow<'_, LocalObjects>) {
         |rule, import| rule.host = RuleHost::Service(import),
     );
 
+    let sidecars = sidecars_with_imports(&objects.sidecars, &services, domain);
+
     // Most clusters have none, and then the objects are not copied.
-    if virtual_services.len() + http_routes.len() + grpc_routes.len() + rules.len() > 0 {
+    if virtual_services.len() + http_routes.len() + grpc_routes.len() + rules.len() + sidecars.len()
+        > 0
+    {
         let objects = objects.to_mut();
         objects.virtual_services.extend(virtual_services);
         objects.http_routes.extend(http_routes);
         objects.grpc_routes.extend(grpc_routes);
         objects.destination_rules.extend(rules);
+        objects.sidecars.extend(sidecars);
     }
+}
+
+/// Copies of the Sidecars whose hosts name a derived Service, with its import instead.
+fn sidecars_with_imports(
+    sidecars: &Table<Sidecar>,
+    services: &ImportServices,
+    domain: &ClusterDomain,
+) -> Table<Sidecar> {
+    if sidecars.is_empty() {
+        return Table::new();
+    }
+
+    let names = |id| {
+        let import = Domain::Clusterset.host(&services.import_id(id)?, domain);
+        Some((
+            Domain::Cluster.host(id, domain),
+            Hostname::try_from(import).ok()?,
+        ))
+    };
+    let imports: BTreeMap<String, Hostname> = services.0.keys().filter_map(names).collect();
+
+    let with_imports = |sidecar: &Sidecar| {
+        let mut copy = sidecar.clone();
+        let hosts = copy.hosts.iter_mut().flatten().chain(&mut copy.excluded);
+        for EgressHost { host, .. } in hosts {
+            if let Some(import) = imports.get(host.as_str()) {
+                host.clone_from(import);
+            }
+        }
+        Some(copy).filter(|copy| copy != sidecar)
+    };
+    changed(sidecars, with_imports, |sidecar, copy| *sidecar = copy)
 }
 
 /// Copies of the resources for which `find` returns a new value, with that value set.
@@ -110,6 +148,11 @@ mod tests {
                 "shop/web",
                 json!({"hosts": [host], "http": [route]}),
             ),
+            istio(
+                "Sidecar",
+                "shop/default",
+                json!({"egress": [{"hosts": ["./web-clusterset.shop.svc.cluster.local"]}]}),
+            ),
         ]);
         let derived = DerivedService {
             import: parse("web"),
@@ -123,6 +166,29 @@ mod tests {
         let port = ImportedPort::new(PortEndpoints::new(AppProtocol::Http, Vec::new()));
         clusterset.imports.insert(parse("shop/web:80"), port.into());
         translate(&all, MeshObjects::default(), clusterset)
+    }
+
+    #[test]
+    fn derived_service_names_its_import_in_sidecars_and_providers() {
+        let ir = translated("web-clusterset").ir;
+        let provider = ir
+            .catalog
+            .provider(&parse("shop/web-clusterset:80"))
+            .unwrap();
+        assert_eq!(provider.port, parse("shop/web:80"));
+
+        let namespace = parse("shop");
+        let client = agent_policy::Client {
+            namespace: Some(&namespace),
+            ..agent_policy::Client::UNKNOWN
+        };
+        let view = ir.for_client(client);
+        let (_, sidecar) = view.sidecar().unwrap();
+        let host = "web.shop.svc.clusterset.local"
+            .to_owned()
+            .try_into()
+            .unwrap();
+        assert!(sidecar.knows(client, &namespace, &host, 80));
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl Admission {
         }
 
         Aliases::new(mesh, imports, &settings.cluster_domain).resolve(&mut objects, settings);
-        attach_to_imports(&mut objects);
+        attach_to_imports(&mut objects, &settings.cluster_domain);
         let resources = LocalObjects {
             gateways: objects.gateways.clone(),
             listener_sets: objects.listener_sets.clone(),

@@ -86,6 +86,20 @@ pub(crate) fn address_by_port(addresses: &BTreeMap<u16, SocketAddr>) -> Filter {
     })
 }
 
+/// Replaces the address of the original destination by the client's, and keeps its port. Envoy skips
+/// the format of the other IP family, because it cannot parse the result.
+pub(crate) fn address_of_client() -> Filter {
+    let formats = [
+        "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%:%DOWNSTREAM_LOCAL_PORT%",
+        "[%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%]:%DOWNSTREAM_LOCAL_PORT%",
+    ];
+
+    set(&Config {
+        on_new_connection: formats.map(|format| value(ADDRESS, ADDRESS, format)).into(),
+        ..Config::default()
+    })
+}
+
 /// Replaces the ALPN protocols of the cluster.
 pub(crate) fn alpn(protocols: &[&str]) -> Filter {
     set(&Config {

@@ -9,18 +9,13 @@ use agent_ir::memo::Cache;
 use agent_ir::{Proxy, Workload};
 use agent_policy::HttpSettings;
 
-use super::{LISTENER, ListenerInput, grpc_web, late_detection, listener};
-use crate::node::NodeMeta;
+use super::{Forwards, LISTENER, ListenerInput, grpc_web, late_detection, listener};
+use crate::node::{NodeInfo, NodeMeta};
 use crate::outbound::capture;
 use crate::resource::{Resource, ResourceSet, ResourceType, Snapshot};
 
-static LATE_LISTENER: LazyLock<ResourceSet> = LazyLock::new(|| {
-    [(
-        late_detection::NAME.to_owned(),
-        Resource::new(&late_detection::listener()),
-    )]
-    .into()
-});
+static LATE_LISTENER: LazyLock<ResourceSet> = LazyLock::new(|| late_listener(false));
+static LATE_LISTENER_TO_CLIENT: LazyLock<ResourceSet> = LazyLock::new(|| late_listener(true));
 static LATE_CLUSTER: LazyLock<ResourceSet> = LazyLock::new(|| {
     [(
         late_detection::NAME.to_owned(),
@@ -43,7 +38,7 @@ impl InboundBuilder {
         &mut self,
         proxy: Proxy<'_>,
         pod: Option<&Arc<Workload>>,
-        node: &NodeMeta,
+        node: &NodeInfo,
         ipv6: bool,
         has_late_chains: &mut bool,
         snapshot: &mut Snapshot,
@@ -53,14 +48,17 @@ impl InboundBuilder {
             None => (PortSet::all(), BTreeMap::new()),
         };
 
-        let mut forwards = BTreeMap::new();
+        let mut forwards = Forwards {
+            to_client: node.keeps_client_address,
+            ..Forwards::default()
+        };
         if let Some((_, sidecar)) = proxy.view().sidecar() {
             for (port, listener) in &sidecar.ingress {
                 protocols.insert(*port, listener.app);
-                forwards.extend(
+                forwards.by_port.extend(
                     listener
                         .endpoint
-                        .map(|to| (*port, with_pod_address(to, node))),
+                        .map(|to| (*port, with_pod_address(to, &node.meta))),
                 );
             }
 
@@ -78,7 +76,12 @@ impl InboundBuilder {
         *has_late_chains |= !late.is_empty();
 
         if *has_late_chains {
-            snapshot.add(ResourceType::Listener, LATE_LISTENER.clone());
+            let listener = if forwards.to_client {
+                &LATE_LISTENER_TO_CLIENT
+            } else {
+                &LATE_LISTENER
+            };
+            snapshot.add(ResourceType::Listener, ResourceSet::clone(listener));
             snapshot.add(ResourceType::Cluster, LATE_CLUSTER.clone());
         }
 
@@ -118,6 +121,11 @@ impl InboundBuilder {
         });
         snapshot.add(ResourceType::Listener, ResourceSet::clone(&listener));
     }
+}
+
+fn late_listener(to_client: bool) -> ResourceSet {
+    let listener = Resource::new(&late_detection::listener(to_client));
+    [(late_detection::NAME.to_owned(), listener)].into()
 }
 
 /// The unspecified address stands for that of the pod.

@@ -18,6 +18,7 @@ use agent_ir::Workload;
 use federation_model::AppProtocol;
 
 use super::{INBOUND_PORT, http_manager};
+use crate::common::filter_state;
 use crate::common::listener::{chain, filter, listener_filter, tcp_proxy};
 use crate::common::matcher::{self, HTTP_DETECTED, by_protocol};
 use crate::common::messages::{address, duration};
@@ -45,7 +46,8 @@ pub(super) fn cluster() -> Cluster {
     proxy_protocol_cluster(NAME, ADDRESS)
 }
 
-pub(super) fn listener() -> lds::Listener {
+/// See [`super::Forwards`] for `to_client`.
+pub(super) fn listener(to_client: bool) -> lds::Listener {
     let manager = http_manager(
         APPLICATION,
         false,
@@ -53,6 +55,10 @@ pub(super) fn listener() -> lds::Listener {
     );
 
     let [http, tcp] = ["http", "tcp"];
+    let to_application = |name, proxy| {
+        let address = to_client.then(filter_state::address_of_client);
+        chain(name, address.into_iter().chain([proxy]).collect())
+    };
     lds::Listener {
         name: NAME.to_owned(),
         address: Some(address(ADDRESS)),
@@ -68,14 +74,11 @@ pub(super) fn listener() -> lds::Listener {
             matcher::chain(tcp),
         )),
         filter_chains: vec![
-            chain(
+            to_application(
                 http,
-                vec![filter(
-                    "envoy.filters.network.http_connection_manager",
-                    &manager,
-                )],
+                filter("envoy.filters.network.http_connection_manager", &manager),
             ),
-            chain(tcp, vec![tcp_proxy(APPLICATION, false)]),
+            to_application(tcp, tcp_proxy(APPLICATION, false)),
         ],
         ..lds::Listener::default()
     }

@@ -46,6 +46,7 @@ fn agent_parses_nodes_of_pods() {
                 version: None,
                 meta,
                 has_telemetry,
+                keeps_client_address: false,
             };
             assert_eq!(parse_node(&nodes[group][role]), expected, "{role} {group}");
         }
@@ -87,7 +88,8 @@ fn standalone_envoy_keeps_its_node_metadata() {
             id: "echo-0".into(),
             version: None,
             meta,
-            has_telemetry: false
+            has_telemetry: false,
+            keeps_client_address: false
         }
     );
 }

@@ -1,6 +1,8 @@
 //! The checks of [`Trust::admit`] as RBAC filters: export scopes, revocations and the mTLS mode.
 //! They precede all AuthorizationPolicies.
 
+mod forwarded_exports;
+
 use std::collections::BTreeMap;
 
 use agent_data_plane::sidecars::PortSet;
@@ -13,7 +15,7 @@ use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpRba
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as NetworkRbac;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
-use agent_ir::TargetPorts;
+use agent_ir::{ForwardedExports, TargetPorts};
 use agent_policy::ConnectionChecks;
 use federation_model::{ExportScope, Revoked, TrustDomain};
 use prost::Name;
@@ -52,8 +54,18 @@ pub(crate) fn http_filter() -> HttpFilter {
 }
 
 /// The configurations of these filters.
-pub(super) fn filters(checks: &ConnectionChecks, exported_ports: &TargetPorts) -> ResourceSet {
-    let allow = allowed(checks, exported_ports);
+pub(super) fn filters(
+    checks: &ConnectionChecks,
+    exported_ports: &TargetPorts,
+    forwarded: Option<&ForwardedExports>,
+) -> ResourceSet {
+    let mut allow = allowed(checks, exported_ports);
+    if let Some(forwarded) = forwarded {
+        allow
+            .policies
+            .extend(forwarded_exports::policies(&checks.trust, forwarded));
+    }
+
     let deny = denied(checks);
 
     let network = |rules| NetworkRbac {

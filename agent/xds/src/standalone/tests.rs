@@ -162,6 +162,7 @@ fn echo(id: &ServicePortId) -> PortEndpoints {
 
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
+        affinity_seconds: None,
         app: AppProtocol::Http2,
         priorities: vec![
             group(vec![
@@ -189,6 +190,7 @@ pub(crate) fn config() -> Clusterset {
 
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: true,
+        affinity_seconds: None,
         app,
         priorities: vec![Priority {
             endpoints: vec![target(address, "east", Via::Plain)],
@@ -226,6 +228,7 @@ pub(crate) fn config() -> Clusterset {
             end_to_end: true,
             endpoints: Arc::default(),
             sticky: false,
+            affinity_seconds: None,
             subsets: BTreeMap::new(),
             clients: ClientRules::default(),
             proxy_protocol: false,
@@ -269,6 +272,7 @@ pub(crate) fn cluster(port: &PortEndpoints) -> Cluster {
         id: "a".to_owned(),
         version: None,
         has_telemetry: false,
+        keeps_client_address: false,
         meta: NodeMeta::default(),
     };
 
@@ -366,6 +370,7 @@ fn resources_depend_on_node_settings() {
                 id: "a".to_owned(),
                 version: None,
                 has_telemetry: false,
+                keeps_client_address: false,
                 meta,
             },
         );
@@ -411,6 +416,7 @@ fn equal_configurations_have_equal_versions() {
         id: "a".to_owned(),
         version: None,
         has_telemetry: false,
+        keeps_client_address: false,
         meta: NodeMeta {
             inbound: vec![inbound("shop")],
             ..NodeMeta::default()
@@ -462,7 +468,7 @@ proptest::proptest! {
         bind_vips: bool,
     ) {
         let outbound = Some("127.0.0.1:15001".parse().unwrap());
-        let node = NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
+        let node = NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, keeps_client_address: false, meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
         let mut encoder = Encoder::default();
         let mut config = config();
         for (kind, port) in steps {

@@ -137,7 +137,11 @@ async fn connect(
         None
     };
     let choice = Choice::new(rand::random(), key);
-    let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
+    let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health);
+    proxy
+        .egress_affinity
+        .prefer_target((port, key), outbound, health, &mut order);
+    let mut order = order.into_iter();
 
     let mut buffered = Vec::new();
     let needs_detection = outbound.app == AppProtocol::Undeclared

@@ -26,6 +26,7 @@ fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
             app: AppProtocol::Tcp,
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
+            affinity_seconds: None,
             groups: Arc::new(vec![TargetGroup {
                 targets: vec![Target {
                     address: "127.0.0.1:1".parse().unwrap(),

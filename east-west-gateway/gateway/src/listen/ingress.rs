@@ -8,12 +8,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_data_plane::{ExportedPort, HTTP_POOL_ALPN, ServicePortId};
+use agent_data_plane::{ExportedPort, GatewayConfig, HTTP_POOL_ALPN, ServicePortId};
 use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
+use east_west_gateway_route::decide::client_key;
 use east_west_gateway_route::pick::{Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::select::Candidates;
-use east_west_gateway_route::{ClientKey, RefusalReason, authorize};
+use east_west_gateway_route::{ClientHello, ClientKey, RefusalReason, authorize, sni};
 use federation_trust::verify::VerifiedPeer;
 use futures::{FutureExt, TryFutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -43,6 +44,23 @@ pub(crate) fn order(
 ) -> Result<Vec<SocketAddr>, RefusalReason> {
     Ok(Candidates::new(route, subset)?
         .for_plaintext(Choice::new(rand::random(), client), MAX_ATTEMPTS))
+}
+
+/// Applies session affinity to the endpoints of a connection whose TLS is forwarded.
+pub(super) fn prefer_last_endpoint(
+    proxy: &ProxyState,
+    config: &GatewayConfig,
+    hello: &ClientHello,
+    endpoints: &mut Vec<SocketAddr>,
+) {
+    if let Some(key) = client_key(hello)
+        && let Some(Ok((port, subset))) = hello.server_name.as_deref().map(sni::parse)
+        && let Some(route) = config.ingress.get(&port)
+    {
+        proxy
+            .ingress_affinity
+            .prefer_endpoint((&port, key), route, &subset, endpoints);
+    }
 }
 
 /// Connects to an endpoint, and sends it the ClientHello of the client.
@@ -287,7 +305,13 @@ impl Call {
     ) -> Result<TcpStream, RefusalReason> {
         let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize(&applied.config, &self.target, &self.caller.id)?.service;
-        let order = order(route, subset, if route.sticky { key } else { None })?;
+        let key = if route.sticky { key } else { None };
+        let mut order = order(route, subset, key)?;
+        if let Some(key) = key {
+            proxy
+                .ingress_affinity
+                .prefer_endpoint((&self.target, key), route, subset, &mut order);
+        }
 
         let (endpoint, mut server) = proxy
             .dial_endpoint(&order, FirstData::Unknown)

@@ -68,6 +68,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         end_to_end: false,
         endpoints: Arc::default(),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
@@ -80,6 +81,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         app: AppProtocol::Tcp,
         sticky: false,
+        affinity_seconds: None,
         groups: Default::default(),
     };
 

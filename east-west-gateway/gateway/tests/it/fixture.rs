@@ -110,6 +110,7 @@ pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) 
         end_to_end,
         endpoints: Arc::new(endpoints.iter().copied().collect()),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
@@ -129,6 +130,7 @@ pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener 
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         app: AppProtocol::Tcp,
         sticky: false,
+        affinity_seconds: None,
         groups: groups.into(),
     }
 }

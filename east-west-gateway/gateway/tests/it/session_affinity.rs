@@ -1,6 +1,6 @@
 //! Session affinity across two gateways.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use tokio::net::TcpSocket;
@@ -20,18 +20,21 @@ async fn answered(client: [u8; 4], service: SocketAddr) -> String {
 }
 
 #[tokio::test]
-async fn client_keeps_endpoint_in_other_cluster() {
+async fn client_keeps_its_endpoint_in_another_cluster_while_pods_are_added() {
     let pki = TestPki::new();
     let pods = [
         backends::after_end("a").await,
         backends::after_end("b").await,
         backends::after_end("c").await,
     ];
-    let mut config = pki.config("west");
+    let mut west_config = pki.config("west");
     let mut exported = route(&["*"], false, &pods.each_ref().map(|pod| pod.address));
     exported.sticky = true;
-    config.ingress.insert(port("demo/echo", 80), exported);
-    let west_agent = FakeAgent::start(&pki, "v1", &config).await;
+    exported.affinity_seconds = std::num::NonZeroU32::new(3_600);
+    west_config
+        .ingress
+        .insert(port("demo/echo", 80), exported.clone());
+    let west_agent = FakeAgent::start(&pki, "v1", &west_config).await;
     let directory = tempfile::tempdir().unwrap();
     let west = TestGateway::start(&west_agent.address, &directory.path().join("west")).await;
     west.ready().await;
@@ -48,7 +51,7 @@ async fn client_keeps_endpoint_in_other_cluster() {
     east.ready().await;
     east.wait_applied("v1").await;
 
-    let mut all = BTreeSet::new();
+    let mut all = BTreeMap::new();
     for last in 1..=16 {
         let client = [127, 0, 9, last];
         let first = answered(client, (vip, listen).into()).await;
@@ -61,7 +64,25 @@ async fn client_keeps_endpoint_in_other_cluster() {
             );
         }
 
-        all.insert(first);
+        all.insert(client, first);
     }
-    assert!(all.len() > 1, "all clients have the same endpoint");
+    let used: BTreeSet<_> = all.values().collect();
+    assert!(used.len() > 1, "all clients have the same endpoint");
+
+    let mut added = Vec::new();
+    for name in ["d", "e", "f", "g", "h"] {
+        added.push(backends::after_end(name).await);
+    }
+    std::sync::Arc::make_mut(&mut exported.endpoints).extend(added.iter().map(|pod| pod.address));
+    west_config.ingress.insert(port("demo/echo", 80), exported);
+    west_agent.send_config("v2", &west_config);
+    west.wait_applied("v2").await;
+
+    for (client, first) in all {
+        assert_eq!(
+            answered(client, (vip, listen).into()).await,
+            first,
+            "{client:?} after the scale-up"
+        );
+    }
 }

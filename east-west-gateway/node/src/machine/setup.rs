@@ -122,7 +122,7 @@ async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure>
 
     eprintln!("starting the unit isthmus-node");
     let host = toml::Value::try_from(config).or_exit(Exit::Internal)?;
-    write(CONFIG, &toml::toml! { http_listen = "127.0.0.1:15020" max_connections = 20_000 access_log = false host.machine = host }.to_string())?;
+    write(CONFIG, &toml::toml! { http_listen = "127.0.0.1:15020" max_connections = 20_000 access_log = false client_address = "original" host.machine = host }.to_string())?;
     write_atomic(
         Path::new(BINARY),
         &fs::read("/proc/self/exe").or_exit(Exit::Io)?,
@@ -185,7 +185,7 @@ fn leave() -> Result<(), Failure> {
         systemctl(&["disable", "--now", "isthmus-node"])?;
     }
 
-    nft(rules::REMOVE)?;
+    nft(&rules::remove())?;
     hosts::update(&[].into()).or_exit(Exit::Io)?;
 
     for path in [UNIT, CONFIG, DIRECTORY]

@@ -25,6 +25,7 @@ fn route(scope: &[&str], end_to_end: bool) -> ExportedPort {
         end_to_end,
         endpoints,
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,

@@ -28,6 +28,7 @@ fn listener(groups: &[&[(u16, u32)]]) -> EgressListener {
         listen_port: None,
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
+        affinity_seconds: None,
         app: AppProtocol::Tcp,
         groups: groups.iter().map(group).collect::<Vec<_>>().into(),
     }

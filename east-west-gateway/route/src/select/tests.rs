@@ -37,6 +37,7 @@ fn route(pods: &[Pod]) -> ExportedPort {
         endpoints: Arc::new(traits.keys().copied().collect()),
         traits: traits.into(),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: Default::default(),
         proxy_protocol: false,

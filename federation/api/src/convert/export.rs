@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use federation_model::endpoint::TargetPort;
 use federation_model::endpoint::{Endpoint, MAX_ENDPOINTS};
 use federation_model::export::{
     Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MAX_ANNOTATION_VALUE,
@@ -144,13 +145,24 @@ fn ports(from: Vec<wire::ServicePort>) -> Result<Vec<ServicePort>, ConvertError>
     Ok(ports)
 }
 
-fn port(from: wire::ServicePort) -> Result<ServicePort, ConvertError> {
-    let protocol = match field::variant("protocol", from.protocol)? {
+fn protocol(from: i32) -> Result<Protocol, ConvertError> {
+    Ok(match field::variant("protocol", from)? {
         wire::Protocol::Udp => Protocol::Udp,
         wire::Protocol::Sctp => Protocol::Sctp,
         wire::Protocol::Tcp | wire::Protocol::Unspecified => Protocol::Tcp,
-    };
+    })
+}
 
+fn target_port(from: wire::TargetPort) -> Result<TargetPort, ConvertError> {
+    Ok(TargetPort {
+        protocol: protocol(from.protocol)?,
+        port: field::port("port", from.port)?,
+        target: field::port("target", from.target)?,
+    })
+}
+
+fn port(from: wire::ServicePort) -> Result<ServicePort, ConvertError> {
+    let protocol = protocol(from.protocol)?;
     let app_protocol = field::bounded("app_protocol", from.app_protocol, MAX_QUALIFIED_NAME)?;
     Ok(ServicePort {
         name: field::optional("name", &from.name)?,
@@ -217,6 +229,7 @@ fn endpoint(from: wire::Endpoint) -> Result<Endpoint, ConvertError> {
         zone: field::optional("zone", &from.zone)?,
         ready: from.ready,
         vip_service: field::optional("vip_service", &from.vip_service)?,
+        target_ports: field::list("target_ports", from.target_ports, MAX_PORTS, target_port)?,
     })
 }
 
@@ -285,17 +298,31 @@ impl From<&Export> for wire::Export {
     }
 }
 
+impl From<Protocol> for wire::Protocol {
+    fn from(from: Protocol) -> Self {
+        match from {
+            Protocol::Tcp => Self::Tcp,
+            Protocol::Udp => Self::Udp,
+            Protocol::Sctp => Self::Sctp,
+        }
+    }
+}
+
+impl From<&TargetPort> for wire::TargetPort {
+    fn from(from: &TargetPort) -> Self {
+        Self {
+            protocol: wire::Protocol::from(from.protocol).into(),
+            port: from.port.get().into(),
+            target: from.target.get().into(),
+        }
+    }
+}
+
 impl From<&ServicePort> for wire::ServicePort {
     fn from(from: &ServicePort) -> Self {
-        let protocol = match from.protocol {
-            Protocol::Tcp => wire::Protocol::Tcp,
-            Protocol::Udp => wire::Protocol::Udp,
-            Protocol::Sctp => wire::Protocol::Sctp,
-        };
-
         Self {
             name: field::text_or_empty(from.name.as_ref()),
-            protocol: protocol.into(),
+            protocol: wire::Protocol::from(from.protocol).into(),
             app_protocol: from.app_protocol.clone().unwrap_or_default(),
             port: from.port.get().into(),
         }
@@ -320,6 +347,7 @@ impl From<&Endpoint> for wire::Endpoint {
             zone: field::text_or_empty(from.zone.as_ref()),
             ready: from.ready,
             vip_service: field::text_or_empty(from.vip_service.as_ref()),
+            target_ports: from.target_ports.iter().map(Into::into).collect(),
         }
     }
 }

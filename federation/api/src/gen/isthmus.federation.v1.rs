@@ -281,7 +281,7 @@ pub struct Locality {
     #[prost(uint32, tag = "3")]
     pub total: u32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Endpoint {
     #[prost(string, tag = "1")]
     pub address: ::prost::alloc::string::String,
@@ -294,6 +294,20 @@ pub struct Endpoint {
     /// The exported service in the same namespace whose VIP leads to this endpoint; empty if there is none.
     #[prost(string, tag = "5")]
     pub vip_service: ::prost::alloc::string::String,
+    /// The ports of the Service that have another number at this endpoint.
+    #[prost(message, repeated, tag = "6")]
+    pub target_ports: ::prost::alloc::vec::Vec<TargetPort>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TargetPort {
+    #[prost(enumeration = "Protocol", tag = "1")]
+    pub protocol: i32,
+    /// The number in the Service.
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
+    /// The number at the endpoint.
+    #[prost(uint32, tag = "3")]
+    pub target: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Export {

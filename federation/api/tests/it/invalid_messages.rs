@@ -251,6 +251,7 @@ fn export_larger_than_a_message_is_rejected() {
             zone: zone.clone(),
             ready: true,
             vip_service: Default::default(),
+            target_ports: Vec::new(),
         };
         e.endpoints = vec![endpoint; MAX_ENDPOINTS];
     });

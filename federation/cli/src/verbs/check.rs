@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_health::{Finding, Severity};
-use federation_model::{Export, FederationView};
+use federation_model::{Endpoint, Export, FederationView, ServiceId};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -105,11 +105,16 @@ fn unreachable_headless(view: &FederationView) -> BTreeSet<String> {
             .get(&export.cluster)
             .map(|cluster| &cluster.network);
 
-        // Clusters on one machine share their loopback addresses.
-        export
-            .endpoints
-            .iter()
-            .any(|it| it.ready && it.vip_service.is_none() && !it.address.is_loopback())
+        let has_route = |endpoint: &Endpoint| match &endpoint.vip_service {
+            Some(name) => view.exports.contains_key(&ServiceId {
+                namespace: export.service.namespace.clone(),
+                name: name.clone(),
+            }),
+            // Clusters on one machine share their loopback addresses.
+            None => endpoint.address.is_loopback(),
+        };
+
+        export.endpoints.iter().any(|it| it.ready && !has_route(it))
             && view
                 .clusters
                 .values()
@@ -235,8 +240,8 @@ impl Report for Check {
         text.extend(self.risks.iter().map(Risk::to_text));
         for service in &self.unreachable_headless {
             text.push_str(&format!(
-                "Note: clusters in other networks cannot reach the pods of the headless service {service}\n    next: for a StatefulSet, \
-                 set the chart value podVips; if pods can reach each other, give their clusters the same network\n"
+                "Note: clusters in other networks cannot reach the pods of the headless service {service}\n    next: list its ports in the Service, \
+                 and set the chart value podVips if it is off; if pods can reach each other, give their clusters the same network\n"
             ));
         }
 
@@ -246,7 +251,7 @@ impl Report for Check {
 
 #[cfg(test)]
 mod tests {
-    use federation_model::{Endpoint, Item, testing};
+    use federation_model::{Item, testing};
 
     use super::*;
 
@@ -272,6 +277,9 @@ mod tests {
                 }
                 .into(),
             ));
+            view.upsert(Item::Export(
+                testing::export("west", "demo/pod-db-0").into(),
+            ));
             unreachable_headless(&view).len()
         };
 
@@ -279,9 +287,10 @@ mod tests {
             [
                 count("east", None),
                 count("west", None),
-                count("east", Some("pod-db-0"))
+                count("east", Some("pod-db-0")),
+                count("east", Some("pod-db-100"))
             ],
-            [1, 0, 0]
+            [1, 0, 0, 1]
         );
     }
 }

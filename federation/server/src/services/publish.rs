@@ -21,7 +21,7 @@ use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
 use federation_model::command::{
     ADDRESS_PATCHES_COMMAND_SET, ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET,
-    RECOVERY_COMMAND_SET,
+    RECOVERY_COMMAND_SET, TARGET_PORTS_COMMAND_SET,
 };
 use federation_model::state::Outcome;
 use federation_model::{
@@ -302,6 +302,10 @@ impl Publish {
 
         if self.command_set < GEO_FAILOVER_COMMAND_SET {
             action.drop_capacity();
+        }
+
+        if self.command_set < TARGET_PORTS_COMMAND_SET {
+            action.drop_target_ports();
         }
 
         if self.command_set < RECOVERY_COMMAND_SET {

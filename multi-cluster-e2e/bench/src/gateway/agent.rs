@@ -96,6 +96,7 @@ pub(crate) fn route(server: SocketAddr, end_to_end: bool) -> ExportedPort {
         end_to_end,
         endpoints: Arc::new([server].into()),
         sticky: false,
+        affinity_seconds: None,
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,

@@ -54,6 +54,7 @@ pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Res
         app: AppProtocol::Tcp,
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
+        affinity_seconds: None,
         groups: Arc::new(vec![TargetGroup {
             targets: vec![target],
         }]),

@@ -202,6 +202,7 @@ fn pod_config(FakePod { uid, address, .. }: &FakePod) -> PodConfig {
         waypoint: None,
         services: [].into(),
         exported_ports: [].into(),
+        forwarded_exports: None,
         port_services: [].into(),
     };
 

@@ -7,7 +7,7 @@ use agent_exports::listing::EndpointLister;
 use agent_exports::local::FailingEndpoints;
 use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder};
 use agent_ir::Workloads;
-use federation_model::{FederationView, UnixMillis};
+use federation_model::{ClusterId, FederationView, UnixMillis};
 
 use super::MeshPlanner;
 use crate::source::SourceState;
@@ -80,8 +80,13 @@ impl LocalViewCache {
 
         let has_new_claim = self.active_clusters.is_outdated(federation);
 
-        if is_source_new || is_mesh_new || has_new_claim || drained != self.builder.drained {
+        let has_other_networks = has_other_networks(federation, &self.facts.cluster);
+        let has_new_settings = drained != self.builder.drained
+            || has_other_networks != self.builder.has_other_networks;
+
+        if is_source_new || is_mesh_new || has_new_claim || has_new_settings {
             self.builder.drained = drained;
+            self.builder.has_other_networks = has_other_networks;
             let exportable = mesh
                 .as_ref()
                 .map(|mesh| mesh.exportable(&source.objects, federation));
@@ -112,4 +117,12 @@ impl LocalViewCache {
 
         Arc::clone(&self.view)
     }
+}
+
+/// True also while the view lacks the local cluster, so that a restart withdraws no export.
+fn has_other_networks(federation: &FederationView, local: &ClusterId) -> bool {
+    let clusters = &federation.clusters;
+    clusters
+        .get(local)
+        .is_none_or(|own| clusters.values().any(|other| other.network != own.network))
 }

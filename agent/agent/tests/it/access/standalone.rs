@@ -48,6 +48,7 @@ impl Server {
             end_to_end: true,
             endpoints: Default::default(),
             sticky: false,
+            affinity_seconds: None,
             subsets: Default::default(),
             clients: Default::default(),
             proxy_protocol: false,

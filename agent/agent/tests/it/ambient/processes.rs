@@ -3,6 +3,7 @@
 //! review are fakes, and the pods are bare processes.
 
 mod certificates;
+mod databases;
 mod host;
 mod istio_waypoint;
 mod late_detection;

@@ -187,3 +187,25 @@ fn gateways_check_identities_and_ports_and_deny_what_only_sidecars_can_check() {
         }
     }
 }
+
+#[test]
+fn target_port_of_a_member_stands_for_the_port_of_its_service() {
+    let export = |ports: &[u16]| {
+        let backend = |port: &u16| {
+            LocalEndpoint::new(
+                (*port).try_into().unwrap(),
+                "10.1.0.1:8080".parse().unwrap(),
+            )
+        };
+        LocalExport {
+            backends: ports.iter().map(backend).collect(),
+            ..LocalExport::new(testing::export("east", "demo/web"))
+        }
+    };
+
+    let member = export(&[80, 8080]);
+    let of_target =
+        |service: &[u16]| service_ports(&member, &export(service), 8080.try_into().unwrap());
+    assert_eq!(of_target(&[80]), [80].into());
+    assert_eq!(of_target(&[80, 8080]), [8080].into());
+}

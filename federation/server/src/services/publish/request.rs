@@ -170,6 +170,19 @@ impl Action {
         }
     }
 
+    /// Removes the target ports of a headless export, for servers that cannot store them.
+    pub(super) fn drop_target_ports(&mut self) {
+        if let Self::Command {
+            command: Command::PutExport { export, .. },
+            ..
+        } = self
+        {
+            for endpoint in &mut export.endpoints {
+                endpoint.target_ports.clear();
+            }
+        }
+    }
+
     /// Refuses an export with an active cluster. Without that field, it would fail over by itself.
     pub(super) fn refuse_manual_failover(self) -> Self {
         match self {

@@ -1,6 +1,7 @@
 //! Strategies for exports.
 
 use federation_model::active_cluster::ActiveCluster;
+use federation_model::endpoint::TargetPort;
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use federation_model::export::{
     InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy,
@@ -88,6 +89,11 @@ fn endpoint() -> impl Strategy<Value = Endpoint> {
             zone,
             ready,
             vip_service: ready.then(|| "pod".parse().unwrap()),
+            target_ports: Vec::from_iter(address.is_ipv4().then_some(TargetPort {
+                protocol: Protocol::Udp,
+                port: NonZeroU16::MIN,
+                target: NonZeroU16::MAX,
+            })),
         })
 }
 

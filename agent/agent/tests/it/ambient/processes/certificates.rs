@@ -15,6 +15,7 @@ use super::isolated;
 use super::istio_waypoint::{WEB, publish, serve, start_waypoint};
 use crate::access::exported_route;
 use crate::ambient::waypoints::ENVOY;
+use crate::envoy_trust::forwarded_exports::{export_to_west, gateway_pod, server_names};
 use crate::envoy_trust::handshakes::{assert_unfinished_handshake_ends, client_hello};
 use crate::envoy_trust::peer::{App, Client};
 use crate::envoy_trust::{ACCEPTED_BY_ENVOY, assert_table, trusted_table};
@@ -118,5 +119,34 @@ fn node_proxy_admits_another_cluster_only_to_the_exported_port() {
             .await
             .unwrap();
         assert!(!west_reaches(private).await);
+    });
+}
+
+#[test]
+fn node_proxy_accepts_the_exports_of_its_namespace_only_from_a_gateway() {
+    isolated(async |mut mesh| {
+        let address = "10.0.0.1:9080";
+        serve(&mesh.web, address, "api");
+        let credentials = export_to_west(&mut mesh.federation);
+        let names = server_names();
+
+        for (gateway, is_client) in [(super::NODE, true), ("192.0.2.1", false)] {
+            mesh.apply([gateway_pod(gateway)]);
+            let reaches = async |name| {
+                let client = Client::new(parse(address), name, &mesh.ca);
+                client.reaches(App::Http, &credentials).await
+            };
+
+            eventually(DEADLINE, async || reaches(names[0].0).await == is_client)
+                .await
+                .unwrap();
+            for (name, is_accepted) in &names {
+                assert_eq!(
+                    reaches(name).await,
+                    *is_accepted && is_client,
+                    "{name}, gateway at {gateway}"
+                );
+            }
+        }
     });
 }

@@ -112,12 +112,12 @@ fn strict_machine_accepts_no_plaintext_after_a_firewall_reload_or_a_crash() {
         assert!(mesh.outsider.reaches(SQL).await);
         mesh.apply([strict()]);
         mesh.outsider.wait_until_refused(SQL).await;
-        let has_both_tables = async || machine.host.shell("nft list tables").lines().count() == 2;
-        eventually(DEADLINE, has_both_tables).await.unwrap();
+        let has_all_tables = async || machine.host.shell("nft list tables").lines().count() == 3;
+        eventually(DEADLINE, has_all_tables).await.unwrap();
         machine.host.shell("nft flush ruleset");
         assert!(!mesh.outsider.reaches(SQL).await && mesh.db.reaches(SQL).await);
 
-        eventually(DEADLINE, has_both_tables).await.unwrap();
+        eventually(DEADLINE, has_all_tables).await.unwrap();
         kill(&mut machine.proxy);
         assert!(!mesh.outsider.reaches(SQL).await && mesh.outsider.reaches(SSH).await);
     });

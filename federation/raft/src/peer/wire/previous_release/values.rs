@@ -86,6 +86,7 @@ pub(super) fn exports() -> [Export; 2] {
             hostname: hostname(),
             zone: zone(),
             vip_service: Some(parse("echo-0")),
+            target_ports: Vec::new(),
             ..testing::endpoint("10.0.0.1")
         }],
         endpoint_list: Some((1..).zip(states).map(listed).collect()),
