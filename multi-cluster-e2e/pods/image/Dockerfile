@@ -2,7 +2,8 @@
 ARG BASE
 FROM $BASE
 RUN apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends \
-        curl nginx-light openssl postgresql procps redis-server python3 python3-grpcio python3-psycopg2 python3-redis python3-websockets unbound \
+        curl etcd-client etcd-server nginx-light openssl postgresql procps redis-server \
+        python3 python3-grpcio python3-psycopg2 python3-redis python3-websockets unbound \
     && rm -rf /var/lib/apt/lists/* /var/lib/postgresql/*
 USER postgres
 RUN /usr/lib/postgresql/15/bin/initdb --auth trust /var/lib/postgresql/data \

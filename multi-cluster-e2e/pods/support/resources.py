@@ -25,7 +25,7 @@ from support.lab import (
     wait_for,
     wait_ready,
 )
-from workload import CERTIFICATE, GREETING, HTTP, HTTPS, KEY, PORTS
+from workload import CERTIFICATE, CLOSED, GREETING, HTTP, HTTPS, KEY, PORTS
 
 VERSIONS = {
     "apps/v1": ["Deployment", "StatefulSet"],
@@ -86,8 +86,11 @@ def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, 
     pod["nodeSelector"] = ON_CONTROL_PLANE if name == "client" else {SERVERS_LABEL: "true"}
     template: Json = {"metadata": {"labels": labels}, "spec": pod}
     if namespace == MESHED and name in ("client", "server"):
-        # With the default of 10m, the processes of a test starve the sidecar until its connect timeout of 5 s expires.
-        template["metadata"]["annotations"] = {"isthmus.dev/proxy-cpu": CPU_SHARE["requests"]["cpu"]}
+        # With the lab's default of 10m, the processes of a test starve the sidecar until its connect timeout of 5 s expires.
+        template["metadata"]["annotations"] = {
+            "isthmus.dev/proxy-cpu": CPU_SHARE["requests"]["cpu"],
+            "isthmus.dev/refuse-when-closed": str(CLOSED),
+        }
     return resource("Deployment", name, namespace, replicas=replicas, selector={"matchLabels": labels}, template=template)
 
 

@@ -3,6 +3,8 @@
 HTTP, NGINX, WEBSOCKET, UNDECLARED, HTTPS = 8080, 8081, 8082, 8083, 8443
 GRPC, GRPC_GO, GRPC_AS_HTTP = 9090, 9091, 9092
 TCP, GREETING, POSTGRES, REDIS = 9000, 7000, 5432, 6379
+# No server listens here.
+CLOSED = 9001
 
 # The names of the ports in the Service, which declare their protocols.
 PORTS = {

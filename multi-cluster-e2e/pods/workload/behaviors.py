@@ -5,6 +5,7 @@ Long rows start in the order of this file. Those that close at once come first, 
 
 import asyncio
 import io
+import ipaddress
 import select
 import socket
 import subprocess
@@ -294,3 +295,10 @@ def tcp_half_close_without_data(host: str) -> object:
     connection = send(host, GREETING, "")
     connection.shutdown(socket.SHUT_WR)
     return connection.makefile().read()
+
+
+def tcp_client_is_not_the_host_of_the_server(host: str) -> object:
+    connection = send(host, TCP, "addresses\n")
+    client, server = read_until(connection, "\n").split()
+    # The client of the machine does run beside its server.
+    return connection.getsockname()[0] == server or not (client == server or ipaddress.ip_address(client).is_loopback)

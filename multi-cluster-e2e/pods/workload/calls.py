@@ -235,3 +235,16 @@ def status_with_ttl(address: str, port: int, ttl: int) -> str:
         connection.connect((address, port))
         connection.sendall(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
         return read_until(connection, "\n")
+
+
+def handshakes(host: str, port: int) -> list[str]:
+    """The results of ten TCP handshakes."""
+    results = set()
+    for _ in range(10):
+        try:
+            connect(host, port).close()
+            results.add("accepted")
+        except ConnectionRefusedError:
+            results.add("refused")
+        time.sleep(0.2)
+    return sorted(results)

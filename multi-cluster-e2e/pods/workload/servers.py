@@ -21,12 +21,17 @@ from typing import Any
 from workload import CERTIFICATE, GREETING, GRPC, GRPC_AS_HTTP, GRPC_GO, HTTP, HTTPS, KEY, NGINX, TCP, UNDECLARED, WEBSOCKET
 
 NOTES: set[str] = set()
+PROBE_ADDRESSES: set[str] = set()
 NGINX_CONFIG = f"""daemon off; pid /tmp/nginx.pid; events {{}}
 http {{
   access_log off;
   {" ".join(f"{name}_temp_path /tmp/{name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))}
   server {{ listen {NGINX}; root /usr/share/nginx; }}
 }}"""
+
+
+def ip(address: Any) -> str:
+    return str(address[0]).removeprefix("::ffff:")
 
 
 class Http(BaseHTTPRequestHandler):
@@ -54,6 +59,9 @@ class Http(BaseHTTPRequestHandler):
         self.wfile.write(self.rfile.readline())
 
     def do_GET(self) -> None:
+        if self.headers.get("User-Agent", "").startswith("kube-probe"):
+            PROBE_ADDRESSES.add(ip(self.client_address))
+
         verb, _, argument = self.path[1:].partition("/")
         match verb:
             case _ if Path("/tmp/fail").exists() and not self.headers.get("User-Agent", "").startswith("kube-probe"):
@@ -62,12 +70,14 @@ class Http(BaseHTTPRequestHandler):
                 self.reply(503, {})
             case "status":
                 self.reply(int(argument), {})
+            case "addresses":
+                self.reply(200, {}, json.dumps({"client": ip(self.client_address), "probes": sorted(PROBE_ADDRESSES)}).encode())
             case "metrics":
                 self.reply(200, {}, b"".join(b'orders_total{shop="%d"} 1\n' % shop for shop in range(5000)))
             case "redirect":
                 self.reply(
                     302,
-                    {"Location": argument.replace("POD", self.connection.getsockname()[0].removeprefix("::ffff:")) or self.path},
+                    {"Location": argument.replace("POD", ip(self.connection.getsockname())) or self.path},
                 )
             case "host":
                 self.reply(200 if self.headers["Host"].endswith(argument) else 500, {})
@@ -120,6 +130,8 @@ class Tcp(socketserver.StreamRequestHandler):
                     self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     os.close(self.connection.detach())
                     return
+                case ["addresses"]:
+                    self.wfile.write(f"{ip(self.client_address)} {ip(self.connection.getsockname())}\n".encode())
                 case ["finish"]:
                     self.connection.shutdown(socket.SHUT_WR)
                 case ["note", text]:

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::mem;
 use std::sync::Arc;
 
-use agent_data_plane::{GatewayConfig, ServicePortId, Target, Via};
+use agent_data_plane::{GatewayConfig, ServicePortId, Target};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_route::health::Outage;
 
@@ -79,16 +79,18 @@ impl FailingTarget {
         target: &Target,
     ) -> Option<Self> {
         let whole_address = HealthKey::all_ports(target);
-        let endpoint_key = if target.via == Via::Plain {
-            whole_address.clone()
-        } else {
-            HealthKey::new(Some(port), target)
-        };
+        let mut endpoint_keys = vec![HealthKey::new(Some(port), target)];
+        // The address of a local target is that of the endpoint, with or without a proxy.
+        if target.cluster == config.trust.cluster {
+            endpoint_keys.push(whole_address.clone());
+        }
 
-        let endpoint = outages.get(&endpoint_key).map(|outage| Self {
-            key: endpoint_key,
-            subject: Subject::endpoint(port, target),
-            is_certain: outage.is_certain_for_endpoint(),
+        let endpoints = endpoint_keys.into_iter().filter_map(|key| {
+            Some(Self {
+                is_certain: outages.get(&key)?.is_certain_for_endpoint(),
+                key,
+                subject: Subject::endpoint(port, target),
+            })
         });
 
         let is_probed = config
@@ -104,8 +106,7 @@ impl FailingTarget {
             _ => None,
         };
 
-        endpoint
-            .into_iter()
+        endpoints
             .chain(gateway)
             .max_by_key(|failing| failing.is_certain)
     }

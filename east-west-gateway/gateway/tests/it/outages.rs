@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use agent_data_plane::{Target, Via};
 use federation_testkit::addresses::unused_address;
 use federation_testkit::eventually;
 use tokio::net::{TcpListener, TcpStream};
@@ -75,6 +76,23 @@ async fn port_refuses_while_its_only_endpoint_refuses() {
         let _server = TcpListener::bind(endpoint).await.unwrap();
         wait_for_listener(&east.gateway, import).await;
     }
+}
+
+#[tokio::test]
+async fn port_refuses_while_the_proxy_of_its_local_endpoint_refuses() {
+    let pki = TestPki::new();
+    let endpoint = SocketAddr::new(unused_address(), 18_000);
+    let sidecar = "spiffe://east.lab/ns/demo/sa/echo".parse().unwrap();
+    let target = Target {
+        via: Via::sidecar(80, "echo.demo.svc.clusterset.local", [sidecar]),
+        ..local(endpoint)
+    };
+
+    let (east, import) = importer(&pki, 18_088, vec![target]).await;
+    if let Ok(mut first) = TcpStream::connect(import).await {
+        send_and_read(&mut first, "x").await.unwrap_err();
+    }
+    assert_refusing(&east.gateway, import).await;
 }
 
 #[tokio::test]
