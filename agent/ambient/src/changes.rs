@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
 
 /// The newest version of [`Changes`]. Version 2 adds the routes of classes, and the waypoints of
-/// other clusters. Version 3 adds the exported ports of pods, and the forwarded exports. `docs/internals/protocols.md` has the
-/// rules for a new one.
+/// other clusters. Version 3 adds the exported ports of pods, and the forwarded exports.
+/// `docs/internals/protocols.md` has the rules for a new one.
 pub const PROTOCOL_VERSION: u32 = 3;
 
 /// A backend, and the waypoint that routes its requests.

@@ -49,7 +49,8 @@ pub struct Inbound {
     pub destination: SocketAddr,
     /// The SNI; empty without one.
     pub server_name: String,
-    /// The service port in the SNI, if the pod [served](Member::serves) it when the connection began.
+    /// The service port in the SNI, if the pod [served](Member::serves) it when the connection
+    /// began.
     pub service: Option<ServicePortId>,
     /// Decided when the connection began.
     pub hop: Hop,

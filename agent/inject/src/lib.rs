@@ -1,7 +1,8 @@
 //! Adds a sidecar to a pod: a container that redirects its connections, and an Envoy. Pure.
 //!
 //! Reading order: [`Settings`] → [`ProxyUser`] → [`options`] (the pod's annotations) → [`capture`]
-//! (redirection) → [`client_address`] → [`probes`] → [`scrape`] → [`bootstrap`] (Envoy's configuration) → [`containers`]
+//! (redirection) → [`client_address`] → [`probes`] → [`scrape`] → [`bootstrap`] (Envoy's
+//! configuration) → [`containers`]
 //! → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the objects for the Envoys of a
 //! Gateway, and [`ambient`] what pods without a sidecar need.
 

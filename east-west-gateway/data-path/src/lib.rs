@@ -1,7 +1,7 @@
 //! What the east-west gateway and the node proxy share. It knows no routes or policies.
 //!
-//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`affinity`] → [`dial`] → [`link`] →
-//! [`tunnel`], [`preamble`] or [`machine_tunnel`] → [`copy`] → [`standard_metrics`] and
+//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`affinity`] → [`dial`] →
+//! [`link`] → [`tunnel`], [`preamble`] or [`machine_tunnel`] → [`copy`] → [`standard_metrics`] and
 //! [`traffic`]. [`agent`] and [`renewal`] connect to the agent and keep certificates valid.
 
 pub mod affinity;

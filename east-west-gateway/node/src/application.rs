@@ -30,12 +30,13 @@ pub(crate) async fn connect(
     proxy: &PodProxy,
     client: IpAddr,
     application: SocketAddr,
+    first: FirstData,
 ) -> Result<TcpStream, DialError> {
     let client_address = *proxy.client_address.borrow();
     let source = match client_address {
         ClientAddress::Original => client,
         ClientAddress::Fixed => CLIENTS.address_for(application.ip()),
-        ClientAddress::Pod => return connect_from_pod(proxy, application).await,
+        ClientAddress::Pod => return connect_from_pod(proxy, application, first).await,
     };
 
     let socket = || {
@@ -48,7 +49,7 @@ pub(crate) async fn connect(
 
     let socket = socket().map_err(DialError::Connect)?;
     let swapped = SocketAddr::new(source, application.port());
-    let stream = connect_socket(socket, swapped, FirstData::Unknown, NO_TIMEOUT).await?;
+    let stream = connect_socket(socket, swapped, first, NO_TIMEOUT).await?;
     reset(&stream);
     SockRef::from(&stream)
         .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))
@@ -60,9 +61,10 @@ pub(crate) async fn connect(
 async fn connect_from_pod(
     proxy: &PodProxy,
     application: SocketAddr,
+    first: FirstData,
 ) -> Result<TcpStream, DialError> {
     let stream = proxy
-        .connect(application, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT)
+        .connect(application, TO_APPLICATION, first, NO_TIMEOUT)
         .await?;
     SockRef::from(&stream)
         .set_keepalive(false)

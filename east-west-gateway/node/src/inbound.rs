@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_ambient::{Hop, Inbound, Member};
+use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_kit::exit::chain;
 use tokio::io::AsyncWriteExt;
@@ -231,7 +232,7 @@ async fn connect(
         Some(inbound) if hop == Hop::ToWaypoint => {
             waypoint::connect(proxy, connection, inbound, source.port()).await
         }
-        _ => application::connect(proxy, source.ip(), destination)
+        _ => application::connect(proxy, source.ip(), destination, FirstData::Unknown)
             .await
             .inspect_err(|error| refusals::suspect(proxy, destination, Subject::Application, error))
             .map(plain)

@@ -3,9 +3,10 @@
 //!
 //! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox`
 //! (rules and listeners of a pod) → `outbound` → `session` → `inbound` → `late_detection` →
-//! `application` → `connection` → `refusals` → `traffic`. `ownership` coordinates two processes during an upgrade. `self_test`,
-//! `cni` and `probes` prepare the node. On a virtual machine, `machine` replaces the reconciler.
-//! The tests are in `agent/agent/tests/it/ambient` and `multi-cluster-e2e/pods/ambient`.
+//! `application` → `connection` → `refusals` → `traffic`. `ownership` coordinates two processes
+//! during an upgrade. `self_test`, `cni` and `probes` prepare the node. On a virtual machine,
+//! `machine` replaces the reconciler. The tests are in `agent/agent/tests/it/ambient` and
+//! `multi-cluster-e2e/pods/ambient`.
 
 mod agent;
 mod app;

@@ -16,6 +16,7 @@ use agent_inject::ambient::rules::TO_PEER;
 use agent_inject::client_address::CLIENTS;
 use east_west_gateway_data_path::dial::{DialError, FirstData};
 use federation_kit::tasks::Tasks;
+use futures::future::select_ok;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -23,10 +24,12 @@ pub(crate) use self::sets::RefusedSets;
 use crate::application;
 use crate::connection::PodProxy;
 use crate::outbound::{Dialer, STEP_TIMEOUT};
-use crate::stream::{close_server, plain};
+use crate::stream::close_server;
 
 /// Maximum number of destinations that the proxy retries for one pod.
 const MAX_TRIALS: usize = 64;
+/// Maximum number of targets that one attempt tests side by side.
+const MAX_TARGETS: usize = 8;
 /// How long it retries one. It cannot see whether the application still needs the destination, so
 /// the next connection is accepted after this time.
 const TRIAL_TIME: Duration = Duration::from_secs(300);
@@ -128,11 +131,13 @@ async fn run_trial(proxy: Arc<PodProxy>, destination: SocketAddr, subject: Subje
 /// Returns when the destination works.
 async fn retry(proxy: &PodProxy, destination: SocketAddr, subject: &Subject) {
     let started = Instant::now();
+    let mut is_first = true;
 
-    while attempt(proxy, destination, subject)
+    while attempt(proxy, destination, subject, is_first)
         .await
         .is_err_and(|error| subject.is_down(&error))
     {
+        is_first = false;
         proxy.refusals.failing.send_if_modified(|failing| {
             failing.insert(destination, Outage::Confirmed) != Some(Outage::Confirmed)
         });
@@ -145,22 +150,30 @@ async fn retry(proxy: &PodProxy, destination: SocketAddr, subject: &Subject) {
     }
 }
 
-/// Opens a connection, and closes it without data.
+/// Tests a destination. Within the cluster, it resets the connection before the last packet of the
+/// TCP handshake, because some servers accept only one connection.
 async fn attempt(
     proxy: &PodProxy,
     destination: SocketAddr,
     subject: &Subject,
+    is_first: bool,
 ) -> Result<(), DialError> {
-    let server = match subject {
+    let half_open = |address| proxy.connect(address, TO_PEER, FirstData::Ours, STEP_TIMEOUT);
+
+    match subject {
         Subject::Application => {
             let client = CLIENTS.address_for(destination.ip());
-            plain(application::connect(proxy, client, destination).await?)
+            application::connect(proxy, client, destination, FirstData::Ours)
+                .await
+                .map(drop)
         }
-        Subject::Outside => plain(
-            proxy
-                .connect(destination, TO_PEER, FirstData::Unknown, STEP_TIMEOUT)
-                .await?,
-        ),
+        Subject::Outside => half_open(destination).await.map(drop),
+        // At first, the proxy of the server may not refuse yet.
+        Subject::Route(route) if !is_first && is_direct(proxy, route) => {
+            let targets = route.port.targets();
+            let attempts = targets.map(|target| Box::pin(half_open(target.address)));
+            select_ok(attempts).await.map(drop)
+        }
         Subject::Route(route) => {
             let dialer = Dialer {
                 proxy,
@@ -169,14 +182,24 @@ async fn attempt(
                 key: None,
             };
             match Box::pin(dialer.connect(destination.port())).await {
-                Ok((server, _)) => server,
-                Err(error) => return error.map_or(Ok(()), Err),
+                Ok((server, _)) => {
+                    close_server(&server);
+                    Ok(())
+                }
+                Err(error) => error.map_or(Ok(()), Err),
             }
         }
-    };
+    }
+}
 
-    close_server(&server);
-    Ok(())
+/// Whether a route has a few targets, and no gateway is between them and the pod.
+fn is_direct(proxy: &PodProxy, route: &Route) -> bool {
+    let access = proxy.pod.access.borrow();
+    let local = &access.federation.trust.cluster;
+
+    proxy.node.tunnels.is_none()
+        && (1..=MAX_TARGETS).contains(&route.port.targets().count())
+        && route.port.targets().all(|target| target.cluster == *local)
 }
 
 /// Returns when the destination has other targets, which may work.

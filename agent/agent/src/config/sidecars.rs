@@ -93,8 +93,8 @@ pub(super) struct RawSidecars {
     /// CPU and memory of sidecars without annotations.
     #[serde(default)]
     resources: DefaultResources,
-    /// What the applications of new pods see as the address of their clients: `original`, `fixed` or `pod`
-    /// (default).
+    /// What the applications of new pods see as the address of their clients: `original`, `fixed`
+    /// or `pod` (default).
     client_address: Option<ClientAddress>,
     /// Whether Istio's annotations of pods mean the same as those of Isthmus.
     #[serde(default)]

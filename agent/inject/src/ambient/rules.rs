@@ -7,8 +7,8 @@ use crate::capture::{except, inbound_exceptions, outbound_exceptions};
 use crate::client_address::{DROP_UNTRANSLATED, swap_chains};
 use crate::options::PodOptions;
 
-/// `SO_MARK` of the node proxy's connections to the application from the pod's own address. They use
-/// loopback, and need none.
+/// `SO_MARK` of the node proxy's connections to the application from the pod's own address. They
+/// use loopback, and need none.
 pub const TO_APPLICATION: u32 = 0;
 
 /// `SO_MARK` of its connections whose [addresses are swapped](crate::client_address).
@@ -77,11 +77,11 @@ fn remove_table(name: &str) -> String {
 }
 
 fn swap() -> String {
-    swap_chains(&format!("meta mark {SWAPPED}")) + DROP_UNTRANSLATED
+    swap_chains(&format!("meta skuid 0 meta mark {SWAPPED}")) + DROP_UNTRANSLATED
 }
 
-/// The sets of refused destinations in [`TABLE`], for IPv4 and IPv6. Their names contain the port of
-/// a listener, so that only the process with that listener can fill them.
+/// The sets of refused destinations in [`TABLE`], for IPv4 and IPv6. Their names contain the port
+/// of a listener, so that only the process with that listener can fill them.
 pub fn refused_sets(outbound_port: u16) -> [String; 2] {
     ["ipv4", "ipv6"].map(|family| format!("refused_{family}_{outbound_port}"))
 }
@@ -109,7 +109,7 @@ fn refusals(redirection: &Redirection<'_>) -> String {
 {}{refuse}  }}
   chain outbound_refusals {{
     type filter hook output priority -110
-    meta mark {SWAPPED} return
+    meta skuid 0 meta mark {SWAPPED} return
 {}{refuse}  }}
 ",
         redirection.inbound_exceptions(),

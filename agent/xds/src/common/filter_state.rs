@@ -86,8 +86,8 @@ pub(crate) fn address_by_port(addresses: &BTreeMap<u16, SocketAddr>) -> Filter {
     })
 }
 
-/// Replaces the address of the original destination by the client's, and keeps its port. Envoy skips
-/// the format of the other IP family, because it cannot parse the result.
+/// Replaces the address of the original destination by the client's, and keeps its port. Envoy
+/// skips the format of the other IP family, because it cannot parse the result.
 pub(crate) fn address_of_client() -> Filter {
     let formats = [
         "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%:%DOWNSTREAM_LOCAL_PORT%",

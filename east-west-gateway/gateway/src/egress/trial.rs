@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use agent_data_plane::{ServicePortId, Target};
+use agent_data_plane::{ServicePortId, Target, Via};
+use east_west_gateway_data_path::copy::reset;
+use east_west_gateway_data_path::dial::{FirstData, connect_tcp};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_data_path::preamble;
 use east_west_gateway_route::health::Failure;
@@ -120,6 +122,17 @@ async fn retry(
 /// Opens a connection, and closes it without data. It succeeds also if a policy denies the
 /// connection, or this gateway is at fault: the errors of clients then show the cause.
 async fn connect(proxy: &ProxyState, target: &Target) -> Result<(), Failure> {
+    // The reset precedes the last packet of the handshake, so the endpoint accepts nothing.
+    if target.via == Via::Plain {
+        return match connect_tcp(target.address, FirstData::Ours, proxy.limits.dial()).await {
+            Ok(half_open) => {
+                reset(&half_open);
+                Ok(())
+            }
+            Err(error) => error.failure().map_or(Ok(()), Err),
+        };
+    }
+
     let mut server = match dial_target(proxy, target, None, false, None).await {
         Ok(Upstream::Remote(server, _)) if preamble::is_negotiated(server.get_ref().1) => server,
         Ok(Upstream::Tunnelled(Err(NotOpened::Unreachable), _)) => return Err(Failure::Refused),

@@ -134,6 +134,23 @@ fn closed_port_refuses_until_the_application_listens() {
 }
 
 #[test]
+fn retries_of_the_proxies_do_not_reach_the_application() {
+    isolated(async |mesh| {
+        for (server, address) in [(&mesh.web, AMBIENT_SERVER), (&mesh.outsider, PLAIN_SERVER)] {
+            wait_for_refusals(&mesh.db, address).await;
+            let listener = listen(server, address);
+
+            let connect = async || handshake(&mesh.db, address).await.ok();
+            let mut client = eventually(DEADLINE, connect).await.unwrap();
+            client.write_u8(7).await.unwrap();
+
+            let (mut first, _) = within_deadline(listener.accept()).await.unwrap();
+            assert_eq!(first.read_u8().await.unwrap(), 7, "{address}");
+        }
+    });
+}
+
+#[test]
 fn application_sees_the_address_that_its_annotation_selects() {
     isolated(async |mut mesh| {
         serve(&mesh.web, AMBIENT_SERVER);
