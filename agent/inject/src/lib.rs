@@ -2,9 +2,8 @@
 //!
 //! Reading order: [`Settings`] → [`ProxyUser`] → [`options`] (the pod's annotations) → [`capture`]
 //! (redirection) → [`client_address`] → [`probes`] → [`scrape`] → [`bootstrap`] (Envoy's
-//! configuration) → [`containers`]
-//! → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the objects for the Envoys of a
-//! Gateway, and [`ambient`] what pods without a sidecar need.
+//! configuration) → [`containers`] → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has
+//! the objects for the Envoys of a Gateway, and [`ambient`] what pods without a sidecar need.
 
 pub mod ambient;
 pub mod bootstrap;
