@@ -379,7 +379,7 @@ sidecars:
   # and 48Mi, limits of 2 and 512Mi. requests.cpu also replaces the default of ingress gateways and waypoints, 100m.
   resources: {}
   # What the applications of new pods see as the address of their clients. original: the client's. fixed: 169.254.15.6. pod: their own,
-  # which they can mistake for a local process. auto: fixed, but pod with compatibilityVersion 0.3.
+  # so a client looks like a local process. auto: fixed, but pod with compatibilityVersion 0.3.
   clientAddress: auto
   # What redirects the connections of a pod to its sidecar. pod: an init container of the pod, which needs NET_ADMIN. node: a
   # DaemonSet in nodeNamespace, so that pods comply with the restricted pod security standard.

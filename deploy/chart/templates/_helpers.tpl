@@ -110,7 +110,7 @@ the port in use, because rules of the operator may name it. */}}
 {{- end }}
 
 {{- /* A value whose default changed after release 0.3. The arguments are the context, the value, and what "auto" means since then.
-Empty for the earlier default, because the programs of that release reject the keys. */}}
+Empty for the earlier default, because the components of that release reject the keys. */}}
 {{- define "isthmus.newDefault" -}}
 {{- $value := index . 1 }}
 {{- if not (or (kindIs "invalid" $value) (eq (toString $value) "auto")) }}
