@@ -17,6 +17,8 @@ spec:
     - name: v1alpha1
       served: true
       storage: true
+      subresources:
+        status: {}
       additionalPrinterColumns:
         - name: services
           type: string
@@ -24,6 +26,12 @@ spec:
         - name: threshold
           type: integer
           jsonPath: .spec.threshold
+        - name: accepted
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Accepted")].status
+        - name: resolved
+          type: string
+          jsonPath: .status.conditions[?(@.type=="ResolvedRefs")].status
         - name: age
           type: date
           jsonPath: .metadata.creationTimestamp
@@ -75,13 +83,13 @@ spec:
                 weights:
                   description: >-
                     Clusters that share the traffic by weight. All others follow, ordered by region. The local cluster comes first unless
-                    it has a weight too.
+                    it has a weight too. A cluster with the weight 0 gets traffic only if those with a weight are not ready.
                   type: object
                   minProperties: 1
                   maxProperties: 64
                   additionalProperties:
                     type: integer
-                    minimum: 1
+                    minimum: 0
                     maximum: 1000000
                 threshold:
                   description: >-
@@ -130,3 +138,24 @@ spec:
                       minimum: 0
                       maximum: 3600
                       default: 30
+            status:
+              type: object
+              properties:
+                conditions:
+                  description: >-
+                    Accepted is false if the resource is invalid, or another one takes precedence. ResolvedRefs is false if it names a
+                    cluster, a service or workloads that do not exist.
+                  type: array
+                  maxItems: 8
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    type: object
+                    required: [type, status]
+                    properties:
+                      type: {type: string}
+                      status: {type: string, enum: ["True", "False", Unknown]}
+                      reason: {type: string}
+                      message: {type: string}
+                      observedGeneration: {type: integer, format: int64}
+                      lastTransitionTime: {type: string, format: date-time}

@@ -15,7 +15,15 @@ spec:
     - name: v1alpha1
       served: true
       storage: true
+      subresources:
+        status: {}
       additionalPrinterColumns:
+        - name: accepted
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Accepted")].status
+        - name: resolved
+          type: string
+          jsonPath: .status.conditions[?(@.type=="ResolvedRefs")].status
         - name: age
           type: date
           jsonPath: .metadata.creationTimestamp
@@ -100,3 +108,24 @@ spec:
                         type: array
                         items:
                           type: string
+            status:
+              type: object
+              properties:
+                conditions:
+                  description: >-
+                    Accepted is false if the resource is invalid, or another one takes precedence. ResolvedRefs is false if it names a
+                    cluster, a service or workloads that do not exist.
+                  type: array
+                  maxItems: 8
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    type: object
+                    required: [type, status]
+                    properties:
+                      type: {type: string}
+                      status: {type: string, enum: ["True", "False", Unknown]}
+                      reason: {type: string}
+                      message: {type: string}
+                      observedGeneration: {type: integer, format: int64}
+                      lastTransitionTime: {type: string, format: date-time}

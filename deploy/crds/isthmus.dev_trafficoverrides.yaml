@@ -17,6 +17,8 @@ spec:
     - name: v1alpha1
       served: true
       storage: true
+      subresources:
+        status: {}
       additionalPrinterColumns:
         - name: cluster
           type: string
@@ -30,6 +32,12 @@ spec:
         - name: expires
           type: string
           jsonPath: .spec.expires
+        - name: accepted
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Accepted")].status
+        - name: resolved
+          type: string
+          jsonPath: .status.conditions[?(@.type=="ResolvedRefs")].status
       schema:
         openAPIV3Schema:
           description: >-
@@ -76,3 +84,24 @@ spec:
                   description: "When the drains of the catalog apply again. Default: never."
                   type: string
                   format: date-time
+            status:
+              type: object
+              properties:
+                conditions:
+                  description: >-
+                    Accepted is false if the resource is invalid, or another one takes precedence. ResolvedRefs is false if it names a
+                    cluster, a service or workloads that do not exist.
+                  type: array
+                  maxItems: 8
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    type: object
+                    required: [type, status]
+                    properties:
+                      type: {type: string}
+                      status: {type: string, enum: ["True", "False", Unknown]}
+                      reason: {type: string}
+                      message: {type: string}
+                      observedGeneration: {type: integer, format: int64}
+                      lastTransitionTime: {type: string, format: date-time}

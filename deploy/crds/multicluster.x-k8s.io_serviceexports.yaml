@@ -19,6 +19,8 @@ spec:
     shortNames:
       - svcex
       - svcexport
+    categories:
+      - multicluster
   versions:
     - name: v1alpha1
       served: true
@@ -26,6 +28,12 @@ spec:
       subresources:
         status: {}
       additionalPrinterColumns:
+        - name: Valid
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Valid")].status
+        - name: Ready
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Ready")].status
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
@@ -109,6 +117,12 @@ spec:
       subresources:
         status: {}
       additionalPrinterColumns:
+        - name: Valid
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Valid")].status
+        - name: Ready
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Ready")].status
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp

@@ -20,6 +20,8 @@ spec:
     shortNames:
       - svcim
       - svcimport
+    categories:
+      - multicluster
   versions:
     - name: v1alpha1
       served: true

@@ -219,9 +219,11 @@ fi
 # 6. The sample application, and the first request between clusters.
 if [ "$samples" = true ]; then
     began=$(now)
+    # A scope with a cluster that has not joined is a problem of `isthmus check`.
+    case " $clusters " in *" south "*) scope=south ;; *) scope=west ;; esac
     sample() {
         for file in "$here/samples/common.yaml" "$here/samples/$1.yaml"; do
-            [ ! -f "$file" ] || sed "s/@CLUSTER@/$1/" "$file" | in_cluster "$1" apply -f - >/dev/null
+            [ ! -f "$file" ] || sed "s/@CLUSTER@/$1/; s/scope: south/scope: $scope/" "$file" | in_cluster "$1" apply -f - >/dev/null
         done
         in_cluster "$1" -n demo wait --for=condition=Available deployment --all --timeout 120s >/dev/null ||
             fail "the sample application of $1 is not ready: $(in_cluster "$1" -n demo get pods)"

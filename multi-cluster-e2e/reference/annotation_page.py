@@ -132,4 +132,7 @@ def reference() -> str:
     )
     missing = sorted(name for name in names_in_sources() if f"`{name}`" not in text)
     assert not missing, f"add to {__name__}.py: {missing}"
+    table_source = (ROOT / "agent/objects/src/names/table.rs").read_text()
+    unchecked = sorted(name for name in re.findall(r"`isthmus\.dev/([\w-]+)`", text) if f'"{name}"' not in table_source)
+    assert not unchecked, f"add to agent/objects/src/names/table.rs: {unchecked}"
     return text

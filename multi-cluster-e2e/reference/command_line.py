@@ -17,9 +17,11 @@ def output(*command: str | Path) -> str:
 
 def commands(binary: Path, *verbs: str) -> Iterator[str]:
     text = re.sub(r" +$", "", output(binary, *verbs, "--help"), flags=re.MULTILINE)
-    shown = re.sub(r"Options:\n(?=\S|\Z)", "", GLOBAL.sub("", text)) if verbs else text
+    shown = re.sub(r"(?:Global o|O)ptions:\n(?=\S|\Z)", "", GLOBAL.sub("", text)) if verbs else text
     yield f"## {' '.join(['isthmus', *verbs])}\n\n```text\n{shown.strip()}\n```"
-    for verb in re.findall(r"^  ([a-z-]+)", text.partition("\nCommands:\n")[2].partition("\n\n")[0], re.MULTILINE):
+    # The first page has its commands in groups.
+    listed = text.partition("\nCommands:\n")[2].partition("\n\n")[0] if verbs else text.partition("\nGlobal options:")[0]
+    for verb in re.findall(r"^  ([a-z-]+)", listed, re.MULTILINE):
         if verb != "help":
             yield from commands(binary, *verbs, verb)
 

@@ -30,6 +30,7 @@ mod sidecars;
 mod source;
 mod token_reviewer;
 mod trust_rollout;
+mod webhooks;
 
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;

@@ -10,5 +10,3 @@ pub mod registration;
 pub mod review;
 pub mod server;
 pub mod validation;
-
-pub use server::InjectionServer;

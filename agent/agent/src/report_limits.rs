@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_objects::source_state::{Problem, Subject};
+use agent_objects::source_state::Problem;
+use federation_health::ignored::MAX_IGNORED;
 use federation_health::local_failure::MAX_CAUSES;
 use federation_health::measurements::{MAX_PODS, MAX_PROXIES, ProxyState};
 use federation_model::turns::take_turns;
@@ -35,38 +36,39 @@ pub(crate) fn proxies(all: &BTreeMap<String, ProxyState>) -> BTreeMap<String, Pr
 }
 
 pub(crate) fn problems<'a>(all: impl Iterator<Item = &'a Problem>) -> Vec<String> {
-    let by_namespace = all.map(|problem| match &problem.object {
-        Some(Subject::Object(_, key)) => (Some(&key.namespace), problem),
-        _ => (None, problem),
-    });
+    in_turns(all)
+        .take(MAX_PODS)
+        .map(|problem| cut(&problem.to_string()))
+        .collect()
+}
 
-    let text = |problem: &Problem| {
-        problem
-            .to_string()
-            .chars()
-            .take(MAX_PROBLEM_CHARACTERS)
-            .collect()
-    };
-    take_turns(by_namespace).take(MAX_PODS).map(text).collect()
+pub(crate) fn ignored<'a>(
+    all: impl Iterator<Item = &'a Problem>,
+) -> impl Iterator<Item = &'a Problem> {
+    in_turns(all).take(MAX_IGNORED)
+}
+
+fn in_turns<'a>(all: impl Iterator<Item = &'a Problem>) -> impl Iterator<Item = &'a Problem> {
+    take_turns(all.map(|problem| (problem.resource().map(|(_, key)| &key.namespace), problem)))
+}
+
+pub(crate) fn cut(text: &str) -> String {
+    text.chars().take(MAX_PROBLEM_CHARACTERS).collect()
 }
 
 /// Without duplicates, in the given order.
 pub(crate) fn causes(all: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    let cut = all.into_iter().map(|cause| {
-        cause
-            .chars()
-            .take(MAX_PROBLEM_CHARACTERS)
-            .collect::<String>()
-    });
-
-    cut.filter(|cause| seen.insert(cause.clone()))
+    all.into_iter()
+        .map(|cause| cut(&cause))
+        .filter(|cause| seen.insert(cause.clone()))
         .take(MAX_CAUSES)
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use agent_objects::source_state::Subject;
     use agent_objects::source_state::{Reason, Severity};
     use agent_objects::{Kind, ObjectKey, VirtualService};
 

@@ -1,5 +1,6 @@
 //! `/status`: the state of the agent as JSON, for operators and `isthmus-lab`.
 
+mod diagnostics;
 pub(crate) mod failures;
 pub mod kubernetes;
 pub mod replica;
@@ -8,7 +9,8 @@ mod view;
 use std::sync::{Arc, OnceLock};
 
 use agent_exports::LocalView;
-use agent_imports::{PlanConfig, imports, policy};
+use agent_imports::{PlanConfig, imports};
+use agent_objects::{FailoverPolicyResource, Kind, ServiceExport};
 use agent_xds::{MeshReceiver, XdsStatus};
 use federation_client::{AgentHandle, ItemState};
 use federation_kit::expiry::Certificates;
@@ -43,7 +45,7 @@ pub struct StatusPage {
     pub join_problem: watch::Receiver<Option<String>>,
     /// The objects of the cluster and their problems.
     pub source: watch::Receiver<Arc<SourceState>>,
-    /// Errors in mesh resources that only other objects show.
+    /// Errors in resources that only other objects, or the clusterset, show.
     pub route_problems: watch::Receiver<Arc<Vec<Problem>>>,
     /// The exports of this cluster.
     pub local: watch::Receiver<Arc<LocalView>>,
@@ -105,7 +107,7 @@ impl StatusPage {
             "links": self.failover_inputs.borrow().links,
             "link_traffic": self.link_traffic.render(),
             "loads": self.loads(),
-            "policies": self.policies(&view),
+            "policies": self.policies(),
             "overrides": self.source.borrow().objects.overrides(),
             "answering_clusters": self.records.answering(Instant::now()),
         });
@@ -170,11 +172,18 @@ impl StatusPage {
     fn source(&self) -> Value {
         let source = self.source.borrow();
         let routes = self.route_problems.borrow();
+
+        // `exports` and `policies` have the problems of their kinds.
+        let listed_elsewhere = [ServiceExport::RESOURCE, FailoverPolicyResource::RESOURCE];
+        let routes = routes.iter().filter(|it| {
+            it.resource()
+                .is_none_or(|(kind, _)| !listed_elsewhere.contains(kind))
+        });
         let ok = source.ok()
             && routes
-                .iter()
+                .clone()
                 .all(|problem| problem.severity == Severity::Warning);
-        let problems: Vec<&Problem> = source.problems.iter().chain(routes.iter()).collect();
+        let problems: Vec<&Problem> = source.problems.iter().chain(routes).collect();
         json!({"ok": ok, "loaded": source.loaded, "problems": problems})
     }
 
@@ -291,12 +300,15 @@ impl StatusPage {
     }
 
     /// Failover policies with warnings.
-    fn policies(&self, view: &FederationView) -> Vec<Value> {
+    fn policies(&self) -> Vec<Value> {
         let source = Arc::clone(&self.source.borrow());
-        let policies = &source.objects.policies;
-        let warnings = policy::policy_warnings(policies, &view.clusters);
-        let rendered = policies.iter().map(|(name, object)| {
-            let problems = warnings.get(name).map_or(&[][..], Vec::as_slice);
+        let all = Arc::clone(&self.route_problems.borrow());
+
+        let rendered = source.objects.policies.iter().map(|(name, object)| {
+            let own = all
+                .iter()
+                .filter(|it| it.resource() == Some((&FailoverPolicyResource::RESOURCE, name)));
+            let problems: Vec<&String> = own.map(|problem| &problem.message).collect();
             json!({"name": name, "for": object.scopes, "problems": problems})
         });
         rendered.collect()

@@ -2,12 +2,14 @@
 //! or the reason why it is invalid. An invalid Service or EndpointSlice affects only its own
 //! export.
 
-mod annotations;
+pub(crate) mod annotations;
 mod behavior;
 mod builder;
+pub(crate) mod capacity;
 mod endpoints;
 mod pod_exports;
 mod ports;
+mod saved;
 mod warnings;
 mod zone_drains;
 
@@ -22,15 +24,17 @@ use federation_model::{
 };
 use k8s_openapi::api::core::v1::ServiceSpec;
 
-use self::annotations::ExportOptions;
+use self::annotations::{Context, ExportOptions};
 use self::builder::ExportObjects;
 use self::endpoints::{Exclusions, ServiceEndpoints, Usable};
 use self::pod_exports::PodExports;
+use self::saved::LastValid;
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
 pub use behavior::session_affinity;
 pub use builder::LocalViewBuilder;
 
+pub use saved::SavedSettings;
 pub use zone_drains::DrainedZones;
 
 /// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit
@@ -66,13 +70,12 @@ struct DerivedExport {
     warning: Option<String>,
 }
 
-/// Derives one export. `last_options` are its last valid settings. They stay in use while the
-/// present ones have an error.
+/// Derives one export. Its last valid settings stay in use while the present ones have an error.
 fn derive_export(
     id: &ServiceId,
     objects: &ExportObjects,
     facts: &ClusterFacts,
-    last_options: Option<&ExportOptions>,
+    last_valid: LastValid<'_>,
 ) -> Result<DerivedExport, InvalidExport> {
     let ExportObjects {
         export: service_export,
@@ -92,13 +95,18 @@ fn derive_export(
     let kind = export_kind(spec)?;
     let ports = forwardable_ports(spec, kind)?;
 
-    let (options, error) = match (
-        annotations::parse(service_export, service, facts, kind, &ports),
-        last_options,
-    ) {
-        (Ok(options), _) => (options, None),
-        (Err(error), Some(last)) => (last.clone(), Some(error)),
-        (Err(error), None) => return Err(error),
+    let context = Context {
+        trust_domain: Some(&facts.trust_domain),
+        service: Some(service),
+        kind: Some(kind),
+        ports: Some(&ports),
+    };
+    let (options, error) = match annotations::parse(service_export, context) {
+        Ok(options) => (options, None),
+        Err(error) => match last_valid.options(service_export, context) {
+            Some(last) => (last, Some(error)),
+            None => return Err(error),
+        },
     };
 
     check_metadata("spec.exportedLabels", &service_export.exported_labels)?;
@@ -140,7 +148,7 @@ fn derive_export(
         }),
     };
 
-    let capacity = annotations::capacity(service_export, service, &export);
+    let capacity = capacity::effective(service_export, service, &export);
     export.capacity = capacity.clone().unwrap_or_default();
 
     let warning = warnings::warning(&export, &facts.trust_domain, [tcp.unused, capacity.err()]);
@@ -171,7 +179,7 @@ fn derive_export(
     })
 }
 
-fn forwardable_ports(
+pub(crate) fn forwardable_ports(
     spec: &ServiceSpec,
     kind: ExportKind,
 ) -> Result<Vec<ServicePort>, InvalidExport> {
@@ -250,7 +258,7 @@ fn usable(spec: &ServiceSpec, kind: ExportKind) -> Usable {
 
 /// ClusterIP, NodePort and LoadBalancer Services differ only in how clients outside the cluster
 /// reach them.
-fn export_kind(spec: &ServiceSpec) -> Result<ExportKind, InvalidExport> {
+pub(crate) fn export_kind(spec: &ServiceSpec) -> Result<ExportKind, InvalidExport> {
     match spec.type_.as_deref() {
         None | Some("" | "ClusterIP" | "NodePort" | "LoadBalancer") => {}
         Some("ExternalName") => return Err(InvalidExport::InvalidServiceType),

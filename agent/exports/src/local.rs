@@ -6,10 +6,13 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
+use agent_objects::Finding;
 use federation_model::endpoint_list::{EndpointId, EndpointState};
+use federation_model::spelling::{nearest, suggestion};
 use federation_model::{
-    Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone,
+    ClusterId, Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone,
 };
+use serde::{Deserialize, Serialize};
 
 /// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared
 /// between successive views, so that a copy is cheap.
@@ -28,23 +31,8 @@ impl LocalView {
     /// What an operator should know about a valid export, including clusters in its scope that are
     /// not in `view`.
     pub fn warning(&self, service: &ServiceId, view: &FederationView) -> Option<String> {
-        let unknown = match &self.exports.get(service)?.export.scope {
-            // An agent without a view knows no cluster.
-            ExportScope::Clusters(names) if view.revision != Revision(0) => names
-                .iter()
-                .filter(|name| !view.clusters.contains_key(*name))
-                .map(ToString::to_string)
-                .collect(),
-            _ => Vec::new(),
-        };
-        let unknown = if unknown.is_empty() {
-            None
-        } else {
-            Some(format!(
-                "clusters in its scope have not joined: {}",
-                unknown.join(", ")
-            ))
-        };
+        let unknown = unknown_clusters(&self.exports.get(service)?.export.scope, view);
+
         let warnings: Vec<String> = self
             .warnings
             .get(service)
@@ -58,6 +46,31 @@ impl LocalView {
 
         Some(warnings.join("; "))
     }
+}
+
+/// Names the clusters in `scope` that have not joined. An agent without a view knows no cluster.
+pub(crate) fn unknown_clusters(scope: &ExportScope, view: &FederationView) -> Option<String> {
+    let ExportScope::Clusters(names) = scope else {
+        return None;
+    };
+
+    let unknown = names
+        .iter()
+        .filter(|name| !view.clusters.contains_key(*name));
+    let unknown: Vec<&str> = unknown.map(ClusterId::as_str).collect();
+    if view.revision == Revision(0) {
+        return None;
+    }
+
+    let similar = nearest(
+        unknown.first()?,
+        view.clusters.keys().map(ClusterId::as_str),
+    );
+    Some(format!(
+        "clusters in its scope have not joined: {}{}",
+        unknown.join(", "),
+        suggestion(similar)
+    ))
 }
 
 /// One valid export.
@@ -115,7 +128,7 @@ impl LocalExport {
 }
 
 /// The HTTP health check of an export.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointCheck {
     /// A port of the service.
     pub port: NonZeroU16,
@@ -169,7 +182,10 @@ pub enum InvalidExport {
     /// `InvalidServiceType`.
     #[error("a Service of type ExternalName cannot be exported")]
     InvalidServiceType,
-    /// A field of the Service, of an EndpointSlice, or of our annotations is invalid.
+    /// A label or an annotation of the ServiceExport is invalid.
+    #[error("{0}")]
+    Metadata(Finding),
+    /// Another field of the ServiceExport, of the Service or of an EndpointSlice is invalid.
     #[error("{field}: {problem}")]
     Field {
         /// Path of the field, such as `spec.ports[0].port`.

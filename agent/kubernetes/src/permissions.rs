@@ -13,6 +13,7 @@ use kube::{Api, Client};
 
 use self::Scope::{
     Cluster, DnsOperator, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets, Sidecars,
+    Validation,
 };
 pub use self::rules::RULES;
 use crate::connect::ApiServerError;
@@ -50,6 +51,8 @@ pub enum Scope {
     KubeSystem,
     /// Outside of namespaces, if the agent configures the cluster's DNS: a ClusterRole of its own.
     DnsOperator,
+    /// Outside of namespaces, if the agent serves the validating webhook: a ClusterRole of its own.
+    Validation,
     /// In all namespaces, if there are sidecars: a ClusterRole of its own.
     Sidecars,
     /// In all namespaces, if the agent runs Gateways: a ClusterRole of its own.
@@ -112,7 +115,9 @@ impl std::fmt::Display for Rule {
         }
 
         let place = match self.scope {
-            Cluster | Sidecars | Ingress | Secrets | DnsOperator => "the whole cluster",
+            Cluster | Validation | Sidecars | Ingress | Secrets | DnsOperator => {
+                "the whole cluster"
+            }
             OwnNamespace | Replicas => "the agent's namespace",
             KubeSystem => "kube-system",
         };
@@ -140,7 +145,7 @@ pub async fn missing_permissions(
 ) -> Result<Vec<MissingPermission>, ApiServerError> {
     let applies = |scope: Scope| match scope {
         Cluster | OwnNamespace => true,
-        Replicas | KubeSystem | DnsOperator | Sidecars | Ingress | Secrets => {
+        Replicas | KubeSystem | DnsOperator | Validation | Sidecars | Ingress | Secrets => {
             optional.contains(&scope)
         }
     };
@@ -178,7 +183,7 @@ async fn is_allowed(
     };
 
     let namespace = match rule.scope {
-        Cluster | Sidecars | Ingress | Secrets | DnsOperator => None,
+        Cluster | Validation | Sidecars | Ingress | Secrets | DnsOperator => None,
         OwnNamespace | Replicas => Some(own.to_string()),
         KubeSystem => Some("kube-system".to_owned()),
     };

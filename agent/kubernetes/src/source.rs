@@ -22,6 +22,7 @@ mod problems;
 mod publisher;
 mod snapshot;
 mod status;
+mod warnings;
 mod watch;
 
 use std::path::PathBuf;

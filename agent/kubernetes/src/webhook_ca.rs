@@ -36,18 +36,20 @@ struct ClientConfig {
     ca_bundle: String,
 }
 
-/// The collections and names of the agent's webhook configurations.
-pub const CONFIGURATIONS: [(&str, &str); 2] = [
-    ("mutatingwebhookconfigurations", "isthmus-sidecars"),
-    ("validatingwebhookconfigurations", "isthmus-validation"),
-];
+/// The collection and the name of a webhook configuration.
+pub type ConfigurationName = (&'static str, &'static str);
 
-/// Watches one of [`CONFIGURATIONS`].
-pub fn changes(client: &Client, (collection, name): (&str, &str)) -> Changes {
+/// The webhooks that add sidecars.
+pub const MUTATING: ConfigurationName = ("mutatingwebhookconfigurations", "isthmus-sidecars");
+/// The webhooks that validate resources.
+pub const VALIDATING: ConfigurationName = ("validatingwebhookconfigurations", "isthmus-validation");
+
+/// Watches a configuration.
+pub fn changes(client: &Client, (collection, name): ConfigurationName) -> Changes {
     Changes::of_name(client.clone(), &format!("{API}/{collection}"), name)
 }
 
-/// Replaces the CA certificates (PEM) of each webhook in one of [`CONFIGURATIONS`] by what `update`
+/// Replaces the CA certificates (PEM) of each webhook in a configuration by what `update`
 /// makes of them. Other fields stay as they are, because cloud providers add selectors. Returns
 /// whether a write was needed.
 ///
@@ -55,7 +57,7 @@ pub fn changes(client: &Client, (collection, name): (&str, &str)) -> Changes {
 /// [`RequestError`].
 pub async fn publish(
     client: &Client,
-    (collection, name): (&str, &str),
+    (collection, name): ConfigurationName,
     update: &(dyn Fn(&str) -> String + Sync),
 ) -> Result<bool, RequestError> {
     let path = format!("{API}/{collection}/{name}");

@@ -1,19 +1,22 @@
 //! From the documents of a file to objects, validated as the API server would.
 
+mod object_type;
 mod unreadable;
 
 use std::fmt;
 
 use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
-    AnyKind, AnyObject, Document, FILE_KINDS, FieldPath, Finding, KINDS, ObjectKey, Step, Verdict,
-    fail_closed, fields, is_security_policy,
+    AnyKind, AnyObject, Document, FieldPath, Finding, ObjectKey, Step, Verdict, fail_closed,
+    fields, is_security_policy,
 };
 use agent_policy::ClusterDomain;
+use agent_translate::analysis::unapplied;
 use serde_json::Value;
 
+use self::object_type::{Type, type_of};
+use crate::limits;
 use crate::yaml::{self, Diagnostic, Node, Position};
-use crate::{istio, limits};
 
 /// One object of a file.
 #[derive(Debug, Clone)]
@@ -109,6 +112,13 @@ impl Contents {
         base: &FieldPath,
         cluster_domain: &ClusterDomain,
     ) {
+        for Finding { field, message, .. } in unapplied::check_metadata(&as_stored(node)) {
+            self.warnings.push(Diagnostic {
+                reason: Reason::MetadataIgnored,
+                ..Diagnostic::at(document, &base.clone().join(field), message)
+            });
+        }
+
         let read = match type_of(node) {
             Ok(Type::Object(kind)) => {
                 let value = as_stored(node);
@@ -212,7 +222,12 @@ fn as_stored(node: &Node) -> Value {
 }
 
 /// The kinds in which other objects can show an error.
-const COMPARED_KINDS: [&str; 12] = [
+const COMPARED_KINDS: [&str; 17] = [
+    "Gateway",
+    "ServiceExport",
+    "FailoverPolicy",
+    "TrafficOverride",
+    "RateLimitPolicy",
     "EnvoyFilter",
     "PeerAuthentication",
     "VirtualService",
@@ -299,96 +314,6 @@ fn convert_booleans(value: &mut Value, path: &[Step]) -> bool {
                 is_converted |= convert_booleans(item, rest);
             }
             is_converted
-        }
-    }
-}
-
-/// What `apiVersion` and `kind` say.
-enum Type<'a> {
-    Object(&'static AnyKind),
-    /// A `v1` List and its items.
-    List(&'a [Node]),
-    /// Another kind, and why it is not read.
-    Unused(Reason, String),
-}
-
-const SECURITY_API: &str = "security.istio.io";
-
-fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
-    let text = |key: &str| match node.get(key) {
-        None => Err(Finding::new(
-            FieldPath::of(&[key]),
-            "is missing: not a Kubernetes object",
-        )),
-        Some(value) => value
-            .text()
-            .ok_or_else(|| Finding::new(FieldPath::of(&[key]), "is not a text")),
-    };
-
-    let kind = text("kind")?;
-    let api_version = text("apiVersion")?;
-    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    if (group, version, kind) == ("", "v1", "List") {
-        let items = node.get("items").and_then(Node::items);
-        return items
-            .map(Type::List)
-            .ok_or_else(|| Finding::new(FieldPath::of(&["items"]), "is not a list"));
-    }
-
-    if kind == "EnvoyFilter" && istio::is_built_in_filter(&node.to_json()) {
-        let message = format!(
-            "{kind} is not needed: {}",
-            istio::INSTEAD_OF_BUILT_IN_FILTER
-        );
-        return Ok(Type::Unused(Reason::NotSupported, message));
-    }
-
-    if kind == "Ingress" && istio::ingress_class(&node.to_json()) == Some(istio::CLASS) {
-        return Ok(Type::Unused(
-            Reason::NotSupported,
-            istio::INSTEAD_OF_INGRESS.to_owned(),
-        ));
-    }
-
-    let known = KINDS
-        .iter()
-        .chain(FILE_KINDS)
-        .find(|known| known.resource.group == group && known.resource.kind == kind);
-
-    match known {
-        Some(known) if known.resource.versions.contains(&version) => Ok(Type::Object(known)),
-        Some(known) => {
-            let versions = known.resource.versions.join(" or ");
-            let message = format!("{kind} is read in version {versions} of its group only");
-            Err(Finding::new(FieldPath::of(&["apiVersion"]), message))
-        }
-        None if group == SECURITY_API => Err(Finding::new(
-            FieldPath::of(&["kind"]),
-            "is not AuthorizationPolicy, PeerAuthentication or RequestAuthentication",
-        )),
-        None => {
-            let short = |text: &str| text.chars().take(64).collect::<String>();
-            let kind = short(kind);
-            let api_version = short(api_version);
-
-            Ok(if kind == "IstioOperator" {
-                Type::Unused(
-                    Reason::NotSupported,
-                    format!(
-                        "{kind} has no effect here: isthmus migrate turns it into chart values"
-                    ),
-                )
-            } else if istio::is_mesh_api(group) {
-                // Users expect an effect.
-                let message =
-                    format!("{kind} ({api_version}) has no effect: Isthmus does not support it");
-                Type::Unused(Reason::NotSupported, message)
-            } else {
-                Type::Unused(
-                    Reason::NotRead,
-                    format!("{kind} ({api_version}) is not read by this source"),
-                )
-            })
         }
     }
 }

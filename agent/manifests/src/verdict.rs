@@ -170,10 +170,12 @@ fn decode(object: &Value, cluster_domain: &ClusterDomain) -> (Option<Comparison>
     }
 
     let (mut found, problems) = read();
-    match problems
-        .iter()
-        .find(|problem| problem.reason != Reason::FieldIgnored)
-    {
+    match problems.iter().find(|problem| {
+        !matches!(
+            problem.reason,
+            Reason::FieldIgnored | Reason::MetadataIgnored
+        )
+    }) {
         Some(problem) if problem.reason == Reason::NotRead => return (None, None),
         Some(problem) => {
             let field = problem

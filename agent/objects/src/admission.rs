@@ -62,7 +62,7 @@ pub fn review(object: &Value, cluster_domain: &ClusterDomain) -> Option<Objectio
             .err()
             .filter(|finding| finding.verdict == Verdict::Invalid || kind.resource.is_of_istio())?;
 
-    let is_certain = group == "isthmus.dev"
+    let is_certain = kind.resource.is_of_isthmus()
         || (kind.resource.is_of_istio()
             && finding.verdict == Verdict::Invalid
             && is_invalid_in_istio(&finding.message));

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use federation_model::PortName;
 use federation_model::ids::InvalidId;
+use federation_model::spelling::{nearest, suggestion};
 
 use crate::{FieldPath, Finding};
 
@@ -57,21 +58,8 @@ pub(crate) fn subdomain(name: &str) -> Result<(), Finding> {
 
 /// Describes an unknown field, with the name that was probably meant.
 pub(crate) fn unknown_field(name: &str, known: &[&str]) -> String {
-    match similar(name, known) {
-        Some(similar) => format!("is an unknown field; did you mean {similar}?"),
-        None => "is an unknown field".to_owned(),
-    }
-}
-
-/// The known name of which `name` is probably a misspelling.
-pub(crate) fn similar<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
-    let name = short(name).to_lowercase();
-    let distance = |known: &&str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
-    known
-        .iter()
-        .copied()
-        .min_by_key(distance)
-        .filter(|known| distance(known) <= 2)
+    let similar = nearest(name, known.iter().copied());
+    format!("is an unknown field{}", suggestion(similar))
 }
 
 /// The number, protocol and name of a port at `path`.

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use agent_policy::ClusterDomain;
 use federation_model::ids::InvalidId;
+use federation_model::spelling::nearest;
 use federation_model::{Namespace, ServiceId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -88,7 +89,7 @@ impl Finding {
         let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
         if message.starts_with("unknown ")
             && let Some((name, known)) = quoted.split_first()
-            && let Some(similar) = checks::similar(name, known)
+            && let Some(similar) = nearest(name, known.iter().copied())
         {
             message = format!("{message}; did you mean {similar}?");
         }

@@ -148,16 +148,18 @@ fn order(
         (None, None, Some(weights)) => {
             check_count("weights", weights.len())?;
 
-            match weights
-                .iter()
-                .find(|(_, weight)| !(1..=MAX_WEIGHT).contains(*weight))
+            if let Some((cluster, weight)) =
+                weights.iter().find(|(_, weight)| **weight > MAX_WEIGHT)
             {
-                Some((cluster, weight)) => {
-                    let message = format!("{cluster} has weight {weight}; use 1 to {MAX_WEIGHT}");
-                    Err(invalid("weights", message))
-                }
-                None => Ok(Order::Weights(weights)),
+                let message = format!("{cluster} has weight {weight}; use 0 to {MAX_WEIGHT}");
+                return Err(invalid("weights", message));
             }
+
+            if weights.values().all(|weight| *weight == 0) {
+                return Err(invalid("weights", "needs a weight above 0"));
+            }
+
+            Ok(Order::Weights(weights))
         }
         _ => Err(invalid(
             "order",
@@ -247,7 +249,7 @@ mod tests {
     #[test]
     fn every_field_is_read() {
         let spec = json!({
-            "weights": {"west": 3, "south": 1}, "threshold": 50, "maxShare": 80, "minClusters": 2,
+            "weights": {"west": 3, "south": 0}, "threshold": 50, "maxShare": 80, "minClusters": 2,
             "allowedRegions": ["eu"], "return": {"afterSeconds": 5},
         });
 
@@ -284,7 +286,11 @@ mod tests {
             ),
             (
                 json!({"weights": {"a": 0}}),
-                "spec.weights: a has weight 0; use 1 to 1000000",
+                "spec.weights: needs a weight above 0",
+            ),
+            (
+                json!({"weights": {"a": 0, "b": 1_000_001}}),
+                "spec.weights: b has weight 1000001; use 0 to 1000000",
             ),
             (
                 json!({"minClusters": 65}),

@@ -73,6 +73,7 @@ mod kind;
 mod label_selector;
 mod list;
 mod local_objects;
+pub mod names;
 mod namespace;
 mod network_policy;
 mod object_state;

@@ -109,6 +109,11 @@ impl Resource {
         self.group.ends_with(".istio.io")
     }
 
+    /// Whether it belongs to the API of Isthmus.
+    pub fn is_of_isthmus(&self) -> bool {
+        self.group == "isthmus.dev"
+    }
+
     /// Whether every API server has it. Other kinds come with CRDs.
     pub fn is_built_in(&self) -> bool {
         matches!(self.group, "" | "discovery.k8s.io" | "networking.k8s.io")

@@ -6,17 +6,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::local_objects::put;
-use crate::{Document, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored};
-
-/// Prefix of the agent's annotations.
-const ANNOTATION_PREFIX: &str = "isthmus.dev/";
+use crate::{Document, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, names};
 
 /// A ServiceExport without its status.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceExport {
-    /// The object's own annotations under `isthmus.dev/`.
+    /// The object's own annotations for Isthmus, also misspelled ones.
     pub annotations: BTreeMap<String, String>,
-    /// The names of its own labels under `isthmus.dev/`. They have no effect, and are probably
+    /// The names of its own labels for Isthmus. They have no effect, and are probably
     /// meant as annotations.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_labels: BTreeSet<String>,
@@ -29,15 +26,8 @@ pub struct ServiceExport {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Manifest {
-    metadata: Metadata,
+    metadata: names::Metadata,
     spec: Option<Spec>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Metadata {
-    annotations: Option<BTreeMap<String, String>>,
-    labels: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -65,14 +55,12 @@ impl Kind for ServiceExport {
 
         let spec = spec.unwrap_or_default();
         let mut annotations = metadata.annotations.unwrap_or_default();
-        annotations.retain(|key, _| key.starts_with(ANNOTATION_PREFIX));
+        annotations.retain(|key, _| names::is_related(key));
 
         let labels = metadata.labels.unwrap_or_default().into_keys();
         Ok(Self {
             annotations,
-            own_labels: labels
-                .filter(|label| label.starts_with(ANNOTATION_PREFIX))
-                .collect(),
+            own_labels: labels.filter(|label| names::is_related(label)).collect(),
             exported_labels: spec.exported_labels.unwrap_or_default(),
             exported_annotations: spec.exported_annotations.unwrap_or_default(),
         })

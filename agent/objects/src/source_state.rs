@@ -1,10 +1,14 @@
 //! The state of a source of objects: what it has read, and what is wrong with it.
 
-use std::collections::BTreeSet;
+mod reason;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
+pub use self::reason::Reason;
 use crate::{FieldPath, LocalObjects, ObjectKey, Resource};
 
 /// The last valid objects and the current problems.
@@ -17,6 +21,21 @@ pub struct SourceState {
     /// Whether the source has been read since the start. Until then, empty `objects` mean
     /// "unknown".
     pub loaded: bool,
+    /// The versions of all resources of the group `isthmus.dev`, also of invalid ones.
+    pub generations: Arc<Generations>,
+}
+
+/// Resources by kind and key. Empty for files.
+pub type Generations = BTreeMap<(&'static Resource, ObjectKey), Generation>;
+
+/// The version of a resource that its conditions describe.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(default)]
+pub struct Generation {
+    /// `metadata.uid`.
+    pub uid: String,
+    /// `metadata.generation`.
+    pub generation: i64,
 }
 
 impl SourceState {
@@ -75,113 +94,33 @@ pub enum Severity {
     Warning,
 }
 
-/// Categories of problems, also used as metric labels.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Reason {
-    /// The directory or the file cannot be read.
-    Unreadable,
-    /// More files, or more bytes in one, than are allowed.
-    TooLarge,
-    /// Not UTF-8.
-    NotText,
-    /// Invalid YAML or a duplicate key.
-    Syntax,
-    /// Too deeply nested, too many nodes, or too many expanded anchors.
-    TooComplex,
-    /// A field has an invalid value.
-    Field,
-    /// Another document already defines the object.
-    Duplicate,
-    /// A kind that the source does not need.
-    NotRead,
-    /// A kind of another service mesh or of the Gateway API that Isthmus does not support.
-    NotSupported,
-    /// A field has no effect. The rest of its resource applies.
-    FieldIgnored,
-    /// File notifications do not work; the directory is polled.
-    NotWatched,
-    /// The API server does not serve the kind; its CRD is missing.
-    NotServed,
-    /// The agent's role lacks a rule.
-    Forbidden,
-    /// The API server cannot be reached or fails.
-    Unreachable,
-    /// The objects are from a snapshot of an earlier run.
-    Stale,
-    /// A routing resource names a Service that does not exist.
-    UnknownService,
-    /// A routing resource names a port that the Service does not have.
-    UnknownPort,
-    /// A routing resource names a subset that no DestinationRule defines.
-    UnknownSubset,
-    /// A route refers to a backend that is neither a Service nor a ServiceImport.
-    UnsupportedBackend,
-    /// A VirtualService delegates to one that cannot be used.
-    InvalidDelegate,
-    /// No endpoint has the labels of a subset.
-    EmptySubset,
-    /// A rule never applies, because earlier ones match all of its requests.
-    HiddenRule,
-    /// HTTP routes or policies belong to a port on which no proxy reads HTTP.
-    NotHttp,
-    /// HTTP policies or a waypoint apply to a port without a declared protocol.
-    UndeclaredProtocol,
-    /// The weights of a VirtualService do not add up to 100.
-    Weights,
-    /// An older DestinationRule has the same host, so that this one is ignored.
-    SameHost,
-    /// A DestinationRule is ignored, because it is for a Service in another namespace.
-    OtherNamespace,
-    /// A VirtualService names an Istio Gateway that does not exist.
-    UnknownGateway,
-    /// No server of its Gateways has a host of a VirtualService.
-    UnusedHost,
-    /// Another server of a Gateway uses the port or the host.
-    ServerConflict,
-    /// A certificate of a Gateway is missing or invalid.
-    InvalidCertificate,
-    /// No pod has the labels of a policy.
-    SelectsNothing,
-    /// A policy names a client that does not exist.
-    UnknownClient,
-    /// A rule allows only what another policy denies.
-    ContradictingRules,
-    /// A policy denies an identity, but pods accept clients without one.
-    PlainText,
-    /// A client sends plaintext, which a PeerAuthentication would deny.
-    RefusedClient,
-    /// Tokens are checked, but none is required.
-    TokenNotRequired,
-    /// A security policy needs a root namespace to reach its workloads.
-    NotRootNamespace,
-    /// No policy applies to a Service, although its namespace has some.
-    OpenService,
-    /// A `CUSTOM` policy or a Telemetry names a provider that is not configured.
-    UnknownProvider,
-    /// A `CUSTOM` policy denies without asking its authorizer.
-    AuthorizerNotAsked,
-    /// An older Telemetry applies to the same workloads, so that this one is ignored.
-    SameWorkloads,
-    /// An Envoy rejects what the agent generates from the resource.
-    RejectedByProxy,
-    /// A ServiceEntry or an EndpointSlice names an address that has another owner.
-    AddressInUse,
-    /// The ServiceEntries, DestinationRules or routes of a namespace are too large together.
-    QuotaExceeded,
-    /// An Istio Gateway no longer gets pods outside of its namespace.
-    GatewayMoved,
-    /// A DestinationRule names files that the proxies of other namespaces do not load.
-    FileNotAllowed,
-    /// A Gateway cannot publish a global host, or has an invalid annotation for it.
-    GlobalHostIgnored,
-}
-
 impl Problem {
     /// Whether a security policy is not enforced as written.
     pub fn concerns_security(&self) -> bool {
         matches!(&self.object, Some(Subject::Object(kind, _)) if crate::is_security_policy(kind))
             && (self.severity == Severity::Error || self.reason == Reason::NotRootNamespace)
+    }
+
+    /// Whether a resource or a file does not apply as it is written.
+    pub fn means_ignored(&self) -> bool {
+        // Istio's policies often select workloads that are scaled to zero, or run elsewhere.
+        let selects_nothing = self.reason == Reason::SelectsNothing
+            && self
+                .resource()
+                .is_some_and(|(kind, _)| kind.is_of_isthmus());
+        let is_ignored = self.severity == Severity::Error
+            || Reason::OF_IGNORED.contains(&self.reason)
+            || selects_nothing;
+
+        is_ignored && !matches!(self.object, Some(Subject::Other(_)))
+    }
+
+    /// The field, if it is known, and the message.
+    pub fn cause(&self) -> String {
+        match &self.field {
+            Some(field) => format!("{field}: {}", self.message),
+            None => self.message.clone(),
+        }
     }
 
     /// Those of `current` that are not in `last`.
@@ -238,122 +177,6 @@ impl Problem {
     }
 }
 
-impl Reason {
-    /// Every reason of a problem in a [`SourceState`].
-    pub const OF_SOURCES: [Self; 15] = [
-        Self::Unreadable,
-        Self::TooLarge,
-        Self::NotText,
-        Self::Syntax,
-        Self::TooComplex,
-        Self::Field,
-        Self::Duplicate,
-        Self::NotRead,
-        Self::NotSupported,
-        Self::FieldIgnored,
-        Self::NotWatched,
-        Self::NotServed,
-        Self::Forbidden,
-        Self::Unreachable,
-        Self::Stale,
-    ];
-
-    /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 32] = [
-        Self::NotRootNamespace,
-        Self::UnknownService,
-        Self::UnknownPort,
-        Self::UnknownSubset,
-        Self::UnsupportedBackend,
-        Self::InvalidDelegate,
-        Self::EmptySubset,
-        Self::HiddenRule,
-        Self::NotHttp,
-        Self::UndeclaredProtocol,
-        Self::Weights,
-        Self::SameHost,
-        Self::OtherNamespace,
-        Self::UnknownGateway,
-        Self::UnusedHost,
-        Self::ServerConflict,
-        Self::InvalidCertificate,
-        Self::SelectsNothing,
-        Self::UnknownClient,
-        Self::ContradictingRules,
-        Self::PlainText,
-        Self::TokenNotRequired,
-        Self::OpenService,
-        Self::UnknownProvider,
-        Self::AuthorizerNotAsked,
-        Self::SameWorkloads,
-        Self::RejectedByProxy,
-        Self::AddressInUse,
-        Self::QuotaExceeded,
-        Self::GatewayMoved,
-        Self::FileNotAllowed,
-        Self::GlobalHostIgnored,
-    ];
-
-    /// The name of the variant, as the reason of Events and conditions: `UnknownService`.
-    pub fn camel_case(self) -> String {
-        format!("{self:?}")
-    }
-
-    /// The value of metric labels and JSON fields.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Unreadable => "unreadable",
-            Self::TooLarge => "too_large",
-            Self::NotText => "not_text",
-            Self::Syntax => "syntax",
-            Self::TooComplex => "too_complex",
-            Self::Field => "field",
-            Self::Duplicate => "duplicate",
-            Self::NotRead => "not_read",
-            Self::NotSupported => "not_supported",
-            Self::FieldIgnored => "field_ignored",
-            Self::NotWatched => "not_watched",
-            Self::NotServed => "not_served",
-            Self::Forbidden => "forbidden",
-            Self::Unreachable => "unreachable",
-            Self::Stale => "stale",
-            Self::UnknownService => "unknown_service",
-            Self::UnknownPort => "unknown_port",
-            Self::UnknownSubset => "unknown_subset",
-            Self::UnsupportedBackend => "unsupported_backend",
-            Self::InvalidDelegate => "invalid_delegate",
-            Self::EmptySubset => "empty_subset",
-            Self::HiddenRule => "hidden_rule",
-            Self::NotHttp => "not_http",
-            Self::UndeclaredProtocol => "undeclared_protocol",
-            Self::Weights => "weights",
-            Self::SameHost => "same_host",
-            Self::OtherNamespace => "other_namespace",
-            Self::UnknownGateway => "unknown_gateway",
-            Self::UnusedHost => "unused_host",
-            Self::ServerConflict => "server_conflict",
-            Self::InvalidCertificate => "invalid_certificate",
-            Self::SelectsNothing => "selects_nothing",
-            Self::UnknownClient => "unknown_client",
-            Self::ContradictingRules => "contradicting_rules",
-            Self::PlainText => "plain_text",
-            Self::RefusedClient => "refused_client",
-            Self::TokenNotRequired => "token_not_required",
-            Self::OpenService => "open_service",
-            Self::UnknownProvider => "unknown_provider",
-            Self::AuthorizerNotAsked => "authorizer_not_asked",
-            Self::SameWorkloads => "same_workloads",
-            Self::RejectedByProxy => "rejected_by_proxy",
-            Self::AddressInUse => "address_in_use",
-            Self::QuotaExceeded => "quota_exceeded",
-            Self::GatewayMoved => "gateway_moved",
-            Self::FileNotAllowed => "file_not_allowed",
-            Self::GlobalHostIgnored => "global_host_ignored",
-            Self::NotRootNamespace => "not_root_namespace",
-        }
-    }
-}
-
 impl From<&str> for Subject {
     fn from(text: &str) -> Self {
         Self::Other(text.to_owned())
@@ -388,9 +211,6 @@ impl fmt::Display for Problem {
             write!(f, ":{position}")?;
         }
 
-        match &self.field {
-            Some(field) => write!(f, ": {field}: {}", self.message),
-            None => write!(f, ": {}", self.message),
-        }
+        write!(f, ": {}", self.cause())
     }
 }

@@ -3,11 +3,13 @@
 //!
 //! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) →
 //! [`parents`] → [`hidden_rules`] → [`destination_rule`] → [`external_hosts`] → [`gateways`];
-//! [`access`] → [`undeclared_protocol`]; [`telemetry`].
+//! [`access`] → [`undeclared_protocol`]; [`telemetry`]; [`rate_limits`]. [`clusterset`] checks
+//! FailoverPolicies and TrafficOverrides, and [`unapplied`] what only manifests show.
 
 mod access;
 mod ambient;
 mod authorizers;
+pub mod clusterset;
 mod destination_rule;
 mod envoy_filter;
 mod external_hosts;
@@ -15,11 +17,13 @@ mod gateways;
 mod hidden_rules;
 mod inventory;
 mod parents;
+pub mod rate_limits;
 mod root_namespace;
 mod route_resource;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+pub mod unapplied;
 mod undeclared_protocol;
 
 use std::borrow::Cow;
@@ -72,6 +76,7 @@ impl Analyzer {
     /// The findings; `None` if nothing changed that they depend on.
     pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<Problem>> {
         let mut resources = LocalObjects {
+            gateways: objects.gateways.clone(),
             istio_gateways: objects.istio_gateways.clone(),
             authorization_policies: objects.authorization_policies.clone(),
             request_authentications: objects.request_authentications.clone(),
@@ -150,7 +155,9 @@ pub fn check(
     }
 
     undeclared_protocol::check(objects, inventory, &mut check);
+    rate_limits::check(objects, &mut check);
     access::check(objects, check);
+    findings.extend(ambient::unknown_waypoints(objects, inventory));
     findings.extend(
         servers::by_selector(&objects.istio_gateways, settings)
             .filter_map(|server| server.finding()),
@@ -219,11 +226,10 @@ fn check_each_kind(
 
 /// Checks the resources in files. The cluster can have other services.
 pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Problem> {
-    check(
-        objects,
-        &Inventory::without_federation(objects, None, settings),
-        settings,
-    )
+    let inventory = Inventory::without_federation(objects, None, settings);
+    let mut findings = check(objects, &inventory, settings);
+    findings.extend(unapplied::check(objects, None));
+    findings
 }
 
 /// Checks one resource.

@@ -125,6 +125,21 @@ Empty for the earlier default, because the components of that release reject the
 annotations: {admissions.enforcer/disabled: "true"}
 {{- end }}
 
+{{- /* An agent that may not write cannot publish the certificate of the webhook. */}}
+{{- define "isthmus.hasValidation" -}}
+{{- if and .Values.agent.enabled (or .Values.agent.write (include "isthmus.hasSidecars" .)) }}true{{ end }}
+{{- end }}
+
+{{- /* What the validating webhooks have in common. */}}
+{{- define "isthmus.validatingWebhook" -}}
+admissionReviewVersions: [v1]
+sideEffects: None
+failurePolicy: Ignore
+timeoutSeconds: 3
+clientConfig:
+  service: {name: isthmus-agent, namespace: {{ .Release.Namespace }}, path: /validate, port: 443}
+{{- end }}
+
 {{- /* What the webhooks for sidecars have in common. */}}
 {{- define "isthmus.webhook" -}}
 admissionReviewVersions: [v1]

@@ -32,7 +32,7 @@ spec:
     {{- if dig "ambient" "machines" false .Values.AsMap }}
     - {name: machines, port: 15016}
     {{- end }}
-    {{- if include "isthmus.hasSidecars" . }}
+    {{- if include "isthmus.hasValidation" . }}
     - {name: webhook, port: 443, targetPort: webhook}
     {{- end }}
 ---
@@ -139,6 +139,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IPS
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
+            {{- if and (include "isthmus.hasValidation" .) (not (include "isthmus.hasSidecars" .)) }}
+            - {name: ISTHMUS_WEBHOOK_LISTEN, value: "{{ .Values.listenAddress }}:{{ include "isthmus.webhookPort" . }}"}
+            {{- end }}
             # For `isthmus-agent check`. The root filesystem is read-only.
             - {name: TMPDIR, value: /var/lib/isthmus}
             {{- include "isthmus.proxyEnv" . }}
@@ -153,7 +156,7 @@ spec:
             - {name: global-dns, containerPort: 15054, protocol: UDP}
             - {name: global-dns-tcp, containerPort: 15054, protocol: TCP}
             {{- end }}
-            {{- if include "isthmus.hasSidecars" . }}
+            {{- if include "isthmus.hasValidation" . }}
             - {name: webhook, containerPort: {{ include "isthmus.webhookPort" . }}}
             {{- end }}
           {{- include "isthmus.probes" "http" | nindent 10 }}

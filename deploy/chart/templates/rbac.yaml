@@ -29,6 +29,7 @@ rules:
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [get, list, watch, create, patch, delete]}
   - {apiGroups: [about.k8s.io], resources: [clusterproperties], verbs: [get, list, watch, create, patch, delete]}
   - {apiGroups: [isthmus.dev], resources: [failoverpolicies, ratelimitpolicies, trafficoverrides], verbs: [get, list, watch]}
+  - {apiGroups: [isthmus.dev], resources: [failoverpolicies/status, ratelimitpolicies/status, trafficoverrides/status], verbs: [patch]}
   - apiGroups: [security.istio.io]
     resources: [peerauthentications, authorizationpolicies, requestauthentications]
     verbs: [get, list, watch]

@@ -113,10 +113,6 @@ rules:
     resources: [mutatingwebhookconfigurations]
     resourceNames: [isthmus-sidecars]
     verbs: [get, watch, patch]
-  - apiGroups: [admissionregistration.k8s.io]
-    resources: [validatingwebhookconfigurations]
-    resourceNames: [isthmus-validation]
-    verbs: [get, watch, patch]
   - {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod cluster;
 pub mod cluster_record;
 mod connectivity;
+pub mod diagnostics;
 pub mod drain;
 mod endpoint_list;
 mod error;

@@ -9,6 +9,7 @@ mod drain;
 mod drain_target;
 mod explain;
 mod failover;
+mod help;
 mod machine;
 mod members;
 mod migrate;
@@ -17,6 +18,7 @@ mod proxy;
 mod recovery;
 mod setup;
 mod snapshot;
+mod target;
 mod token;
 mod top;
 mod trust;
@@ -34,7 +36,7 @@ pub use self::dashboard::DashboardArgs;
 pub use self::dns::{DnsCommand, GrantArgs, NameServerArg, ZoneArgs};
 pub use self::drain::{DrainArgs, ScopeArgs, UndrainArgs};
 pub use self::drain_target::DrainTarget;
-pub use self::explain::RequestArgs;
+pub use self::explain::{ExplainArgs, RequestArgs};
 pub use self::failover::{FailoverCommand, RehearseArgs};
 pub use self::machine::{MachineCommand, MachineTokenArgs};
 pub use self::members::MembersCommand;
@@ -47,11 +49,12 @@ pub use self::setup::{
     UninstallArgs, UpgradeArgs,
 };
 pub use self::snapshot::SnapshotCommand;
+pub use self::target::{Target, TargetArgs};
 pub use self::token::{TokenCommand, TokenFormat};
 pub use self::top::{TopArgs, TopOrder};
 pub use self::trust::{ClustersCommand, TrustCommand};
+use self::values::parse_seconds;
 pub(crate) use self::values::parse_service;
-use self::values::{parse_key, parse_seconds, parse_service_or_host};
 use crate::setup::checks::Check;
 
 const EXAMPLES: &str = "\
@@ -116,17 +119,10 @@ Examples:
   isthmus services --all            # also those that no cluster exports any more
   isthmus services -o json";
 
-const EXPLAIN_EXAMPLES: &str = "\
+const LATENCY_EXAMPLES: &str = "\
 Examples:
-  isthmus explain echo.demo --from east
-  isthmus explain demo/echo --from east -o json
-  isthmus explain shop/web --pod shop/client-6c9f   # the sidecar of this pod
-
-  # Show which rule a request follows, for example of a VirtualService or an HTTPRoute
-  isthmus explain shop/web --pod shop/client-6c9f --path '/cart?id=1' --header 'end-user: jason'
-
-  # The same for a client outside of the mesh, which connects to a Gateway
-  isthmus explain shop.example.com --gateway shop/edge --path /cart";
+  isthmus latency
+  isthmus latency -o json   # with the 90th and 99th percentiles";
 
 const AUDIT_EXAMPLES: &str = "\
 Examples:
@@ -160,10 +156,10 @@ Example:
 #[command(name = "isthmus", version = crate::verbs::version::with_commit(), after_help = EXAMPLES)]
 pub struct Arguments {
     /// Server addresses and credentials.
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = help::GLOBAL_OPTIONS)]
     pub connection: ConnectionArgs,
     /// Output format.
-    #[arg(short, long, value_enum, global = true, default_value_t = Format::Table)]
+    #[arg(short, long, value_enum, global = true, default_value_t = Format::Table, help_heading = help::GLOBAL_OPTIONS)]
     pub output: Format,
     /// The command to run.
     #[command(subcommand)]
@@ -293,6 +289,9 @@ pub enum Verb {
         #[arg(long, value_name = "CLUSTER")]
         from: Option<ClusterId>,
     },
+    /// Show the round-trip times between the east-west gateways of all clusters.
+    #[command(after_help = LATENCY_EXAMPLES)]
+    Latency,
     /// Show rate, failures, latency and mTLS by workload, as in the dashboard's graph.
     ///
     /// Rates count requests, and connections for TCP. Without the chart value telemetry.enabled,
@@ -328,29 +327,8 @@ pub enum Verb {
     ///
     /// With --from, fails if the service is not reachable from that cluster. With --pod, lists the
     /// HTTP routes; with --method, --path or --header, shows what happens to this request.
-    #[command(after_help = EXPLAIN_EXAMPLES)]
-    Explain {
-        /// Service: echo.demo, demo/echo or echo.demo.svc.clusterset.local. With --pod, also the
-        /// host of a ServiceEntry. With --gateway, the host that the client requests.
-        #[arg(value_parser = parse_service_or_host)]
-        service: ServiceId,
-        /// Client cluster.
-        #[arg(long, value_name = "CLUSTER", required_unless_present_any = ["pod", "gateway", "method", "path", "headers"])]
-        from: Option<ClusterId>,
-        /// Client pod. Asks the agent of its cluster, and not the federation servers.
-        #[arg(long, value_name = "NAMESPACE/POD", conflicts_with = "from")]
-        pod: Option<String>,
-        /// An ingress gateway, to which a client outside of the mesh connects. Asks the agent of
-        /// its cluster.
-        #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["from", "pod"], value_parser = parse_key)]
-        gateway: Option<String>,
-        /// A request of the client.
-        #[command(flatten)]
-        request: RequestArgs,
-        /// The cluster of the pod or Gateway.
-        #[command(flatten)]
-        cluster: KubectlArgs,
-    },
+    #[command(after_help = explain::EXAMPLES)]
+    Explain(ExplainArgs),
     /// Explain DNS answers, and manage global hosts: public names that several clusters serve.
     #[command(subcommand)]
     Dns(DnsCommand),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use federation_api::convert::drain::ActiveDrain;
-use federation_health::CallHealth;
+use federation_health::{CallHealth, Diagnostics};
 use federation_model::capacity::{ClientLoads, Demand, NO_LOADS};
 use federation_model::failover::scenario::FailoverInputsByCluster;
 use federation_model::failover::{Caller, Ranking, Routing, Stranded};
@@ -23,6 +23,8 @@ pub struct CatalogView {
     pub failover_inputs: FailoverInputsByCluster,
     /// The unhealthy calls of the cluster whose part this is.
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
+    /// What the connected agents report about their clusters. Only in the whole catalog.
+    pub diagnostics: BTreeMap<ClusterId, Diagnostics>,
     /// Bytes per second within the last minute, by sending and receiving cluster. Only commands
     /// that show them read them.
     pub throughput: BTreeMap<(ClusterId, ClusterId), u64>,

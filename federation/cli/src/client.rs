@@ -210,6 +210,7 @@ impl Client {
             failover_inputs: catalog.failover_inputs,
             unhealthy_calls: catalog.unhealthy_calls,
             unregistered_clusters: catalog.unregistered_clusters,
+            diagnostics: catalog.diagnostics,
             ..CatalogView::default()
         })
     }

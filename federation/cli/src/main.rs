@@ -2,8 +2,6 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 fn main() -> ExitCode {
-    federation_cli::run(federation_cli::Arguments::parse())
+    federation_cli::run(federation_cli::Arguments::from_process())
 }

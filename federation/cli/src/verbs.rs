@@ -20,6 +20,7 @@ mod gather;
 pub mod inject;
 mod install;
 mod join;
+pub mod latency;
 mod machine;
 pub mod members;
 pub mod migrate;
@@ -101,6 +102,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             &traffic::fetch(&connect().await?, service.as_ref(), from.as_ref()).await?,
             output,
         ),
+        Verb::Latency => {
+            without_servers::list(&connection, output, latency::fetch, latency::report).await
+        }
         Verb::Top(arguments) => top::run(&connect().await?, &arguments, output).await,
         Verb::Dashboard(arguments) => dashboard::run(&connection, &arguments, output).await,
         Verb::Clusters {
@@ -119,41 +123,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             })
             .await
         }
-        Verb::Explain {
-            service,
-            gateway: Some(gateway),
-            request,
-            cluster,
-            ..
-        } => print(
-            &explain_gateway::fetch(&cluster, &service, &gateway, &request).await?,
-            output,
-        ),
-        Verb::Explain {
-            pod: None, request, ..
-        } if request.is_present() => Err(explain_request::without_pod()),
-        Verb::Explain {
-            service,
-            from: Some(from),
-            ..
-        }
-        | Verb::Failover(FailoverCommand::Explain { service, from }) => {
-            without_servers::explain(&connection, &service, &from, output).await
-        }
-        // One of the arguments is required.
-        Verb::Explain {
-            service,
-            from: None,
-            pod,
-            request,
-            cluster,
-            gateway: None,
-        } => {
-            let pod = pod.unwrap_or_default();
-            print(
-                &explain_pod::fetch(&cluster, &service, &pod, &request).await?,
-                output,
-            )
+        Verb::Explain(arguments) => explain::run(&connection, arguments, output).await,
+        Verb::Failover(FailoverCommand::Explain { target, from }) => {
+            without_servers::explain(&connection, &target.parse()?, &from, output).await
         }
         Verb::Dns(command) => dns::run(&connection, command, output).await,
         Verb::Drain(arguments) => drain::drain(&connection, &arguments, output).await,

@@ -9,7 +9,7 @@ use federation_api::CATALOG_AGE;
 use federation_api::convert::ConvertError;
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;
-use federation_health::CallHealth;
+use federation_health::{CallHealth, Diagnostics};
 use federation_kit::grpc::ChannelActivity;
 use federation_model::{
     Bundle, ClusterId, FailoverInputs, FederationView, Revision, ServiceId, TrustDomain, UnixMillis,
@@ -82,6 +82,8 @@ pub struct CatalogSnapshot {
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
     /// Clusters that have redeemed a join token, and that no agent has registered yet.
     pub unregistered_clusters: Vec<String>,
+    /// What the agents report about their clusters. Only with the whole catalog.
+    pub diagnostics: BTreeMap<ClusterId, Diagnostics>,
 }
 
 impl AdminClient {
@@ -408,6 +410,10 @@ impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
         let unhealthy_calls = unhealthy
             .map(<(ServiceId, CallHealth)>::try_from)
             .collect::<Result<_, _>>()?;
+        let diagnostics = from.diagnostics.into_iter();
+        let diagnostics = diagnostics
+            .filter_map(|(cluster, reported)| Some((cluster.parse().ok()?, reported.into())))
+            .collect();
         let leader_time = UnixMillis(from.leader_unix_millis);
 
         Ok(Self {
@@ -416,6 +422,7 @@ impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
             failover_inputs,
             unhealthy_calls,
             unregistered_clusters: from.unregistered_clusters,
+            diagnostics,
         })
     }
 }

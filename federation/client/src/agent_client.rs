@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use federation_health::measurements::Measurements;
 use federation_kit::channel::run_while;
 use federation_kit::drain::DrainWatcher;
+use federation_model::ServiceId;
 use federation_model::{
     FailoverInputs, FederationView, Revision, SignedOperatorState, TrustDomain,
 };
@@ -88,6 +89,8 @@ pub struct AgentHandle {
     pub renewed: watch::Receiver<Option<Arc<RenewedIdentity>>>,
     /// The last rooms for spill-over. They arrive only while this replica sends the measurements.
     pub rooms: watch::Receiver<Option<Arc<ReceivedRooms>>>,
+    /// The exports to which connections fail, according to the servers.
+    pub failing_exports: watch::Receiver<Vec<ServiceId>>,
     /// Takes the signed states of other clusters, which can name new servers. They are verified.
     pub notices: mpsc::Sender<Arc<SignedOperatorState>>,
 }
@@ -102,6 +105,7 @@ pub struct AgentClient {
     measurer: Option<Measurer>,
     notices: NoticeFollower,
     rooms: watch::Sender<Option<Arc<ReceivedRooms>>>,
+    failing_exports: watch::Sender<Vec<ServiceId>>,
     counts: Option<CountExchange>,
     saver: Option<Saver>,
     is_leader: watch::Receiver<bool>,
@@ -164,6 +168,7 @@ impl AgentClient {
         let (lease_sender, lease) = watch::channel(LeaseStatus::default());
         let (renewed_sender, renewed) = watch::channel(None);
         let (rooms_sender, rooms) = watch::channel(None);
+        let (failing_exports_sender, failing_exports) = watch::channel(Vec::new());
         let (notices, received_notices) = mpsc::channel(MAX_WAITING_NOTICES);
 
         let client = Self {
@@ -212,6 +217,7 @@ impl AgentClient {
             },
             measurer: None,
             rooms: rooms_sender,
+            failing_exports: failing_exports_sender,
             counts: None,
             is_leader: watch::channel(true).1,
         };
@@ -225,6 +231,7 @@ impl AgentClient {
                 lease,
                 renewed,
                 rooms,
+                failing_exports,
                 notices,
             },
         )
@@ -247,6 +254,7 @@ impl AgentClient {
             publication,
             measurements,
             rooms: self.rooms.clone(),
+            failing_exports: self.failing_exports.clone(),
         });
         self
     }

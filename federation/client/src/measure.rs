@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use federation_api::convert::capacity::{Rooms, rooms_from_wire};
 use federation_api::federation as wire;
+use federation_health::diagnostics::MAX_FAILING_EXPORTS;
 use federation_health::measurements::Measurements;
 use federation_kit::long_link::{MAX_ROUND_TRIP, transfer_time};
+use federation_model::ServiceId;
 use prost::Message;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -28,6 +30,7 @@ pub(crate) struct Measurer {
     pub(crate) publication: watch::Receiver<Arc<Publication>>,
     pub(crate) measurements: mpsc::Receiver<Measurements>,
     pub(crate) rooms: watch::Sender<Option<Arc<ReceivedRooms>>>,
+    pub(crate) failing_exports: watch::Sender<Vec<ServiceId>>,
 }
 
 impl Measurer {
@@ -66,6 +69,13 @@ impl Measurer {
                         break;
                     }
                 };
+
+                let failing = response
+                    .failing_exports
+                    .into_iter()
+                    .take(MAX_FAILING_EXPORTS);
+                self.failing_exports
+                    .send_replace(failing.filter_map(|it| it.try_into().ok()).collect());
 
                 match rooms_from_wire(response.rooms) {
                     Ok(rooms) => {

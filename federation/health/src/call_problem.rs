@@ -59,6 +59,8 @@ pub struct CallProblemKey {
 #[derive(Debug, Default)]
 struct Group<'a> {
     callers: BTreeSet<&'a ClusterId>,
+    /// Those among them for which a service is down.
+    failing_callers: BTreeSet<&'a ClusterId>,
     services: BTreeMap<&'a ServiceId, HealthState>,
     since: Option<UnixMillis>,
 }
@@ -173,19 +175,14 @@ impl ClustersetCalls {
                     continue;
                 }
 
-                let measured = matches!(cause, Cause::ConnectionsFail | Cause::RequestsFail);
-                let service_key = measured.then(|| service.clone());
-                let key = CallProblemKey {
-                    cause,
-                    clusters: health.clusters.clone(),
-                    service: service_key,
-                };
+                for key in CallProblemKey::all(cause, health, service, caller) {
+                    let group = groups.entry(key).or_default();
+                    group.add_caller(caller, health.state);
 
-                let group = groups.entry(key).or_default();
-                group.callers.insert(caller);
-                let state = group.services.entry(service).or_insert(health.state);
-                *state = health.state.min(*state);
-                group.since = group.since.into_iter().chain(health.since).min();
+                    let state = group.services.entry(service).or_insert(health.state);
+                    *state = health.state.min(*state);
+                    group.since = group.since.into_iter().chain(health.since).min();
+                }
             }
         }
 
@@ -206,6 +203,32 @@ impl ClustersetCalls {
     }
 }
 
+impl CallProblemKey {
+    /// Both directions of a link have the same key.
+    fn all(
+        cause: Cause,
+        health: &CallHealth,
+        service: &ServiceId,
+        caller: &ClusterId,
+    ) -> Vec<Self> {
+        if cause.is_about_link() {
+            let of_link = |exporter: &ClusterId| Self {
+                cause,
+                clusters: vec![caller.min(exporter).clone(), caller.max(exporter).clone()],
+                service: None,
+            };
+            return health.clusters.iter().map(of_link).collect();
+        }
+
+        let is_measured = matches!(cause, Cause::ConnectionsFail | Cause::RequestsFail);
+        vec![Self {
+            cause,
+            clusters: health.clusters.clone(),
+            service: is_measured.then(|| service.clone()),
+        }]
+    }
+}
+
 impl CallProblem {
     /// A cluster without a gateway reaches no service, while others can reach some.
     pub(super) fn worst_caller(&self) -> Option<&ClusterId> {
@@ -218,7 +241,14 @@ impl CallProblem {
     }
 }
 
-impl Group<'_> {
+impl<'a> Group<'a> {
+    fn add_caller(&mut self, caller: &'a ClusterId, state: HealthState) {
+        self.callers.insert(caller);
+        if state == HealthState::Down {
+            self.failing_callers.insert(caller);
+        }
+    }
+
     fn into_problem(self, key: &CallProblemKey, since: UnixMillis) -> CallProblem {
         let state = self
             .services
@@ -240,6 +270,13 @@ impl Group<'_> {
             0
         };
 
+        // The text and the next command are about the direction that fails.
+        let callers = if key.cause.is_about_link() && state == HealthState::Down {
+            &self.failing_callers
+        } else {
+            &self.callers
+        };
+
         CallProblem {
             state,
             cause: key.cause,
@@ -250,7 +287,7 @@ impl Group<'_> {
                 .collect(),
             down: count(down),
             degraded: count(self.services.len() - down),
-            callers: self.callers.into_iter().cloned().collect(),
+            callers: callers.iter().copied().cloned().collect(),
             since,
         }
     }
@@ -319,6 +356,10 @@ impl fmt::Display for CallProblem {
                     "the east-west gateways of {clusters} do not respond to {callers}: {effect} for {services}"
                 )
             }
+            Cause::LinkDown => write!(
+                f,
+                "the link between {clusters} is down: {effect} for {services} from {callers}"
+            ),
             Cause::CallerOutdated => write!(
                 f,
                 "the release of {callers} cannot reach {clusters} (no inbound address): {effect} for {services}; upgrade {callers}"
@@ -338,6 +379,13 @@ impl fmt::Display for CallProblem {
                 "the failover policy of {callers} allows no relay that leads to {clusters}: {effect} for {services}; add the region \
                  of a relay to allowedRegions"
             ),
+            // Servers of release 0.3 name only the exporters.
+            Cause::DirectLinkCut if self.callers.iter().all(|it| self.clusters.contains(it)) => {
+                write!(
+                    f,
+                    "the direct link between {clusters} is cut: a relay carries the traffic for {services}"
+                )
+            }
             Cause::DirectLinkCut => write!(
                 f,
                 "the direct link from {callers} to {clusters} is cut: a relay carries the traffic for {services}"

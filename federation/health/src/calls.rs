@@ -43,6 +43,8 @@ pub enum Cause {
     NoGateway,
     /// The gateways of the exporting cluster do not respond to the calling one.
     GatewaysUnreachable,
+    /// The same, although they respond to other clusters, or neither cluster reaches the other.
+    LinkDown,
     /// The exporting cluster has no inbound address, and the earlier release of the calling one
     /// connects only directly.
     CallerOutdated,
@@ -93,9 +95,10 @@ impl HealthState {
 
 impl Cause {
     /// All causes.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::NoGateway,
         Self::GatewaysUnreachable,
+        Self::LinkDown,
         Self::CallerOutdated,
         Self::NoRelay,
         Self::NoInternalPort,
@@ -117,6 +120,7 @@ impl Cause {
         match self {
             Self::NoGateway => "no_gateway",
             Self::GatewaysUnreachable => "gateways_unreachable",
+            Self::LinkDown => "link_down",
             Self::CallerOutdated => "caller_outdated",
             Self::NoRelay => "no_relay",
             Self::NoInternalPort => "no_internal_port",
@@ -132,6 +136,11 @@ impl Cause {
             Self::CallerDisconnected => "caller_disconnected",
             Self::Other => "other",
         }
+    }
+
+    /// Whether it is about the link between two clusters, and about neither of them.
+    pub fn is_about_link(self) -> bool {
+        matches!(self, Self::LinkDown | Self::DirectLinkCut)
     }
 
     /// The cause with this name.
@@ -190,6 +199,7 @@ impl fmt::Display for CallHealth {
             Some(Cause::GatewaysUnreachable) => {
                 write!(f, "the east-west gateways of {clusters} do not respond")
             }
+            Some(Cause::LinkDown) => write!(f, "the link to {clusters} is down"),
             Some(Cause::CallerOutdated) => {
                 write!(
                     f,
@@ -505,7 +515,9 @@ impl CallerView<'_> {
         }
 
         match inputs.links.get(&export.cluster).map(|link| link.recovery) {
-            Some(Recovery::Down { since }) => obstacle(Cause::GatewaysUnreachable, Some(since)),
+            Some(Recovery::Down { since }) => {
+                obstacle(self.unreachable_cause(&export.cluster), Some(since))
+            }
             _ => failing(),
         }
     }

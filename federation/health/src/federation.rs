@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::call_problem::CallProblem;
 use super::history::HistoryHealth;
+use super::ignored::IgnoredResource;
 use super::local_failure::{LocalFailure, LocalFailures};
 use super::problem::Problem;
 use super::time::TimeHealth;
@@ -64,6 +65,8 @@ pub struct ProxyProblems {
     pub error: String,
     /// The failures that the agent reports.
     pub failures: LocalFailures,
+    /// The other resources that the agent ignores, in whole or in part.
+    pub ignored: Vec<IgnoredResource>,
 }
 
 /// An agent that is not the one that its cluster belongs to, or that has another trust domain than
@@ -306,6 +309,13 @@ impl ProxyProblems {
                 policies: self.policies.clone(),
             });
         }
+        if !self.ignored.is_empty() {
+            problems.push(Problem::ResourcesIgnored {
+                cluster: self.cluster.clone(),
+                resources: self.ignored.clone(),
+            });
+        }
+
         if !self.pods_without_sidecar.is_empty() {
             problems.push(Problem::PodsWithoutSidecar {
                 cluster: self.cluster.clone(),
@@ -330,6 +340,7 @@ mod tests {
     #[test]
     fn proxies_that_need_attention_are_problems() {
         let proxies = ProxyProblems {
+            ignored: Vec::new(),
             cluster: "east".to_owned(),
             policies: Vec::new(),
             failures: LocalFailures::new(),

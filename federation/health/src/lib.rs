@@ -7,12 +7,16 @@
 //! one service) → [`call_problem`] (unhealthy calls with the same cause) → [`federation`] (servers,
 //! clusters and certificates), [`history`] (lost or restored servers) and
 //! [`local_failure`] (what only agents see) → [`problem`] (texts,
-//! severities and next steps). [`paths`] has the causes that concern NAT and relays.
+//! severities and next steps). [`paths`] has the causes that concern NAT and relays, and
+//! [`diagnostics`] what explains a problem.
 
 pub mod call_problem;
 pub mod calls;
+pub mod diagnostics;
 pub mod federation;
 pub mod history;
+pub mod ignored;
+mod links;
 pub mod local_failure;
 pub mod measurements;
 pub mod paths;
@@ -21,10 +25,12 @@ pub mod time;
 
 pub use call_problem::{CallProblem, ClustersetCalls};
 pub use calls::{CallHealth, CallerView, Cause, HealthState};
+pub use diagnostics::Diagnostics;
 pub use federation::{
     ExpiredCluster, FederationHealth, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,
 };
 pub use history::HistoryHealth;
+pub use ignored::IgnoredResource;
 pub use local_failure::{FailureKind, LocalFailure, LocalFailures};
 pub use problem::{Finding, Problem, Severity};
 pub use time::{StalledRotation, TimeHealth};

@@ -41,11 +41,13 @@ pub enum FailureKind {
     LinkLossy,
     /// The agent cannot fetch a JWKS, and keeps its last keys.
     JwksUnavailable,
+    /// Proxies leave out a CA of a trust bundle, or cannot apply all revocations.
+    TrustIncomplete,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -59,6 +61,7 @@ impl FailureKind {
         Self::HealthCheckFailing,
         Self::LinkLossy,
         Self::JwksUnavailable,
+        Self::TrustIncomplete,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -77,6 +80,7 @@ impl FailureKind {
             Self::HealthCheckFailing => "health_check_failing",
             Self::LinkLossy => "link_lossy",
             Self::JwksUnavailable => "jwks_unavailable",
+            Self::TrustIncomplete => "trust_incomplete",
         }
     }
 
@@ -108,6 +112,9 @@ impl FailureKind {
             Self::HealthCheckFailing => format!("health checks fail in {cluster}"),
             Self::JwksUnavailable => {
                 format!("{cluster} verifies tokens with keys that may be outdated")
+            }
+            Self::TrustIncomplete => {
+                format!("proxies reject valid certificates of {cluster} or of a partner")
             }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }

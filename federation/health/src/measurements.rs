@@ -15,7 +15,7 @@ use federation_model::traffic::{TrafficReport, TrafficStats};
 use federation_model::turns::take_turns;
 use serde::Serialize;
 
-use crate::LocalFailures;
+use crate::{Diagnostics, IgnoredResource, LocalFailures};
 
 /// Maximum number of gateways in a report.
 pub const MAX_GATEWAYS: usize = 64;
@@ -74,6 +74,7 @@ pub struct Measurements {
     pub certificates: EarliestEnds,
     /// The milliseconds by which the agent's wall clock is ahead of the clusterset's clock.
     pub clock_offset_ms: Option<i64>,
+    pub diagnostics: Diagnostics,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -155,6 +156,8 @@ pub struct ClusterSignals {
     pub policy_problems: Vec<String>,
     /// The failures that the agent knows of.
     pub failures: LocalFailures,
+    /// The resources that it ignores, in whole or in part.
+    pub ignored: Vec<IgnoredResource>,
 }
 
 impl From<TrafficReport> for Measurements {

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::call_problem::CallProblem;
 use super::calls::HealthState;
 use super::federation::RefusedAgent;
+use super::ignored::IgnoredResource;
 use super::local_failure::LocalFailure;
 use super::time::StalledRotation;
 
@@ -166,6 +167,12 @@ pub enum Problem {
         /// The policies, each with the cause.
         policies: Vec<String>,
     },
+    /// An agent ignores resources, in whole or in part.
+    ResourcesIgnored {
+        cluster: String,
+        /// At least one.
+        resources: Vec<IgnoredResource>,
+    },
     /// Pods should have a sidecar but have none.
     PodsWithoutSidecar {
         cluster: String,
@@ -230,6 +237,7 @@ impl Problem {
             | Self::ConflictingExports { .. }
             | Self::PodsWithoutSidecar { .. }
             | Self::PolicyNotEnforced { .. }
+            | Self::ResourcesIgnored { .. }
             | Self::ConfigurationRejected { .. }
             | Self::ClockDiffers { .. }
             | Self::RotationStalled(_)
@@ -266,6 +274,7 @@ impl Problem {
             Self::ConflictingExports { .. } => "conflicting_exports",
             Self::PodsWithoutSidecar { .. } => "pods_without_sidecar",
             Self::PolicyNotEnforced { .. } => "policy_not_enforced",
+            Self::ResourcesIgnored { .. } => "resources_ignored",
             Self::ConfigurationRejected { .. } => "configuration_rejected",
             Self::TokenNeeded { .. } => "token_needed",
             Self::ClockDiffers { .. } => "clock_differs",
@@ -273,6 +282,17 @@ impl Problem {
             Self::CertificateExpiring { .. } => "certificate_ending",
             Self::MixedVersions { .. } => "mixed_versions",
             Self::Local(failure) => failure.kind.code(),
+        }
+    }
+
+    /// The causes that its text only counts.
+    pub fn details(&self) -> Vec<String> {
+        match self {
+            Self::ResourcesIgnored { resources, .. } => {
+                resources.iter().skip(1).map(ToString::to_string).collect()
+            }
+            Self::Local(failure) => failure.causes.iter().skip(1).cloned().collect(),
+            _ => Vec::new(),
         }
     }
 
@@ -314,6 +334,7 @@ impl Problem {
             | Self::AgentDisconnected { cluster, .. }
             | Self::PodsWithoutSidecar { cluster, .. }
             | Self::PolicyNotEnforced { cluster, .. }
+            | Self::ResourcesIgnored { cluster, .. }
             | Self::ConfigurationRejected { cluster, .. } => vec![cluster.clone()],
             Self::NoLeader { .. }
             | Self::NoQuorum { .. }

@@ -45,6 +45,8 @@ pub struct Traffic {
     pub protocols: BTreeSet<TrafficProtocol>,
     /// The weakest of all edges.
     pub security: Security,
+    /// The weakest of the edges between two clusters.
+    pub security_between_clusters: Security,
     /// Whether any edge is between two clusters.
     pub crosses_clusters: bool,
 }
@@ -66,7 +68,10 @@ impl Traffic {
             .cluster
             .as_ref()
             .zip(edge.destination.cluster.as_ref());
-        self.crosses_clusters |= clusters.is_some_and(|(from, to)| from != to);
+        if clusters.is_some_and(|(from, to)| from != to) {
+            self.crosses_clusters = true;
+            self.security_between_clusters = self.security_between_clusters.min(edge.security);
+        }
     }
 }
 

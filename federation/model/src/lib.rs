@@ -67,6 +67,7 @@ pub mod round_trip;
 pub mod session;
 pub mod shared_map;
 pub mod sorted_lookup;
+pub mod spelling;
 pub mod spiffe_id;
 pub mod state;
 pub mod testing;

@@ -48,8 +48,18 @@ pub enum Order {
     Latency,
     /// In this order; then all others by region.
     Clusters(Vec<ClusterId>),
-    /// Together, by weight; then all others by region.
+    /// Together, by weight; then all others by region, also those with the weight 0.
     Weights(BTreeMap<ClusterId, u32>),
+}
+
+impl Order {
+    /// The weight of a cluster, which can be 0.
+    pub fn weight(&self, cluster: &ClusterId) -> Option<u32> {
+        match self {
+            Self::Weights(weights) => weights.get(cluster).copied(),
+            Self::Region | Self::Latency | Self::Clusters(_) => None,
+        }
+    }
 }
 
 impl Default for FailoverPolicy {
@@ -76,6 +86,16 @@ pub enum Scope {
     Namespace(Namespace),
     /// One service.
     Service(ServiceId),
+}
+
+impl Scope {
+    pub fn includes(&self, service: &ServiceId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Namespace(namespace) => *namespace == service.namespace,
+            Self::Service(own) => own == service,
+        }
+    }
 }
 
 impl fmt::Display for Scope {

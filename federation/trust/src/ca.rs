@@ -3,6 +3,7 @@
 mod certificate_info;
 mod chain;
 mod key_kind;
+mod origin;
 mod problem;
 mod root;
 mod signature;
@@ -11,5 +12,6 @@ pub use self::certificate_info::{CertificateInfo, CertificateKind, CertificateWa
 pub(crate) use self::chain::path_len;
 pub use self::chain::{CaChain, MAX_CA_CHAIN};
 pub use self::key_kind::{InvalidKeyKind, KeyKind};
+pub use self::origin::CaOrigin;
 pub use self::problem::{CaChainError, CaProblem};
 pub use self::root::RootCa;

@@ -5,9 +5,7 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
-from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
@@ -15,6 +13,7 @@ import pytest
 from platforms.socket_lb import cgroup_of, socket_load_balancer
 from support.cli import EAST, WEST, start
 from support.components import AGENT, SERVER
+from support.dashboard import request, sign_in
 from support.lab import ENVIRONMENT, STATE, SYSTEM, Json, applied, docker, kubectl, wait_for
 from support.resources import resource
 
@@ -132,22 +131,6 @@ def test_pod_security_that_rejects_the_sidecar_is_named() -> None:
         _, results = run_checks("webhook", "sidecar")
     assert outcomes(results) == {"webhook": "passed", "sidecar": "failed"}
     assert "sidecars.capture=node" in results["sidecar"]["next"]
-
-
-def request(port: int, path: str, body: Any = None, **headers: str) -> HTTPResponse:
-    connection = HTTPConnection("127.0.0.1", port, timeout=30)
-    headers |= {"Content-Type": "application/json", "Connection": "close"}
-    connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers)
-    response = connection.getresponse()
-    response.read()
-    return response
-
-
-def sign_in(url: str) -> str:
-    link = urlsplit(url)
-    response = request(link.port or 0, "/dashboard/api/v1/session", {"link": link.fragment.removeprefix("link=")})
-    assert response.status == 204
-    return response.headers["Set-Cookie"].partition(";")[0]
 
 
 def test_dashboard_opens_through_a_forwarded_port(tmp_path: Path) -> None:

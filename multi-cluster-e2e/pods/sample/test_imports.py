@@ -99,7 +99,7 @@ def test_service_is_unreachable_outside_of_its_scope() -> None:
         wait_for(partial(answers, reports, 1), {"west"})
         address = cluster_ip("reports")
     finally:
-        annotate("isthmus.dev/scope=south")
+        annotate(f"isthmus.dev/scope={clusters()[-1]}")
     wait_unreachable(reports, address)
 
 

@@ -34,7 +34,7 @@ VERSIONS = {
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
     "networking.istio.io/v1": ["DestinationRule", "ServiceEntry", "Sidecar", "VirtualService", "WorkloadGroup"],
-    "isthmus.dev/v1alpha1": ["FailoverPolicy", "RateLimitPolicy"],
+    "isthmus.dev/v1alpha1": ["FailoverPolicy", "RateLimitPolicy", "TrafficOverride"],
     "telemetry.istio.io/v1": ["Telemetry"],
     "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "ReferenceGrant"],
 }

@@ -62,7 +62,8 @@ def set_up() -> None:
     """Without the cluster south, west also runs its headless Service."""
     files = [*((cluster, "common") for cluster in clusters()), ("west", "west"), (clusters()[-1], "south")]
     for cluster, name in files:
-        kubectl("apply", "-f-", cluster=cluster, stdin=(SAMPLES / f"{name}.yaml").read_text().replace("@CLUSTER@", cluster))
+        text = (SAMPLES / f"{name}.yaml").read_text().replace("@CLUSTER@", cluster)
+        kubectl("apply", "-f-", cluster=cluster, stdin=text.replace("scope: south", f"scope: {clusters()[-1]}"))
     for cluster in clusters():
         kubectl("-n", DEMO, "wait", "--for=condition=Available", "deployment", "--all", "--timeout=120s", cluster=cluster)
     kubectl("-n", DEMO, "rollout", "status", "statefulset/nodes", "--timeout=120s", cluster=clusters()[-1])

@@ -49,7 +49,7 @@ pub struct Agent {
     replicas: Option<ReplicaTasks>,
     /// Set if the agent has replicas.
     shared_identity: Option<IdentityMirror>,
-    analysis: Option<AnalysisTask>,
+    analysis: AnalysisTask,
     view: watch::Sender<Arc<FederationView>>,
     ca_manager: CaManager,
     identity: SharedIdentity,
@@ -113,9 +113,7 @@ impl Agent {
 
         tasks.spawn("admin", admin.run(drain.clone()));
         tasks.spawn("source", self.source.run(drain.clone()));
-        if let Some(checks) = self.analysis {
-            tasks.spawn("routing checks", checks.run(drain.clone()));
-        }
+        tasks.spawn("analysis", self.analysis.run(drain.clone()));
         tasks.spawn_fallible("dns", dns.run(drain.signaled()));
         let demand = traffic.demand().clone();
         tasks.spawn("demand", shared.loads.clone().run(demand, drain.clone()));

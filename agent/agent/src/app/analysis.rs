@@ -1,16 +1,21 @@
-//! Checks the mesh resources of the cluster, and reports validation errors in logs, metrics and
+//! Checks the resources of the cluster, and reports validation errors in logs, metrics and
 //! `/status`.
 
 use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_objects::source_state::{Reason, Subject};
+use agent_exports::{LocalView, findings};
+use agent_objects::source_state::{Generations, Reason, Subject};
 use agent_objects::{LocalObjects, ObjectKey, TABLE_KINDS};
+
 use agent_translate::MeshSettings;
-use agent_translate::analysis::{Analyzer, Inventory};
+use agent_translate::analysis::{Analyzer, Inventory, clusterset, rate_limits};
 use agent_xds::rejection::{ByResource, RejectedResources};
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
+use federation_model::{FederationView, Revision};
+use futures::future::OptionFuture;
 use tokio::sync::watch;
 
 use super::mesh::Translations;
@@ -23,64 +28,60 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The task, not started yet.
 #[derive(Debug)]
 pub(super) struct AnalysisTask {
-    pub(super) settings: MeshSettings,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
-    pub(super) translations: Translations,
-    pub(super) rejected: RejectedResources,
-    /// Files declare no pods.
-    pub(super) knows_pods: bool,
+    pub(super) local: watch::Receiver<Arc<LocalView>>,
+    pub(super) view: watch::Receiver<Arc<FederationView>>,
+    /// Set if Envoys follow routes and policies.
+    pub(super) mesh: Option<MeshAnalysis>,
     pub(super) metrics: Metrics,
     pub(super) problems: watch::Sender<Arc<Vec<Problem>>>,
+    /// The versions of the resources that `problems` covers.
+    pub(super) checked: watch::Sender<Arc<Generations>>,
+}
+
+/// Checks routes and policies.
+#[derive(Debug)]
+pub(super) struct MeshAnalysis {
+    analyzer: Analyzer,
+    translations: Translations,
+    rejected: RejectedResources,
+    /// Files declare no pods.
+    knows_pods: bool,
+    /// The last findings of the analyzer.
+    in_resources: Vec<Problem>,
+    last_rejected: ByResource,
 }
 
 impl AnalysisTask {
     /// Checks after each change until the drain.
     pub(super) async fn run(mut self, drain: DrainWatcher) {
-        let mut checks = Analyzer::new(self.settings.clone());
-        let mut in_resources = Vec::new();
         let mut reported = None;
 
         loop {
-            let source = Arc::clone(&self.source.borrow_and_update());
-            let translation = self.translations.borrow_and_update().clone();
-            let rejected = self.rejected.all();
+            // On a thread of its own, so that no update of endpoints waits.
+            let checking = tokio::task::spawn_blocking(move || {
+                let source = Arc::clone(&self.source.borrow_and_update());
+                let problems = self.check(&source);
+                (self, source, problems)
+            });
+            let Ok((task, source, problems)) = checking.await else {
+                return;
+            };
+            self = task;
 
-            if let Some(translation) = translation {
-                let of_envoys = rejection_problems(&rejected, &source.objects);
-                let in_gateways = translation.ingresses.problems.clone();
-
-                // On a thread of its own, so that no update of endpoints waits.
-                let checking = tokio::task::spawn_blocking(move || {
-                    let inventory = Inventory::new(&translation);
-                    let inventory = if self.knows_pods {
-                        inventory
-                    } else {
-                        inventory.without_pods()
-                    };
-                    let findings = checks.update(&source.objects, inventory);
-                    (checks, findings)
-                });
-
-                let Ok((again, findings)) = checking.await else {
-                    return;
-                };
-
-                checks = again;
-                in_resources = findings.unwrap_or(in_resources);
-
-                let findings = in_resources.iter().cloned().chain(in_gateways);
-
-                let all: Vec<Problem> = findings.chain(of_envoys).collect();
-                if reported.as_ref() != Some(&all) {
-                    self.report(all.clone());
-                    reported = Some(all);
+            if let Some(problems) = problems {
+                if reported.as_ref() != Some(&problems) {
+                    self.report(problems.clone());
+                    reported = Some(problems);
                 }
+                send_if_changed(&self.checked, Arc::clone(&source.generations));
             }
 
             tokio::select! {
                 Ok(()) = self.source.changed() => {}
-                Ok(()) = self.translations.changed() => {}
-                () = self.rejected.changed_from(&rejected) => {}
+                Ok(()) = self.local.changed() => {}
+                Ok(()) = self.view.changed() => {}
+                Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshAnalysis::changed)) => {}
                 () = drain.wait() => return,
             }
 
@@ -92,6 +93,23 @@ impl AnalysisTask {
         }
     }
 
+    /// `None` until the first plan.
+    fn check(&mut self, source: &SourceState) -> Option<Vec<Problem>> {
+        let local = Arc::clone(&self.local.borrow_and_update());
+        let view = Arc::clone(&self.view.borrow_and_update());
+        let mut problems = match &mut self.mesh {
+            Some(mesh) => mesh.check(&source.objects)?,
+            None if source.loaded && view.revision != Revision(0) => {
+                rate_limits::without_mesh(&source.objects)
+            }
+            None => return None,
+        };
+
+        problems.extend(findings::of_view(&local, &view));
+        problems.extend(clusterset::check(&source.objects, Some(&view)));
+        Some(problems)
+    }
+
     fn report(&self, mut problems: Vec<Problem>) {
         self.metrics.routes_checked(&problems);
         problems.sort_by_key(|problem| problem.severity == Severity::Warning);
@@ -100,13 +118,57 @@ impl AnalysisTask {
         for problem in Problem::added(&problems, &last) {
             match problem.severity {
                 Severity::Error => {
-                    tracing::error!(%problem, "requests fail because of a mesh resource")
+                    tracing::error!(%problem, "invalid resource")
                 }
                 Severity::Warning => {
-                    tracing::warn!(%problem, "validation error in a mesh resource")
+                    tracing::warn!(%problem, "a resource does not apply as written")
                 }
             }
         }
+    }
+}
+
+impl MeshAnalysis {
+    pub(super) fn new(
+        settings: MeshSettings,
+        translations: Translations,
+        rejected: RejectedResources,
+        knows_pods: bool,
+    ) -> Self {
+        Self {
+            analyzer: Analyzer::new(settings),
+            translations,
+            rejected,
+            knows_pods,
+            in_resources: Vec::new(),
+            last_rejected: ByResource::default(),
+        }
+    }
+
+    async fn changed(&mut self) {
+        tokio::select! {
+            Ok(()) = self.translations.changed() => {}
+            () = self.rejected.changed_from(&self.last_rejected) => {}
+        }
+    }
+
+    /// `None` until the first translation.
+    fn check(&mut self, objects: &LocalObjects) -> Option<Vec<Problem>> {
+        self.last_rejected = self.rejected.all();
+        let translation = self.translations.borrow_and_update().clone()?;
+
+        let mut inventory = Inventory::new(&translation);
+        if !self.knows_pods {
+            inventory = inventory.without_pods();
+        }
+        if let Some(findings) = self.analyzer.update(objects, inventory) {
+            self.in_resources = findings;
+        }
+
+        let mut problems = self.in_resources.clone();
+        problems.extend_from_slice(&translation.ingresses.problems);
+        problems.extend(rejection_problems(&self.last_rejected, objects));
+        Some(problems)
     }
 }
 
@@ -187,11 +249,11 @@ mod tests {
 
         let task = tokio::spawn(
             AnalysisTask {
-                settings,
                 source: source_seen,
-                translations,
-                rejected,
-                knows_pods: true,
+                local: watch::channel(Arc::default()).1,
+                view: watch::channel(Arc::default()).1,
+                mesh: Some(MeshAnalysis::new(settings, translations, rejected, true)),
+                checked: watch::Sender::default(),
                 metrics,
                 problems,
             }

@@ -30,6 +30,7 @@ use super::publish_states::{PublishStates, last_published};
 use super::sidecars::SidecarTasks;
 use super::source::KubernetesFeeds;
 use super::token_reviewer::ApiServerReviewer;
+use super::webhooks::WebhookTasks;
 use crate::ca::ClusterTrust;
 use crate::ca::agent_certificate::AgentCertificate;
 use crate::config::{Config, ControlConfig, KubernetesConfig};
@@ -49,6 +50,7 @@ pub(super) struct KubernetesTasks {
     mirror: IdentityMirror,
     tls: Option<TlsTasks>,
     sidecars: Option<SidecarTasks>,
+    webhooks: Option<WebhookTasks>,
     pods_without_sidecar: watch::Sender<BTreeSet<String>>,
     capture_failures: watch::Sender<BTreeMap<String, String>>,
     controller: Option<Controller>,
@@ -91,6 +93,7 @@ pub(super) struct Parts<'a> {
     pub(super) view: &'a FederationView,
     pub(super) translations: Option<Translations>,
     pub(super) problems: ProblemFeeds,
+    pub(super) webhooks: Option<WebhookTasks>,
 }
 
 impl KubernetesTasks {
@@ -187,6 +190,7 @@ impl KubernetesTasks {
             mirror,
             tls: None,
             sidecars: None,
+            webhooks: parts.webhooks,
             pods_without_sidecar,
             capture_failures,
             controller,
@@ -293,6 +297,10 @@ impl KubernetesTasks {
                 start_gateway_status(&api, translations, &problems, leadership, process);
             }
             start_validation_errors(&api, problems, leadership, process);
+        }
+
+        if let Some(webhooks) = self.webhooks {
+            webhooks.start(&api, leadership, process);
         }
 
         if let Some(TlsTasks {

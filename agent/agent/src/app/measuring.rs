@@ -203,6 +203,7 @@ impl Measuring {
             drained_connections: drained_connections(statuses),
             certificates: self.certificates(statuses),
             clock_offset_ms: self.clock_offset_ms(),
+            diagnostics: self.status.diagnostics(),
         }
     }
 }

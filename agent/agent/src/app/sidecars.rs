@@ -1,23 +1,23 @@
-//! What the agent does for sidecars on Kubernetes: their CA certificates, and the webhook that
-//! adds them to pods.
+//! What the agent does for sidecars on Kubernetes: their CA certificates, and the settings with
+//! which the webhook adds them to pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_inject::Settings;
-use agent_kubernetes::permissions::WEBHOOK_SECRET;
+
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{capture_failures, machines, missing_sidecars};
 use agent_objects::source_state::SourceState;
-use agent_policy::ClusterDomain;
+
 use federation_kit::build_info;
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::Failure;
+
 use federation_model::Namespace;
-use prometheus_client::registry::Registry;
+
 use tokio::sync::{mpsc, watch};
 
 use super::api_server::ApiServer;
@@ -25,12 +25,8 @@ use super::ingress::IngressTask;
 use super::leadership::Leadership;
 use super::mesh::{MeshChannels, Translations, next};
 use crate::config::{Config, KubernetesConfig, SidecarConfig};
-use crate::injection::InjectionServer;
-use crate::injection::certificate::WebhookCertificate;
-use crate::injection::registration::Registration;
+use crate::injection::server::Injector;
 
-/// The Service of the agent, in its namespace.
-const SERVICE: &str = "isthmus-agent";
 /// Maximum number of Events that wait for the API server. More are dropped.
 const MAX_EVENTS: usize = 64;
 
@@ -42,38 +38,31 @@ pub(super) struct SidecarTasks {
     namespaces: watch::Sender<BTreeSet<Namespace>>,
     /// The namespace of the agent.
     system: Namespace,
-    webhook: InjectionServer,
-    cluster_domain: ClusterDomain,
+    pub(super) injector: Injector,
+
     settings: Settings,
-    /// The DNS name of the agent's Service.
-    service: String,
-    has_replicas: bool,
+
     pub(super) has_ambient: bool,
     has_capture_daemon_set: bool,
     pub(super) node_namespace: Namespace,
     /// The listen address for virtual machines.
     pub(super) machines: Option<SocketAddr>,
     source: watch::Receiver<Arc<SourceState>>,
-    pub(super) certificate: WebhookCertificate,
+
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
 }
 
 impl SidecarTasks {
-    /// Binds the webhook.
-    ///
-    /// # Errors
-    /// If the address cannot be bound.
-    pub(super) async fn bind(
+    pub(super) fn new(
         config: &Config,
         kubernetes: &KubernetesConfig,
         sidecars: &SidecarConfig,
         source: watch::Receiver<Arc<SourceState>>,
         mesh: &MeshChannels,
-        registry: &mut Registry,
-    ) -> Result<Self, Failure> {
-        let service = format!("{SERVICE}.{}.svc", kubernetes.namespace);
-        let certificate = WebhookCertificate::default();
+    ) -> Self {
+        let service = kubernetes.agent_service();
+
         let ca_config_map = kubernetes
             .control
             .as_ref()
@@ -102,17 +91,12 @@ impl SidecarTasks {
             .map(|ambient| ambient.image.clone());
         let (report, without_sidecar) = mpsc::channel(MAX_EVENTS);
 
-        let webhook = InjectionServer::bind(
-            sidecars.webhook,
-            certificate.clone(),
-            settings.clone(),
-            mesh.translations.clone(),
+        let injector = Injector {
+            settings: Arc::new(settings.clone()),
+            translations: mesh.translations.clone(),
             wait_image,
-            report,
-            registry,
-        );
-
-        let webhook = webhook.await?;
+            without_sidecar: report,
+        };
 
         let ingress = if sidecars.ingress.is_some() || sidecars.read_secrets {
             Some(IngressTask {
@@ -126,15 +110,13 @@ impl SidecarTasks {
             None
         };
 
-        Ok(Self {
+        Self {
             system: kubernetes.namespace.clone(),
             translations: mesh.translations.clone(),
             namespaces: watch::Sender::default(),
-            webhook,
-            cluster_domain: config.cluster_domain.clone(),
+            injector,
             settings,
-            service,
-            has_replicas: kubernetes.replica.is_some(),
+
             has_ambient: sidecars.ambient.is_some(),
             has_capture_daemon_set: sidecars.capture_image.is_none(),
             node_namespace: sidecars.node_namespace.clone(),
@@ -143,10 +125,9 @@ impl SidecarTasks {
                 .as_ref()
                 .and_then(|ambient| ambient.machines),
             source,
-            certificate,
             without_sidecar,
             ingress,
-        })
+        }
     }
 
     /// The namespaces that need the CA certificates.
@@ -191,30 +172,9 @@ impl SidecarTasks {
             ),
         );
 
-        tasks.spawn_fallible(
-            "injection",
-            self.webhook
-                .run(client.clone(), self.cluster_domain, drain.clone()),
-        );
         tasks.spawn(
             "sidecar events",
-            pod_events::run(client.clone(), self.without_sidecar),
-        );
-
-        let registration = Registration {
-            name: self.service,
-            secret: self.has_replicas.then(|| api.secret(WEBHOOK_SECRET)),
-            certificate: self.certificate,
-            is_leader: leadership.writes.subscribe(),
-            ready: self
-                .has_replicas
-                .then(|| process.readiness.register("certificate of the webhook")),
-        };
-
-        let errors = api.write_errors.reporter("configuration of the webhooks");
-        tasks.spawn(
-            "webhook certificate",
-            registration.run(client, errors, drain.clone()),
+            pod_events::run(client, self.without_sidecar),
         );
     }
 

@@ -1,4 +1,4 @@
-//! Environment variables that a pod receives from the downward API.
+//! Environment variables that a pod receives from the downward API and from the chart.
 
 use std::net::IpAddr;
 
@@ -13,6 +13,9 @@ pub struct Environment {
     pub pod_namespace: Option<String>,
     /// `POD_NAME`: `metadata.name`.
     pub pod_name: Option<String>,
+    /// `ISTHMUS_WEBHOOK_LISTEN`: the address of the validating webhook without sidecars. It is no key
+    /// of the file, because pods of release 0.3 read the new file during an upgrade.
+    pub webhook_listen: Option<String>,
 }
 
 /// `POD_IPS` contains an invalid address.
@@ -33,6 +36,7 @@ impl Environment {
             pod_ips: read("POD_IPS"),
             pod_namespace: read("POD_NAMESPACE"),
             pod_name: read("POD_NAME"),
+            webhook_listen: read("ISTHMUS_WEBHOOK_LISTEN"),
         }
     }
 

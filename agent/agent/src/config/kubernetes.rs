@@ -57,6 +57,8 @@ pub struct KubernetesConfig {
     pub egress_ports: PortRange,
     /// Gateway control over TLS; `None`: only the local socket.
     pub control: Option<ControlConfig>,
+    /// The address of the validating webhook without sidecars; `None`: there is no webhook.
+    pub validation: Option<SocketAddr>,
     /// Sidecars for pods; `None`: there are none.
     pub sidecars: Option<SidecarConfig>,
     /// This replica; `None`: the agent runs alone, and needs no Lease.
@@ -75,6 +77,19 @@ pub struct ControlConfig {
 }
 
 impl KubernetesConfig {
+    /// The DNS name of the agent's Service.
+    pub fn agent_service(&self) -> String {
+        format!("isthmus-agent.{}.svc", self.namespace)
+    }
+
+    /// The listen address of the admission webhooks.
+    pub fn webhook_address(&self) -> Option<SocketAddr> {
+        self.sidecars
+            .as_ref()
+            .map(|sidecars| sidecars.webhook)
+            .or(self.validation)
+    }
+
     /// The settings for the translation of resources.
     pub fn mesh_settings(&self) -> MeshSettings {
         let added = self
@@ -266,6 +281,11 @@ pub(super) fn parse(
         None => Some(None),
     };
 
+    let validation = problems.parse_some(
+        "ISTHMUS_WEBHOOK_LISTEN",
+        environment.webhook_listen.as_deref(),
+    );
+
     let namespace = namespace?;
     Some(KubernetesConfig {
         kubeconfig: raw.kubeconfig,
@@ -289,6 +309,7 @@ pub(super) fn parse(
         check_dns: raw.check_dns,
         egress_ports: egress_ports?.unwrap_or_default(),
         control: control?,
+        validation: validation?,
         sidecars: None,
         replica: None,
     })

@@ -109,6 +109,7 @@ join.servers = ['127.0.0.1:7400']
 #[test]
 fn pod_environment_provides_kubernetes_defaults() {
     let pod = |ips: &str| Environment {
+        webhook_listen: None,
         pod_ips: Some(ips.to_owned()),
         pod_namespace: Some("mesh".to_owned()),
         pod_name: None,

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use agent_kubernetes::changes::Changes;
 use agent_kubernetes::secrets::{SecretError, SecretStore, Versioned};
-use agent_kubernetes::webhook_ca::{self, CONFIGURATIONS};
+use agent_kubernetes::webhook_ca::{self, ConfigurationName};
 use agent_kubernetes::write_errors::ErrorReporter;
 use agent_kubernetes::{Client, RequestError};
 
@@ -13,7 +13,7 @@ use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
 use federation_kit::renewal::RenewalSchedule;
 use federation_trust::{Lifetime, TrustError};
-use futures::future::{OptionFuture, join_all};
+use futures::future::{OptionFuture, join_all, select_all};
 use tokio::sync::watch;
 
 use super::certificate::{CHECK_INTERVAL, Certificates, WebhookCertificate};
@@ -33,6 +33,8 @@ enum RegistrationError {
 pub struct Registration {
     /// The DNS name of the agent's Service.
     pub name: String,
+    /// At least one.
+    pub configurations: Vec<ConfigurationName>,
     /// Shares the certificates with other replicas. `None`: they are only in memory.
     pub secret: Option<SecretStore>,
     /// Receives the certificate to present.
@@ -47,8 +49,8 @@ impl Registration {
     /// Runs until the drain.
     pub async fn run(mut self, client: Client, errors: ErrorReporter, drain: DrainWatcher) {
         let mut schedule = RenewalSchedule::default();
-        let [mut mutating, mut validating] =
-            CONFIGURATIONS.map(|name| webhook_ca::changes(&client, name));
+        let watch = |name: &ConfigurationName| webhook_ca::changes(&client, *name);
+        let mut watches: Vec<Changes> = self.configurations.iter().map(watch).collect();
         let mut secret = self.secret.as_ref().map(SecretStore::changes);
         let mut stored = Versioned::default();
 
@@ -72,8 +74,7 @@ impl Registration {
                 tokio::select! {
                 () = tokio::time::sleep(CHECK_INTERVAL) => {}
                 () = schedule.due(newest) => {}
-                () = mutating.next() => {}
-                                () = validating.next() => {}
+                _ = select_all(watches.iter_mut().map(|watch| Box::pin(watch.next()))) => {}
                                 Some(()) = OptionFuture::from(secret.as_mut().map(Changes::next)) => {}
                                 Ok(()) = self.is_leader.changed() => {}
                             }
@@ -117,8 +118,8 @@ impl Registration {
         self.certificate.set(&certificates);
         let is_leader = *self.is_leader.borrow_and_update();
         let update = |current: &str| certificates.ca_bundle(current, is_leader);
-        let results =
-            join_all(CONFIGURATIONS.map(|name| webhook_ca::publish(client, name, &update))).await;
+        let names = self.configurations.clone().into_iter();
+        let results = join_all(names.map(|name| webhook_ca::publish(client, name, &update))).await;
 
         // Also after an error: an operator may have deleted a configuration, and DNS must still
         // work.

@@ -1,4 +1,4 @@
-//! The HTTPS server for the webhook.
+//! The HTTPS server for the webhooks.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use agent_inject::{Settings, inject};
 use agent_kubernetes::Client;
 use agent_kubernetes::pod_events::PodWithoutSidecar;
 use agent_kubernetes::webhook_ca::IstioValidator;
-use agent_policy::ClusterDomain;
+
 use agent_translate::Translation;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
@@ -31,26 +31,29 @@ use super::body_budget::{self, MAX_BODY};
 use super::certificate::WebhookCertificate;
 use super::connections::serve;
 use super::review::respond;
-use super::validation;
+use super::validation::Validator;
 
 /// The bound server, not serving yet.
 #[derive(Debug)]
-pub struct InjectionServer {
+pub struct WebhookServer {
     incoming: TlsIncoming,
-    shared: Shared,
+    injector: Option<Injector>,
+    validator: Validator,
 }
 
+/// What the webhooks for pods need.
 #[derive(Debug, Clone)]
-struct Shared {
-    settings: Arc<Settings>,
+pub struct Injector {
+    pub settings: Arc<Settings>,
     /// Has the users that namespaces prescribe.
-    translations: watch::Receiver<Option<Arc<Translation>>>,
+    pub translations: watch::Receiver<Option<Arc<Translation>>>,
     /// `None` without ambient mode.
-    wait_image: Option<String>,
-    without_sidecar: mpsc::Sender<PodWithoutSidecar>,
+    pub wait_image: Option<String>,
+    /// Receives the pods that cannot get a sidecar.
+    pub without_sidecar: mpsc::Sender<PodWithoutSidecar>,
 }
 
-impl Shared {
+impl Injector {
     /// The settings for the namespace of an AdmissionReview. If the agent does not know it yet,
     /// OpenShift rejects the pod with the default user, and its controller retries.
     fn settings_for(&self, review: &Value) -> Settings {
@@ -74,7 +77,7 @@ impl Shared {
     }
 }
 
-impl InjectionServer {
+impl WebhookServer {
     /// Binds the address.
     ///
     /// # Errors
@@ -82,10 +85,8 @@ impl InjectionServer {
     pub async fn bind(
         address: SocketAddr,
         certificate: WebhookCertificate,
-        settings: Settings,
-        translations: watch::Receiver<Option<Arc<Translation>>>,
-        wait_image: Option<String>,
-        without_sidecar: mpsc::Sender<PodWithoutSidecar>,
+        injector: Option<Injector>,
+        validator: Validator,
         registry: &mut Registry,
     ) -> Result<Self, Failure> {
         let mut config = ServerConfig::builder_with_provider(provider())
@@ -102,12 +103,8 @@ impl InjectionServer {
         let incoming = TlsIncoming::bind(address, Arc::new(config), metrics).await?;
         Ok(Self {
             incoming,
-            shared: Shared {
-                settings: Arc::new(settings),
-                translations,
-                wait_image,
-                without_sidecar,
-            },
+            injector,
+            validator,
         })
     }
 
@@ -123,36 +120,36 @@ impl InjectionServer {
     pub async fn run(
         self,
         client: Client,
-        cluster_domain: ClusterDomain,
         drain: DrainWatcher,
     ) -> Result<(), tonic::transport::Error> {
-        let router = Router::new()
-            .route("/inject", post(review))
-            .route("/ambient", post(review_ambient))
-            .route(
-                "/validate",
-                post(validate).with_state((IstioValidator::new(client), cluster_domain)),
-            )
+        let validation = post(validate).with_state((IstioValidator::new(client), self.validator));
+        let mut router = Router::new().route("/validate", validation);
+        if let Some(injector) = self.injector {
+            router = router
+                .route("/inject", post(review).with_state(injector.clone()))
+                .route("/ambient", post(review_ambient).with_state(injector));
+        }
+
+        let router = router
             .layer(DefaultBodyLimit::max(MAX_BODY))
             .layer(from_fn_with_state(
                 ConnectionLimit::new(body_budget::SLOTS),
                 body_budget::read_within,
-            ))
-            .with_state(self.shared);
+            ));
 
         serve(self.incoming, router, async move { drain.wait().await }).await
     }
 }
 
-async fn review(State(shared): State<Shared>, Json(review): Json<Value>) -> Response {
+async fn review(State(injector): State<Injector>, Json(review): Json<Value>) -> Response {
     // The creation of the pod does not wait for the Event.
-    let report = |pod| drop(shared.without_sidecar.try_send(pod));
-    let settings = shared.settings_for(&review);
+    let report = |pod| drop(injector.without_sidecar.try_send(pod));
+    let settings = injector.settings_for(&review);
     to_response(respond(review, |pod| inject(pod, &settings), report))
 }
 
-async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>) -> Response {
-    let Some(image) = &shared.wait_image else {
+async fn review_ambient(State(injector): State<Injector>, Json(review): Json<Value>) -> Response {
+    let Some(image) = &injector.wait_image else {
         return (
             StatusCode::NOT_FOUND,
             "ambient mode is not enabled in this agent",
@@ -160,7 +157,7 @@ async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>)
             .into_response();
     };
 
-    let settings = shared.settings_for(&review);
+    let settings = injector.settings_for(&review);
     to_response(respond(
         review,
         |pod| add_wait_container(pod, image, &settings),
@@ -169,10 +166,10 @@ async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>)
 }
 
 async fn validate(
-    State((istio, cluster_domain)): State<(IstioValidator, ClusterDomain)>,
+    State((istio, validator)): State<(IstioValidator, Validator)>,
     Json(review): Json<Value>,
 ) -> Response {
-    to_response(validation::respond(&review, istio.may_exist(), &cluster_domain).await)
+    to_response(validator.respond(&review, istio.may_exist()).await)
 }
 
 fn to_response(review: Option<Value>) -> Response {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use agent_imports::budget::over_budget;
 use agent_kubernetes::apply::ApplyStatus;
+use agent_xds::common::secret::bundle_problems;
 use federation_client::ItemState;
 use federation_health::{FailureKind, LocalFailures};
 use tokio::time::Instant;
@@ -78,6 +79,7 @@ impl StatusPage {
                     .collect(),
             ),
             (FailureKind::LinkLossy, self.lossy_links()),
+            (FailureKind::TrustIncomplete, self.incomplete_bundles()),
             (
                 FailureKind::JwksUnavailable,
                 self.jwks_failures.borrow().values().cloned().collect(),
@@ -112,6 +114,16 @@ impl StatusPage {
                 )
             })
             .collect()
+    }
+
+    /// Each cluster reports its own bundle, and all report the federated ones.
+    fn incomplete_bundles(&self) -> Vec<String> {
+        let view = Arc::clone(&self.view.borrow());
+        let bundles = view
+            .bundles
+            .values()
+            .filter(|it| it.federated || it.trust_domain == self.plan.trust_domain);
+        bundles.flat_map(bundle_problems).collect()
     }
 
     fn lossy_links(&self) -> Vec<String> {

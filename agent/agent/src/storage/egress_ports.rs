@@ -11,7 +11,7 @@ use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use tokio::sync::watch;
 
-use super::data_dir::{DataDir, read_json, save_json};
+use super::data_dir::{DataDir, read_json};
 
 const FILE: &str = "egress-ports.json";
 
@@ -30,30 +30,10 @@ pub fn load(data: &DataDir, range: PortRange) -> Option<EgressPorts> {
 /// disk: after a crash, the agent finds an unsaved port again by its hash or in the EndpointSlices.
 pub async fn save_changes(
     data: Arc<DataDir>,
-    mut changes: watch::Receiver<Option<SavedPorts>>,
+    changes: watch::Receiver<Option<SavedPorts>>,
     drain: DrainWatcher,
 ) {
-    loop {
-        let draining = tokio::select! {
-            changed = changes.changed() => changed.is_err(),
-            () = drain.wait() => true,
-        };
-
-        // Cloned, because a borrow during the write would block the planner.
-        let saved = if changes.has_changed().unwrap_or(true) || !draining {
-            changes.borrow_and_update().clone()
-        } else {
-            None
-        };
-
-        if let Some(saved) = saved {
-            save_json(data.file(FILE), saved, "egress ports").await;
-        }
-
-        if draining {
-            return;
-        }
-    }
+    super::changes::save(data.file(FILE), "egress ports", changes, drain).await;
 }
 
 #[cfg(test)]

@@ -1,28 +1,29 @@
 //! The `isthmus.dev/` annotations of a ServiceExport.
 //!
-//! The letter case of modes and clusters does not matter. Unknown annotations with this prefix, and
-//! these names as labels or on the Service, are errors: a misspelt or misplaced scope must not
-//! export a service to all clusters. A wrong capacity is only a warning.
+//! The letter case of modes and clusters does not matter. Misspelled annotations, and these names
+//! as labels or on the Service, are errors: a misspelled or misplaced scope must not export a
+//! service to all clusters. A wrong capacity is only a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_objects::ServiceExport;
+use agent_objects::names::{self, Place};
+use agent_objects::{Finding, ServiceExport};
 use agent_policy::health_check::HealthCheck;
 use federation_model::export::{MAX_NAMES, Protocol};
 use federation_model::{
-    ClusterId, Export, ExportKind, ExportScope, MtlsMode, Rate, ServicePort, SpiffeId,
+    ClusterId, ExportKind, ExportScope, MtlsMode, ServicePort, SpiffeId, TrustDomain,
 };
 use k8s_openapi::api::core::v1::Service;
+use serde::{Deserialize, Serialize};
 
-use super::{ClusterFacts, invalid_field, shorten};
+use super::{invalid_field, shorten};
 use crate::local::{EndpointCheck, InvalidExport};
 
-const PREFIX: &str = "isthmus.dev/";
 /// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each
 /// endpoint that has one, else the gateway.
 const MTLS: &str = "isthmus.dev/mtls";
 /// The clusters that import the service, separated by commas. Default: all.
-const SCOPE: &str = "isthmus.dev/scope";
+pub(crate) const SCOPE: &str = "isthmus.dev/scope";
 /// The SPIFFE ids that clients accept from the endpoints, with `EndToEnd`. Default: any workload of
 /// the namespace.
 const IDENTITIES: &str = "isthmus.dev/identities";
@@ -34,7 +35,7 @@ const PROXY_PROTOCOL: &str = "isthmus.dev/proxy-protocol";
 const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
 /// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills
 /// over to other clusters.
-const CAPACITY: &str = "isthmus.dev/capacity";
+pub(crate) const CAPACITY: &str = "isthmus.dev/capacity";
 /// `Manual`: one cluster receives all traffic, until `isthmus promote` selects another. Default:
 /// `Automatic`.
 const FAILOVER: &str = "isthmus.dev/failover";
@@ -44,21 +45,10 @@ const TERM: &str = "isthmus.dev/term";
 /// with a status of 500 or more, or not in time, are not ready.
 const HEALTH_CHECK: &str = "isthmus.dev/health-check";
 
-const KNOWN: [&str; 8] = [
-    MTLS,
-    SCOPE,
-    IDENTITIES,
-    PROXY_PROTOCOL,
-    ENDPOINT_LABELS,
-    FAILOVER,
-    TERM,
-    HEALTH_CHECK,
-];
-
-/// What the annotations set.
-#[derive(Debug, Clone)]
-pub(super) struct ExportOptions {
-    pub(super) scope: ExportScope,
+/// What the annotations set. The agent stores it, so new fields need a default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExportOptions {
+    pub(crate) scope: ExportScope,
     pub(super) mtls: MtlsMode,
     pub(super) is_mtls_automatic: bool,
     pub(super) proxy_protocol: bool,
@@ -68,24 +58,29 @@ pub(super) struct ExportOptions {
     pub(super) health_check: Option<EndpointCheck>,
 }
 
-pub(super) fn parse(
-    export: &ServiceExport,
-    service: &Service,
-    facts: &ClusterFacts,
-    kind: ExportKind,
-    ports: &[ServicePort],
-) -> Result<ExportOptions, InvalidExport> {
-    check_places(export, service)?;
-    let annotations = &export.annotations;
-    let unknown = |key: &&String| {
-        key.starts_with(PREFIX) && !KNOWN.contains(&key.as_str()) && *key != CAPACITY
-    };
-    if let Some(other) = annotations.keys().find(unknown) {
-        let problem = format!("unknown annotation; use {}, {CAPACITY}", KNOWN.join(", "));
-        return Err(invalid_annotation(&shorten(other), problem));
-    }
+/// What the annotations are checked against. `None`: it is unknown, as before they are applied.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Context<'a> {
+    pub(crate) trust_domain: Option<&'a TrustDomain>,
+    pub(crate) service: Option<&'a Service>,
+    pub(crate) kind: Option<ExportKind>,
+    pub(crate) ports: Option<&'a [ServicePort]>,
+}
 
-    let mtls = mtls(annotations, facts)?;
+pub(crate) fn parse(
+    export: &ServiceExport,
+    context: Context<'_>,
+) -> Result<ExportOptions, InvalidExport> {
+    check_names(export, context.service)?;
+    parse_values(&export.annotations, context)
+}
+
+/// Reads the known annotations, and ignores all others.
+pub(super) fn parse_values(
+    annotations: &BTreeMap<String, String>,
+    context: Context<'_>,
+) -> Result<ExportOptions, InvalidExport> {
+    let mtls = mtls(annotations, context.trust_domain)?;
     let proxy_protocol = proxy_protocol(annotations.get(PROXY_PROTOCOL), &mtls)?;
     let labels = annotations
         .get(ENDPOINT_LABELS)
@@ -94,11 +89,12 @@ pub(super) fn parse(
 
     Ok(ExportOptions {
         scope: scope(annotations.get(SCOPE))?,
-        term: term(annotations, kind)?,
+        term: term(annotations, context.kind)?,
         health_check: annotations
             .get(HEALTH_CHECK)
-            .map(|text| health_check(text, ports))
-            .transpose()?,
+            .map(|text| health_check(text, context.ports))
+            .transpose()?
+            .flatten(),
         mtls,
         // Only a gateway that terminates mTLS writes the PROXY header. Otherwise, the client could
         // write its own.
@@ -109,79 +105,45 @@ pub(super) fn parse(
     })
 }
 
-/// The capacity of one endpoint of `derived`, or a warning that says why the annotation has no
-/// effect.
-pub(super) fn capacity(
-    export: &ServiceExport,
-    service: &Service,
-    derived: &Export,
-) -> Result<Option<Rate>, String> {
-    let ignored = |cause: &str| format!("{CAPACITY} has no effect: {cause}");
-    let Some(text) = export.annotations.get(CAPACITY) else {
-        let mut of_service = [&service.metadata.annotations, &service.metadata.labels]
-            .into_iter()
-            .flatten();
-        if export.own_labels.contains(CAPACITY)
-            || of_service.any(|entries| entries.contains_key(CAPACITY))
-        {
-            return Err(ignored("it must be an annotation of the ServiceExport"));
-        }
-
-        return Ok(None);
-    };
-
-    let rate = text
-        .parse()
-        .map_err(|error| ignored(&format!("{:?} is invalid, {error}", shorten(text))))?;
-
-    if derived.kind == ExportKind::Headless {
-        return Err(ignored(
-            "the clients of a headless service select its endpoints themselves",
-        ));
+/// Rejects misspelled settings, and settings in places where they have no effect.
+fn check_names(export: &ServiceExport, service: Option<&Service>) -> Result<(), InvalidExport> {
+    let annotations = export
+        .annotations
+        .keys()
+        .map(|key| (Place::Annotation, key));
+    let labels = export.own_labels.iter().map(|key| (Place::Label, key));
+    let mut own = annotations
+        .chain(labels)
+        .filter(|(_, key)| *key != CAPACITY);
+    if let Some(finding) =
+        own.find_map(|(place, key)| names::check_name("ServiceExport", place, key))
+    {
+        return Err(InvalidExport::Metadata(finding));
     }
 
-    if derived.session_affinity.is_client_ip() {
-        return Err(ignored(
-            "with sessionAffinity ClientIP, clients keep their endpoints",
-        ));
+    let mut of_service = service.into_iter().flat_map(metadata_keys);
+    match of_service.find(|(_, key)| *key != CAPACITY && names::is_for_export(key)) {
+        Some((place, key)) => Err(invalid_field(
+            format!("Service: {}", place.field(key)),
+            "must be an annotation of the ServiceExport",
+        )),
+        None => Ok(()),
     }
-
-    Ok(Some(rate))
 }
 
-/// Rejects settings in places where they have no effect.
-fn check_places(export: &ServiceExport, service: &Service) -> Result<(), InvalidExport> {
-    if let Some(label) = KNOWN.iter().find(|name| export.own_labels.contains(**name)) {
-        return Err(invalid_field(
-            format!("metadata.labels[{label}]"),
-            "must be an annotation",
-        ));
-    }
-
+pub(super) fn metadata_keys(service: &Service) -> impl Iterator<Item = (Place, &String)> {
     let metadata = &service.metadata;
-    for (kind, entries) in [
-        ("annotations", &metadata.annotations),
-        ("labels", &metadata.labels),
-    ] {
-        let entries = entries.iter().flatten();
-        if let Some((name, _)) = entries
-            .into_iter()
-            .find(|(name, _)| KNOWN.contains(&name.as_str()))
-        {
-            let field = format!("Service: metadata.{kind}[{name}]");
-            return Err(invalid_field(
-                field,
-                "must be an annotation of the ServiceExport",
-            ));
-        }
-    }
+    let annotations = metadata.annotations.iter().flat_map(BTreeMap::keys);
+    let labels = metadata.labels.iter().flat_map(BTreeMap::keys);
 
-    Ok(())
+    annotations
+        .map(|key| (Place::Annotation, key))
+        .chain(labels.map(|key| (Place::Label, key)))
 }
 
 fn term(
     annotations: &BTreeMap<String, String>,
-    kind: ExportKind,
+    kind: Option<ExportKind>,
 ) -> Result<Option<u64>, InvalidExport> {
     let mode = annotations
         .get(FAILOVER)
@@ -189,7 +151,7 @@ fn term(
 
     match mode.as_deref() {
         None | Some("automatic") => Ok(None),
-        Some("manual") if kind == ExportKind::Headless => Err(invalid_annotation(
+        Some("manual") if kind == Some(ExportKind::Headless) => Err(invalid_annotation(
             FAILOVER,
             "requires a Service with a cluster IP, because clients of a headless one select pods",
         )),
@@ -207,20 +169,27 @@ fn term(
     }
 }
 
-/// The default port is the first TCP port.
-fn health_check(text: &str, ports: &[ServicePort]) -> Result<EndpointCheck, InvalidExport> {
+/// The default port is the first TCP port. `None` if the ports are unknown.
+fn health_check(
+    text: &str,
+    ports: Option<&[ServicePort]>,
+) -> Result<Option<EndpointCheck>, InvalidExport> {
     let check: HealthCheck = text
         .parse()
         .map_err(|error| invalid_annotation(HEALTH_CHECK, error))?;
+    let Some(ports) = ports else {
+        return Ok(None);
+    };
+
     let port = ports
         .iter()
         .find(|it| it.protocol == Protocol::Tcp && check.port.is_none_or(|port| port == it.port))
         .ok_or_else(|| invalid_annotation(HEALTH_CHECK, "the Service has no such TCP port"))?;
 
-    Ok(EndpointCheck {
+    Ok(Some(EndpointCheck {
         port: port.port,
         path: check.path,
-    })
+    }))
 }
 
 fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
@@ -233,7 +202,10 @@ fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
         clusters.insert(
             name.to_lowercase()
                 .parse::<ClusterId>()
-                .map_err(|problem| invalid_annotation(SCOPE, problem))?,
+                .map_err(|problem| {
+                    let advice = "list the names of clusters, separated by commas";
+                    invalid_annotation(SCOPE, format!("{problem}; {advice}"))
+                })?,
         );
     }
 
@@ -242,7 +214,7 @@ fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
 
 fn mtls(
     annotations: &BTreeMap<String, String>,
-    facts: &ClusterFacts,
+    trust_domain: Option<&TrustDomain>,
 ) -> Result<MtlsMode, InvalidExport> {
     let identities = annotations.get(IDENTITIES);
 
@@ -257,7 +229,7 @@ fn mtls(
         )),
         None | Some("gateway") => Ok(MtlsMode::Gateway),
         Some("endtoend") => Ok(MtlsMode::EndToEnd {
-            identities: parse_identities(identities, facts)?,
+            identities: parse_identities(identities, trust_domain)?,
         }),
         Some(other) => Err(invalid_annotation(
             MTLS,
@@ -292,7 +264,7 @@ fn proxy_protocol(value: Option<&String>, mtls: &MtlsMode) -> Result<bool, Inval
 /// could never match.
 fn parse_identities(
     value: Option<&String>,
-    facts: &ClusterFacts,
+    trust_domain: Option<&TrustDomain>,
 ) -> Result<BTreeSet<SpiffeId>, InvalidExport> {
     let Some(text) = value else {
         return Ok(BTreeSet::new());
@@ -303,11 +275,10 @@ fn parse_identities(
         let id: SpiffeId = name.parse().map_err(|problem| {
             invalid_annotation(IDENTITIES, format!("{:?}: {problem}", shorten(name)))
         })?;
-        if id.trust_domain() != &facts.trust_domain {
-            let problem = format!(
-                "{id} is not in this cluster's trust domain {}",
-                facts.trust_domain
-            );
+        if let Some(own) = trust_domain
+            && id.trust_domain() != own
+        {
+            let problem = format!("{id} is not in this cluster's trust domain {own}");
             return Err(invalid_annotation(IDENTITIES, problem));
         }
 
@@ -337,5 +308,6 @@ fn parse_list<'a>(annotation: &str, text: &'a str) -> Result<Vec<&'a str>, Inval
 }
 
 fn invalid_annotation(annotation: &str, problem: impl ToString) -> InvalidExport {
-    invalid_field(format!("metadata.annotations[{annotation}]"), problem)
+    let field = Place::Annotation.field(annotation);
+    InvalidExport::Metadata(Finding::new(field, problem.to_string()))
 }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ServiceExport, Slices};
-use federation_model::{ServiceId, UnixMillis};
+use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ObjectKey, ServiceExport, Slices};
+use federation_model::{ExportScope, FederationView, ServiceId, UnixMillis};
 use k8s_openapi::api::core::v1::Service;
 
-use super::annotations::ExportOptions;
 use super::pod_exports::PodExports;
+use super::saved::{LastValid, SavedSettings};
 use super::{ClusterFacts, DerivedExport, DrainedZones, derive_export};
 use crate::local::{FailingEndpoints, InvalidExport, LocalExport, LocalView};
 
@@ -26,6 +26,11 @@ pub struct LocalViewBuilder {
     pub has_other_networks: bool,
     facts: ClusterFacts,
     derived: BTreeMap<ServiceId, CachedExport>,
+    /// The last valid settings of each ServiceExport.
+    settings: SavedSettings,
+    has_new_settings: bool,
+    /// Only until the first view is built.
+    published_scopes: BTreeMap<ServiceId, ExportScope>,
 }
 
 #[derive(Debug)]
@@ -34,9 +39,8 @@ struct CachedExport {
     result: Result<Arc<LocalExport>, InvalidExport>,
     /// The exports of its single pods.
     pods: PodExports,
-    /// The last valid settings.
-    options: Option<ExportOptions>,
-    /// What is wrong with the present settings, if `options` are older.
+
+    /// What is wrong with the present settings, if the last valid ones are used.
     error: Option<InvalidExport>,
     /// What an operator should know about the export.
     warning: Option<String>,
@@ -63,7 +67,25 @@ impl LocalViewBuilder {
             has_other_networks: true,
             facts,
             derived: BTreeMap::new(),
+            settings: SavedSettings::default(),
+            has_new_settings: false,
+            published_scopes: BTreeMap::new(),
         }
+    }
+
+    /// Continues an earlier run, which has saved `settings` and published its exports to `view`.
+    pub fn restore(&mut self, settings: SavedSettings, view: &FederationView) {
+        self.settings = settings;
+        for (id, exporters) in view.exports.iter() {
+            if let Some(own) = exporters.get(&self.facts.cluster) {
+                self.published_scopes.insert(id.clone(), own.scope.clone());
+            }
+        }
+    }
+
+    /// The settings to save, if they have changed since the last call.
+    pub fn take_new_settings(&mut self) -> Option<SavedSettings> {
+        std::mem::take(&mut self.has_new_settings).then(|| self.settings.clone())
     }
 
     /// Derives the view from `objects`. `now` is the clusterset's time.
@@ -71,6 +93,7 @@ impl LocalViewBuilder {
         let mut view = LocalView::default();
 
         let mut before = std::mem::take(&mut self.derived);
+        let is_first = before.is_empty();
         for (id, export) in &objects.exports {
             let export_objects = ExportObjects::new(id, export, objects, self);
             let derived = match before.remove(id) {
@@ -104,29 +127,54 @@ impl LocalViewBuilder {
             self.derived.insert(id.clone(), derived);
         }
 
+        self.published_scopes.clear();
+        if !before.is_empty() || is_first {
+            self.forget_deleted();
+        }
+
         view
     }
 
+    fn forget_deleted(&mut self) {
+        let exists = |key: &ObjectKey| {
+            key.service_id()
+                .is_some_and(|id| self.derived.contains_key(&id))
+        };
+        let count = self.settings.exports.len();
+        self.settings.exports.retain(|key, _| exists(key));
+        self.has_new_settings |= self.settings.exports.len() < count;
+    }
+
     fn derive(
-        &self,
+        &mut self,
         id: &ServiceId,
         objects: ExportObjects,
         before: Option<CachedExport>,
         now: UnixMillis,
     ) -> CachedExport {
-        let last_options = before.as_ref().and_then(|before| before.options.clone());
-        let derived = derive_export(id, &objects, &self.facts, last_options.as_ref());
-
-        let (mut result, pods, options, error, warning) = match derived {
-            Ok(DerivedExport {
-                export,
-                pods,
-                options,
-                error,
-                warning,
-            }) => (Ok(export), pods, Some(options), error, warning),
-            Err(reason) => (Err(reason), PodExports::default(), last_options, None, None),
+        let key = ObjectKey::from(id);
+        let last_valid = LastValid {
+            options: self.settings.exports.get(&key),
+            published_scope: self.published_scopes.get(id),
         };
+
+        let (mut result, pods, error, warning) =
+            match derive_export(id, &objects, &self.facts, last_valid) {
+                Ok(DerivedExport {
+                    export,
+                    pods,
+                    options,
+                    error,
+                    warning,
+                }) => {
+                    if self.settings.exports.get(&key) != Some(&options) {
+                        self.settings.exports.insert(key, options);
+                        self.has_new_settings = true;
+                    }
+                    (Ok(export), pods, error, warning)
+                }
+                Err(reason) => (Err(reason), PodExports::default(), None, None),
+            };
 
         if let (
             Ok(LocalExport { export, .. }),
@@ -154,7 +202,6 @@ impl LocalViewBuilder {
             objects,
             result: unchanged.unwrap_or(result),
             pods,
-            options,
             error,
             warning,
         }

@@ -205,7 +205,7 @@ fn invalid_annotation_reports_its_name() {
         ),
         (
             json!({"isthmus.dev/scop": "east"}),
-            "metadata.annotations[isthmus.dev/scop]: unknown annotation",
+            "metadata.annotations[isthmus.dev/scop]: is unknown; did you mean isthmus.dev/scope?",
         ),
         (
             json!({"isthmus.dev/identities": "spiffe://east.lab/ns/demo/sa/x"}),

@@ -1,16 +1,18 @@
-//! Reports errors in resources where their authors look: in an Event about the resource and, for
-//! Istio's kinds, in a condition of its status. [`gateway_api_status`](super::gateway_api_status)
-//! writes the status of the Gateway API's objects.
+//! Reports errors in resources where their authors look: in an Event about the resource and in the
+//! [`conditions`] of its status. [`gateway_api_status`](super::gateway_api_status) writes the status
+//! of the Gateway API's objects, and the MCS controller that of ServiceExports.
 //!
-//! Only resources with an error get the condition. It becomes true when the last error is
-//! corrected, also if that happened while no agent was running.
+//! Each resource of Isthmus gets conditions. Of Istio's resources, only those with an error do. That
+//! condition becomes true when the last error is corrected, also if no agent was running then.
+
+mod conditions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_objects::source_state::{Problem, Severity, SourceState, Subject};
-use agent_objects::{KINDS, ObjectKey, Resource};
+use agent_objects::source_state::{Generation, Generations, Problem, Reason, SourceState, Subject};
+use agent_objects::{KINDS, Kind, ObjectKey, Resource, ServiceExport};
 use agent_translate::status::conditions::with_times;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
@@ -27,17 +29,21 @@ use crate::call::{self, CallError, Response};
 use crate::events::Events;
 use crate::write_errors::ErrorReporter;
 
-/// The type of the condition.
-const CONDITION: &str = "isthmus.dev/Valid";
-/// Maximum length of its message in bytes. The API server allows 32,768.
-const MAX_MESSAGE: usize = 4_096;
 /// Shortest and longest pause before a failed report is tried again.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 /// Number of resources in one response of the API server.
 const PAGE: usize = 500;
 
 type ResourceKey = (&'static Resource, ObjectKey);
-type Problems = BTreeMap<ResourceKey, Vec<Problem>>;
+type Problems = BTreeMap<ResourceKey, Outcome>;
+
+/// What is reported about one resource.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Outcome {
+    problems: Vec<Problem>,
+    /// The version that was checked, for the kinds of Isthmus.
+    generation: Option<Generation>,
+}
 
 /// Where errors are found.
 #[derive(Debug, Clone)]
@@ -46,6 +52,8 @@ pub struct ProblemFeeds {
     pub source: watch::Receiver<Arc<SourceState>>,
     /// Errors that only other objects show. The first change means that all resources were checked.
     pub routes: watch::Receiver<Arc<Vec<Problem>>>,
+    /// The versions for which `routes` has all errors.
+    pub checked: watch::Receiver<Arc<Generations>>,
 }
 
 struct Reporter {
@@ -86,9 +94,12 @@ pub async fn run(
 
     loop {
         were_checked |= feeds.routes.has_changed().unwrap_or(false);
+        // Read first, because it is sent after the errors.
+        let checked = Arc::clone(&feeds.checked.borrow_and_update());
         let problems = by_resource(
             &feeds.source.borrow_and_update().problems,
             &feeds.routes.borrow_and_update(),
+            &checked,
         );
 
         let report = async {
@@ -113,24 +124,39 @@ pub async fn run(
         tokio::select! {
             Ok(()) = feeds.source.changed() => {}
             Ok(()) = feeds.routes.changed() => {}
+            Ok(()) = feeds.checked.changed() => {}
             () = backoff.wait(), if result.is_err() => {}
             () = drain.wait() => return,
         }
     }
 }
 
-fn by_resource(source: &[Problem], routes: &[Problem]) -> Problems {
-    let mut problems = Problems::new();
+fn by_resource(source: &[Problem], routes: &[Problem], checked: &Generations) -> Problems {
+    let mut outcomes = Problems::new();
+    for (key, generation) in checked {
+        outcomes.entry(key.clone()).or_default().generation = Some(generation.clone());
+    }
+
     for problem in source.iter().chain(routes) {
-        if let Some(Subject::Object(kind, key)) = &problem.object {
-            problems
+        let Some(Subject::Object(kind, key)) = &problem.object else {
+            continue;
+        };
+
+        let has_other_event = **kind == ServiceExport::RESOURCE
+            && matches!(
+                problem.reason,
+                Reason::InvalidExport | Reason::UnknownService
+            );
+        if !has_other_event {
+            outcomes
                 .entry((kind, key.clone()))
                 .or_default()
+                .problems
                 .push(problem.clone());
         }
     }
 
-    problems
+    outcomes
 }
 
 impl Reporter {
@@ -151,7 +177,7 @@ impl Reporter {
                 let list: List = response.object().map_err(|error| error.to_string())?;
 
                 let has_error = |resource: &Current| {
-                    conditions(&resource.status)
+                    conditions::split(&resource.status)
                         .0
                         .iter()
                         .any(|own| own["status"] != "True")
@@ -177,9 +203,8 @@ impl Reporter {
 
     /// Reports what has changed. Returns the first error after it has tried all resources.
     async fn update(&mut self, problems: &Problems) -> Result<(), String> {
-        let is_new = |(key, problems): &(&ResourceKey, &Vec<Problem>)| {
-            self.reported.get(*key) != Some(problems)
-        };
+        let is_new =
+            |(key, problems): &(&ResourceKey, &Outcome)| self.reported.get(*key) != Some(problems);
 
         let changed = problems.iter().filter(is_new).map(|(key, _)| key);
         let corrected = self
@@ -190,10 +215,10 @@ impl Reporter {
         let mut result = Ok(());
 
         for key in due {
-            let of_resource = problems.get(&key).map(Vec::as_slice).unwrap_or_default();
-            match self.report(&key, of_resource).await {
-                Ok(()) if of_resource.is_empty() => drop(self.reported.remove(&key)),
-                Ok(()) => drop(self.reported.insert(key, of_resource.to_vec())),
+            let outcome = problems.get(&key).cloned().unwrap_or_default();
+            match self.report(&key, &outcome).await {
+                Ok(()) if outcome == Outcome::default() => drop(self.reported.remove(&key)),
+                Ok(()) => drop(self.reported.insert(key, outcome)),
                 Err(message) => {
                     result = result
                         .and_then(|()| Err(format!("{} {}: {message}", key.0.title(), key.1)));
@@ -204,7 +229,8 @@ impl Reporter {
         result
     }
 
-    async fn report(&mut self, key: &ResourceKey, problems: &[Problem]) -> Result<(), String> {
+    async fn report(&mut self, key: &ResourceKey, outcome: &Outcome) -> Result<(), String> {
+        let problems = &outcome.problems;
         let (kind, name) = key;
         let Some((version, response)) = self
             .get(kind, &|version| kind.object_path(version, name))
@@ -214,8 +240,17 @@ impl Reporter {
         };
 
         let current: Current = response.object().map_err(|error| error.to_string())?;
-        if kind.is_of_istio() {
-            self.write_status(&kind.object_path(version, name), &current, problems)
+        let wanted = match &outcome.generation {
+            Some(checked) if checked.uid == current.metadata.uid => {
+                conditions::of_isthmus(problems, checked.generation)
+            }
+            None if kind.is_of_istio() => {
+                conditions::of_istio(problems, current.metadata.generation)
+            }
+            _ => Vec::new(),
+        };
+        if !wanted.is_empty() {
+            self.write_status(&kind.object_path(version, name), &current, wanted)
                 .await?;
         }
 
@@ -232,7 +267,7 @@ impl Reporter {
         let reported = self
             .reported
             .get(key)
-            .map(Vec::as_slice)
+            .map(|outcome| outcome.problems.as_slice())
             .unwrap_or_default();
 
         for problem in problems
@@ -244,7 +279,7 @@ impl Reporter {
                     &resource,
                     problem.reason.camel_case(),
                     "Check",
-                    text(problem),
+                    problem.cause(),
                 )
                 .await;
         }
@@ -256,12 +291,11 @@ impl Reporter {
         &self,
         path: &str,
         current: &Current,
-        problems: &[Problem],
+        wanted: Vec<Value>,
     ) -> Result<(), String> {
-        let (own, mut next) = conditions(&current.status);
+        let (own, mut next) = conditions::split(&current.status);
         let now = Time(k8s_openapi::jiff::Timestamp::now());
-        let wanted = json!([condition(problems, current.metadata.generation)]);
-        let wanted = with_times(wanted, &own.clone().into(), &now);
+        let wanted = with_times(wanted.into(), &own.clone().into(), &now);
         let wanted = wanted.as_array().cloned().unwrap_or_default();
         if wanted == own {
             return Ok(());
@@ -297,46 +331,6 @@ impl Reporter {
 
         Ok(None)
     }
-}
-
-/// The conditions of this agent, and all others.
-fn conditions(status: &Value) -> (Vec<Value>, Vec<Value>) {
-    let all = status
-        .get("conditions")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
-    all.into_iter()
-        .partition(|condition| condition.get("type") == Some(&json!(CONDITION)))
-}
-
-/// The condition of a resource. With warnings only, it is true.
-fn condition(problems: &[Problem], generation: i64) -> Value {
-    let is_valid = problems
-        .iter()
-        .all(|problem| problem.severity == Severity::Warning);
-    let worst = problems
-        .iter()
-        .find(|problem| is_valid || problem.severity == Severity::Error);
-    let mut message = problems.iter().map(text).collect::<Vec<_>>().join("\n");
-    call::truncate(&mut message, MAX_MESSAGE);
-
-    json!({
-        "type": CONDITION,
-        "status": if is_valid { "True" } else { "False" },
-        "reason": worst.map_or_else(|| "Valid".to_owned(), |problem| problem.reason.camel_case()),
-        "message": message,
-        "observedGeneration": generation,
-    })
-}
-
-fn text(problem: &Problem) -> String {
-    let field = problem
-        .field
-        .as_ref()
-        .map(|field| format!("{field}: "))
-        .unwrap_or_default();
-    format!("{field}{}", problem.message)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::Scope::{
     Cluster, DnsOperator, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets, Sidecars,
+    Validation,
 };
 use super::{
     CA_CONFIG_MAP, IDENTITY_SECRET, JOIN_SECRET, LEASE, Rule, STATE_SECRETS, Scope, WEBHOOK_SECRET,
@@ -130,6 +131,9 @@ pub const RULES: &[Rule] = &[
         READ,
         "reads how many requests workloads accept",
     ),
+    rule(Cluster, "isthmus.dev", "failoverpolicies/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, "isthmus.dev", "ratelimitpolicies/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, "isthmus.dev", "trafficoverrides/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "peerauthentications/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "requestauthentications/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "authorizationpolicies/status", &["patch"], VALIDATION_STATUS),
@@ -244,7 +248,7 @@ pub const RULES: &[Rule] = &[
     )
     .named("isthmus-sidecars"),
     rule(
-        Sidecars,
+        Validation,
         ADMISSION,
         "validatingwebhookconfigurations",
         &["get", "watch", "patch"],

@@ -132,9 +132,17 @@ impl Index {
         self.apply(kind, Change::Replace(Vec::new()))
     }
 
+    fn set(&mut self, kind: KindRef, mut item: Item) -> Touched {
+        let warnings = std::mem::take(&mut item.warnings);
+        let changed =
+            self.problems
+                .describe(kind.resource(), &item.key, warnings, item.generation.take());
+        self.set_decoded(kind, item).and(Touched::problems(changed))
+    }
+
     /// An object that cannot be decoded keeps its last valid version. Without one, a security
     /// policy fails closed.
-    fn set(
+    fn set_decoded(
         &mut self,
         kind: KindRef,
         Item {
@@ -142,6 +150,7 @@ impl Index {
             decoded,
             fallback,
             route,
+            ..
         }: Item,
     ) -> Touched {
         self.mesh.set_route(kind.resource(), &key, route);
@@ -184,7 +193,11 @@ impl Index {
 
     fn remove(&mut self, kind: KindRef, key: &ObjectKey) -> Touched {
         self.mesh.set_route(kind.resource(), key, None);
+        let changed = self
+            .problems
+            .describe(kind.resource(), key, Vec::new(), None);
         self.remove_decoded(kind, key)
+            .and(Touched::problems(changed))
     }
 
     fn remove_decoded(&mut self, kind: KindRef, key: &ObjectKey) -> Touched {

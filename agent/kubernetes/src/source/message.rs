@@ -3,10 +3,12 @@
 use std::time::Instant;
 
 use agent_mcs::observed::Capabilities;
+use agent_objects::source_state::Generation;
 use agent_objects::{ClusterDomain, Document, Finding, ObjectKey, RouteObject, fail_closed};
 use serde_json::Value;
 
 use super::kinds::{Insert, KindRef};
+use super::warnings::{self, Warning};
 use crate::connect::ApiServerError;
 
 /// One step of a watch, or of the discovery.
@@ -71,6 +73,8 @@ pub(super) struct Item {
     pub(super) fallback: Option<Insert>,
     /// Set for routes of services and Gateways, also for invalid ones.
     pub(super) route: Option<Box<RouteObject>>,
+    pub(super) warnings: Vec<Warning>,
+    pub(super) generation: Option<Generation>,
 }
 
 impl Item {
@@ -97,6 +101,8 @@ impl Item {
             decoded,
             fallback,
             route: route.map(Box::new),
+            warnings: warnings::find(kind.resource(), &document),
+            generation: warnings::generation(kind.resource(), &document),
         }
     }
 }

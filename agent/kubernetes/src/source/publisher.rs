@@ -287,7 +287,9 @@ impl Publisher {
 
         let problems_changed = (touched.problems || touched.gateways || now_live || touched.local)
             && self.update_problems();
-        if touched.local || now_live || problems_changed {
+        let has_new_generations = touched.problems
+            && self.feeds.state.borrow().generations != self.index.problems.generations;
+        if touched.local || now_live || problems_changed || has_new_generations {
             let state = Arc::new(self.state());
             if self.loaded == Loaded::Live && (touched.local || now_live) {
                 live.send_replace(Some(Arc::clone(&state)));
@@ -329,6 +331,7 @@ impl Publisher {
             objects,
             problems: self.problems.clone(),
             loaded,
+            generations: Arc::clone(&self.index.problems.generations),
         }
     }
 

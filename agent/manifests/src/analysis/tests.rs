@@ -2,6 +2,8 @@ use agent_objects::source_state::Severity;
 
 use super::*;
 
+mod own_kinds;
+
 fn file(name: &str, text: &str) -> (String, Vec<u8>) {
     (name.to_owned(), text.as_bytes().to_vec())
 }

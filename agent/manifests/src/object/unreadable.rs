@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use agent_objects::DEFAULT_NAMESPACE;
 use agent_policy::ClusterDomain;
 
-use super::{Contents, Found, SECURITY_API};
+use super::object_type::SECURITY_API;
+use super::{Contents, Found};
 use crate::{limits, yaml};
 
 /// A policy that denies all clients, for each namespace that a YAML document names together with

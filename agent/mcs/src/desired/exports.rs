@@ -79,7 +79,7 @@ fn invalid_conditions(error: &InvalidExport) -> Vec<Condition> {
     let reason = match error {
         InvalidExport::NoService => "NoService",
         InvalidExport::InvalidServiceType => "InvalidServiceType",
-        InvalidExport::Field { .. } => "InvalidService",
+        InvalidExport::Metadata(_) | InvalidExport::Field { .. } => "InvalidService",
     };
 
     let error = error.to_string();

@@ -1,17 +1,19 @@
 //! Policies that a node proxy cannot enforce as they are written, and Services in `targetRefs`
-//! whose pods enforce none.
+//! whose pods enforce none. Waypoints that do not exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use agent_objects::source_state::Reason;
+use agent_objects::names::Place;
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
 use agent_policy::{
     AuthorizationPolicy, Domain, RateLimitPolicy, RequestAuthentication, Selection, USE_WAYPOINT,
     matches_labels,
 };
+use federation_model::spelling::{nearest, suggestion};
 use federation_model::{Namespace, ServiceId};
 
-use super::Checker;
+use super::{Checker, Inventory};
 
 impl Checker<'_> {
     fn named_services(&self, selection: &Selection) -> Vec<ServiceId> {
@@ -136,4 +138,37 @@ pub(super) fn check(
     for (key, policy) in &objects.rate_limit_policies {
         needs_http(&RateLimitPolicy::RESOURCE, key, &policy.selection, effect);
     }
+}
+
+/// The label can be on a pod, a Service or the namespace, so each finding is about the namespace.
+pub(super) fn unknown_waypoints(objects: &LocalObjects, inventory: &Inventory) -> Vec<Problem> {
+    let named: BTreeSet<(&Namespace, &String)> = inventory
+        .ambient
+        .iter()
+        .filter_map(|(namespace, labels)| Some((namespace, labels.get(USE_WAYPOINT)?)))
+        .collect();
+
+    let mut problems = Vec::new();
+    for (namespace, name) in named {
+        let gateways = objects
+            .gateways
+            .keys()
+            .filter(|key| *key.namespace == *namespace.as_str());
+        let gateways: Vec<&str> = gateways.map(|key| &*key.name).collect();
+        if gateways.contains(&name.as_str()) {
+            continue;
+        }
+
+        let similar = suggestion(nearest(name, gateways));
+        problems.push(Problem::in_field(
+            Severity::Warning,
+            Reason::UnknownWaypoint,
+            &Namespace::RESOURCE,
+            namespace.to_string().into(),
+            Place::Label.field(USE_WAYPOINT),
+            format!("ambient pods use the waypoint {name}, but the namespace has no such Gateway{similar}"),
+        ));
+    }
+
+    problems
 }

@@ -68,6 +68,34 @@ impl GlobalHostSettings {
     }
 }
 
+/// The annotations of a Gateway that are invalid in any cluster.
+pub(crate) fn check_annotations(key: &ObjectKey, gateway: &Gateway) -> Vec<Problem> {
+    let entries = &gateway.metadata.annotations;
+    let errors = match annotations::is_global(entries) {
+        Ok(false) => Vec::new(),
+        Ok(true) => vec![
+            (
+                PUBLIC_ADDRESSES,
+                annotations::public_addresses(entries, &[]).err(),
+            ),
+            (HEALTH_CHECK, annotations::health_check(entries).err()),
+        ],
+        Err(message) => vec![(GLOBAL, Some(message))],
+    };
+
+    let problem = |(annotation, message): (&str, Option<String>)| {
+        Some(Problem::in_field(
+            Severity::Warning,
+            Reason::GlobalHostIgnored,
+            &Gateway::RESOURCE,
+            key.clone(),
+            FieldPath::of(&["metadata", "annotations", annotation]),
+            message?,
+        ))
+    };
+    errors.into_iter().filter_map(problem).collect()
+}
+
 impl GlobalGateway {
     /// The hosts that a Gateway asks for; `None` if it is not global.
     pub(super) fn new(

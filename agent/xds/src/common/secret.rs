@@ -111,24 +111,53 @@ fn validation_context(name: String, trust_domains: Vec<DomainBundle>) -> tls::Se
     }
 }
 
+/// Why Envoys reject certificates that `bundle` allows.
+pub fn bundle_problems(bundle: &Bundle) -> Vec<String> {
+    let domain = &bundle.trust_domain;
+    let left_out = bundle
+        .authorities
+        .iter()
+        .filter_map(|ca| ca_problem(bundle, ca));
+    let left_out = left_out.map(|problem| format!("a CA of {domain} is left out: {problem}"));
+
+    let unmatched = super::server_ids::with_too_many_revocations(bundle).into_iter();
+    let unmatched = unmatched.map(|namespace| {
+        format!("{namespace} has too many revoked identities, so Envoys accept none of its servers; list the identities in its exports")
+    });
+    left_out.chain(unmatched).collect()
+}
+
+fn ca_problem(bundle: &Bundle, ca: &CaCertificate) -> Option<String> {
+    let alone = Bundle {
+        authorities: vec![ca.clone()],
+        ..bundle.clone()
+    };
+    if let Some((_, problem)) = BundleSet::from_bundles([&alone]).1.first() {
+        return Some(problem.to_string());
+    }
+
+    if !super::strict_der::is_certificate(&ca.0) {
+        return Some("its certificate is not valid DER; issue it again".to_owned());
+    }
+
+    None
+}
+
 /// The valid CA certificates of a trust domain; `None` if there are none, so that its certificates
-/// are rejected. Envoy would reject the whole secret for one invalid CA certificate. The agent
-/// reports those when it receives the bundle.
+/// are rejected. Envoy would reject the whole secret for one invalid CA certificate.
 fn domain_bundle(domain: &TrustDomain, bundle: &Bundle) -> Option<DomainBundle> {
     let with = |authorities| Bundle {
         authorities,
         ..bundle.clone()
     };
-    let is_valid = |ca: &&CaCertificate| {
-        let is_trusted = BundleSet::from_bundles([&with(vec![(*ca).clone()])])
-            .1
-            .is_empty();
-        if is_trusted && !super::strict_der::is_certificate(&ca.0) {
-            tracing::warn!(%domain, "Envoys do not trust a CA whose certificate is not valid DER; issue it again");
-            return false;
+    let is_valid = |ca: &&CaCertificate| match ca_problem(bundle, ca) {
+        Some(problem) => {
+            tracing::warn!(%domain, problem, "Envoys do not trust a CA");
+            false
         }
-        is_trusted
+        None => true,
     };
+
     let valid: Vec<CaCertificate> = bundle
         .authorities
         .iter()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_data_plane::ExpectedPeer;
 use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
-use federation_model::{SpiffeId, TrustDomain};
+use federation_model::{Bundle, Revoked, SpiffeId, TrustDomain};
 
 use super::messages::{exact, prefix, regex};
 
@@ -40,6 +40,21 @@ pub(super) fn matchers(
         matchers.push(exact(format!("spiffe://{domain}")));
     }
     matchers
+}
+
+/// The namespaces, as the beginning of SPIFFE ids, whose revocations no expression can hold.
+pub(super) fn with_too_many_revocations(bundle: &Bundle) -> Vec<String> {
+    let mut excluded_bytes: BTreeMap<String, usize> = BTreeMap::new();
+    for revoked in &bundle.revoked {
+        if let Revoked::Identity(id) = revoked
+            && let Some((namespace, account)) = id.to_string().split_once("/sa/")
+        {
+            *excluded_bytes.entry(namespace.to_owned()).or_default() += account.len();
+        }
+    }
+
+    excluded_bytes.retain(|_, bytes| *bytes > MAX_EXCLUDED_BYTES);
+    excluded_bytes.into_keys().collect()
 }
 
 /// Matches the ids that begin with `start`, and are not revoked. `None` if too many are revoked.

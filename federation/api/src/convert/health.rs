@@ -7,6 +7,7 @@ use federation_health::{
 };
 use federation_model::{ClusterId, ServiceId, UnixMillis};
 
+use super::diagnostics::{ignored_from_wire, ignored_to_wire};
 use super::measurements::MAX_TEXT_BYTES;
 use super::{ConvertError, field};
 use crate::federation as wire;
@@ -54,6 +55,7 @@ impl From<wire::ProxyProblems> for ProxyProblems {
             rejecting,
             error,
             failures,
+            ignored,
         } = from;
 
         Self {
@@ -63,6 +65,7 @@ impl From<wire::ProxyProblems> for ProxyProblems {
             rejecting,
             error,
             failures: failures_from_wire(failures),
+            ignored: ignored_from_wire(ignored),
         }
     }
 }
@@ -76,6 +79,7 @@ impl From<ProxyProblems> for wire::ProxyProblems {
             rejecting,
             error,
             failures,
+            ignored,
         } = from;
 
         Self {
@@ -85,6 +89,7 @@ impl From<ProxyProblems> for wire::ProxyProblems {
             rejecting,
             error,
             failures: failures_to_wire(failures),
+            ignored: ignored_to_wire(&ignored),
         }
     }
 }

@@ -74,6 +74,7 @@ impl TryFrom<wire::Measurements> for Measurements {
                 .filter_map(certificate_from_wire)
                 .collect(),
             clock_offset_ms: from.clock_offset_millis,
+            diagnostics: from.diagnostics.unwrap_or_default().into(),
             demand: capacity::demand_from_wire("demand", from.demand, MAX_DEMANDS)?,
             drained_connections: field::map(
                 "drained_connections",
@@ -157,6 +158,7 @@ impl From<&Measurements> for wire::Measurements {
             demand: capacity::demand_to_wire(&from.demand),
             certificates: certificates_to_wire(&from.certificates),
             clock_offset_millis: from.clock_offset_ms,
+            diagnostics: Some((&from.diagnostics).into()),
             drained_connections: from
                 .drained_connections
                 .iter()

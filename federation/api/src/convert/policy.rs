@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use federation_model::ClusterId;
 use federation_model::policy::{FailoverPolicy, MAX_NAMED, MAX_WEIGHT, Order, Scope};
 use federation_model::recovery::RampUp;
 
@@ -18,17 +19,7 @@ pub(super) fn from_wire(
         WireOrder::Clusters(list) => {
             Order::Clusters(field::texts("clusters", list.clusters, MAX_NAMED)?)
         }
-        WireOrder::Weights(weights) => Order::Weights(field::list(
-            "weights",
-            weights.weights.into_iter().collect(),
-            MAX_NAMED,
-            |(cluster, weight): (String, u32)| {
-                Ok((
-                    field::parse("", &cluster)?,
-                    field::range("", weight, 1, MAX_WEIGHT)?,
-                ))
-            },
-        )?),
+        WireOrder::Weights(weights) => Order::Weights(weights_from_wire(weights)?),
     };
 
     let allowed = from
@@ -50,6 +41,35 @@ pub(super) fn from_wire(
     };
 
     Ok((field::parse("scope", &from.scope)?, policy))
+}
+
+fn weights_from_wire(from: wire::ClusterWeights) -> Result<BTreeMap<ClusterId, u32>, ConvertError> {
+    let zeros = from.without_traffic.into_iter().map(|cluster| (cluster, 0));
+    let entries = zeros.chain(from.weights).collect();
+
+    field::list(
+        "weights",
+        entries,
+        MAX_NAMED,
+        |(cluster, weight): (String, u32)| {
+            Ok((
+                field::parse("", &cluster)?,
+                field::range("", weight, 0, MAX_WEIGHT)?,
+            ))
+        },
+    )
+}
+
+fn weights_to_wire(from: &BTreeMap<ClusterId, u32>) -> wire::ClusterWeights {
+    let mut message = wire::ClusterWeights::default();
+    for (cluster, weight) in from {
+        if *weight == 0 {
+            message.without_traffic.push(cluster.to_string());
+        } else {
+            message.weights.insert(cluster.to_string(), *weight);
+        }
+    }
+    message
 }
 
 fn percent(name: &str, given: u32) -> Result<u8, ConvertError> {
@@ -74,13 +94,7 @@ pub(super) fn to_wire((scope, from): (&Scope, &FailoverPolicy)) -> wire::Failove
             Order::Clusters(clusters) => WireOrder::Clusters(wire::ClusterList {
                 clusters: clusters.iter().map(ToString::to_string).collect(),
             }),
-            Order::Weights(weights) => {
-                let weights: BTreeMap<_, _> = weights
-                    .iter()
-                    .map(|(cluster, weight)| (cluster.to_string(), *weight))
-                    .collect();
-                WireOrder::Weights(wire::ClusterWeights { weights })
-            }
+            Order::Weights(weights) => WireOrder::Weights(weights_to_wire(weights)),
         }),
         threshold_percent: from.threshold.into(),
         max_share_percent: from.max_share.into(),

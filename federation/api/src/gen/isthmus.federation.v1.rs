@@ -579,11 +579,15 @@ pub struct ByRegion {}
 pub struct ByLatency {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterWeights {
+    /// Each at least 1.
     #[prost(btree_map = "string, uint32", tag = "1")]
     pub weights: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u32,
     >,
+    /// The clusters with the weight 0, which release 0.3 would reject in `weights`.
+    #[prost(string, repeated, tag = "2")]
+    pub without_traffic: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionList {
@@ -840,6 +844,71 @@ pub struct Measurements {
     /// By how much the agent's wall clock is ahead of the clusterset's clock.
     #[prost(sint64, optional, tag = "22")]
     pub clock_offset_millis: ::core::option::Option<i64>,
+    #[prost(message, optional, tag = "23")]
+    pub diagnostics: ::core::option::Option<Diagnostics>,
+}
+/// What only the agent of a cluster knows, and what explains problems. Long lists are cut.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Diagnostics {
+    #[prost(message, repeated, tag = "1")]
+    pub ignored: ::prost::alloc::vec::Vec<IgnoredResource>,
+    /// The cluster imports no service of these namespaces, because it lacks them.
+    #[prost(string, repeated, tag = "2")]
+    pub missing_namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Of the exports in `MeasureResponse.failing_exports`.
+    #[prost(message, repeated, tag = "3")]
+    pub target_ports: ::prost::alloc::vec::Vec<PortMapping>,
+    #[prost(message, optional, tag = "4")]
+    pub ca_issuer: ::core::option::Option<CaIssuer>,
+}
+/// One cause for which a resource does not apply as it is written.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IgnoredResource {
+    /// `File` for a manifest that cannot be read.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// namespace/name, a name, or a file.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The code of the cause, as in `isthmus analyze`.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub cause: ::prost::alloc::string::String,
+    /// The services that it names or applies to: `*`, `namespace/*` or `namespace/name`.
+    #[prost(string, repeated, tag = "5")]
+    pub services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether these services do not exist.
+    #[prost(bool, tag = "6")]
+    pub is_unresolved: bool,
+    /// Whether `Measurements.policy_problems` has it too.
+    #[prost(bool, tag = "7")]
+    pub is_security_policy: bool,
+}
+/// A TCP port of a Service, and a port of its ready endpoints behind it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PortMapping {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
+    #[prost(uint32, tag = "3")]
+    pub target: u32,
+}
+/// The issuer of the CA that signs in a cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CaIssuer {
+    /// The id of the CA.
+    #[prost(string, tag = "1")]
+    pub ca: ::prost::alloc::string::String,
+    /// Distinguished names. Both are empty if the CA is self-signed.
+    #[prost(string, tag = "2")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub root: ::prost::alloc::string::String,
+    /// In hex.
+    #[prost(string, tag = "4")]
+    pub root_key_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CertificateDates {
@@ -1626,6 +1695,9 @@ pub struct MeasureResponse {
     /// For spill-over: what the other clusters leave to the client's cluster.
     #[prost(message, repeated, tag = "1")]
     pub rooms: ::prost::alloc::vec::Vec<Room>,
+    /// The exports of the cluster to which connections fail. The agent reports their target ports.
+    #[prost(message, repeated, tag = "2")]
+    pub failing_exports: ::prost::alloc::vec::Vec<ServiceId>,
 }
 /// The part of an exporter's capacity that one client cluster may use. Left out if it is the usual 85 %.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2615,6 +2687,9 @@ pub struct ProxyProblems {
     /// The failures that the agent reports.
     #[prost(message, repeated, tag = "6")]
     pub failures: ::prost::alloc::vec::Vec<LocalFailure>,
+    /// The resources that the agent ignores in whole or in part, except for those in `policies`.
+    #[prost(message, repeated, tag = "7")]
+    pub ignored: ::prost::alloc::vec::Vec<IgnoredResource>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisconnectedAgent {
@@ -3074,6 +3149,12 @@ pub struct CatalogResponse {
     /// Clusters that have redeemed a join token, and that no agent has registered yet.
     #[prost(string, repeated, tag = "6")]
     pub unregistered_clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// By cluster, as its agent has last reported them. Only with the whole catalog.
+    #[prost(btree_map = "string, message", tag = "7")]
+    pub diagnostics: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Diagnostics,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrafficRequest {

@@ -105,7 +105,7 @@ proptest! {
 
     #[test]
     fn rooms(value in strategies::rooms()) {
-        let received = transfer(&federation::MeasureResponse { rooms: rooms_to_wire(&value) });
+        let received = transfer(&federation::MeasureResponse { rooms: rooms_to_wire(&value), ..Default::default() });
         prop_assert_eq!(rooms_from_wire(received.rooms), Ok(value));
     }
 

@@ -4,6 +4,7 @@ use clap::Subcommand;
 use federation_model::failover::scenario::Scenario;
 use federation_model::{ClusterId, ServiceId};
 
+use super::TargetArgs;
 use super::values::{parse_seconds, parse_service};
 
 const EXPLAIN_EXAMPLE: &str = "\
@@ -37,9 +38,9 @@ pub enum FailoverCommand {
     /// Same as `isthmus explain`.
     #[command(after_help = EXPLAIN_EXAMPLE)]
     Explain {
-        /// Service: echo.demo, demo/echo or echo.demo.svc.clusterset.local.
-        #[arg(value_parser = parse_service)]
-        service: ServiceId,
+        /// The service.
+        #[command(flatten)]
+        target: TargetArgs,
         /// Client cluster.
         #[arg(long, value_name = "CLUSTER")]
         from: ClusterId,

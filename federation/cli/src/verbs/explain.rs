@@ -4,6 +4,8 @@
 //! in the first are out of scope.
 
 mod capacity;
+mod causes;
+mod command;
 mod endpoints;
 mod paths;
 mod text;
@@ -16,9 +18,12 @@ use federation_model::export::Protocol;
 use federation_model::failover::{RankReason, RankedExporter, Ranking};
 use federation_model::import::ImportPort;
 use federation_model::reported_status::describe_rank;
+use federation_model::spelling::{nearest, suggestion};
 use federation_model::{ClusterId, Export, ExportKind, Import, RoundTrip, ServiceId};
 use serde::Serialize;
 
+pub use self::causes::{Causes, IgnoredRow};
+pub(super) use self::command::run;
 pub use self::endpoints::EndpointRow;
 pub use self::paths::{PathRow, PathState};
 use super::services::scope_of;
@@ -54,6 +59,9 @@ pub struct Explanation {
     pub conflicts: Vec<String>,
     /// Routing of each port.
     pub ports: Vec<PortRouting>,
+    /// What explains an unexpected result.
+    #[serde(flatten)]
+    pub causes: Causes,
 }
 
 /// Whether a service is reachable from a cluster.
@@ -73,6 +81,10 @@ pub enum Outcome {
     NoUsableExporter,
     /// There are endpoints that this cluster could use, but calls fail.
     CallsFail,
+    /// The client cluster lacks the namespace, so it has no import.
+    NoNamespace,
+    /// The service does not have the requested port.
+    NoPort,
 }
 
 /// One exporting cluster.
@@ -106,6 +118,8 @@ pub struct ExporterRow {
 pub struct PortRouting {
     /// For example `http:8080/TCP`.
     pub port: String,
+    #[serde(skip)]
+    number: u16,
     /// The application protocol that proxies assume: `HTTP/1.1`, `HTTP/2`, `TCP` or `undeclared`;
     /// `UDP` or `SCTP` for such a port.
     pub application_protocol: String,
@@ -169,8 +183,9 @@ pub(super) async fn catalogs(
     if !all.view.clusters.contains_key(from) {
         let names: Vec<&str> = all.view.clusters.keys().map(ClusterId::as_str).collect();
         let cause = format!(
-            "no cluster named {from}; existing clusters: {}",
-            names.join(", ")
+            "no cluster named {from}; existing clusters: {}{}",
+            names.join(", "),
+            suggestion(nearest(from.as_str(), names.iter().copied()))
         );
         return Err(Failure::new(Kind::NotFound, cause).hint("list clusters: isthmus clusters"));
     }
@@ -229,6 +244,7 @@ pub fn report(
     let outcome = match &import {
         None if exports.is_empty() => Outcome::NotExported,
         None => Outcome::OutOfScope,
+        Some(_) if causes::lacks_namespace(all, service, from) => Outcome::NoNamespace,
         Some(_) if has_no_endpoints => Outcome::NoReadyEndpoints,
         Some(_) => routing_outcome(&ports, unhealthy),
     };
@@ -260,6 +276,7 @@ pub fn report(
             .map(|conflict| conflict.reason().to_owned())
             .collect(),
         ports,
+        causes: Causes::find(all, service, from, outcome, unhealthy),
     }
 }
 
@@ -354,6 +371,7 @@ fn routing(
 
     PortRouting {
         port: port.port.to_string(),
+        number: port.port.port.get(),
         application_protocol: match port.port.protocol {
             Protocol::Tcp => port.port.application_protocol().to_string(),
             other => other.as_str().to_owned(),
@@ -378,41 +396,4 @@ fn accepts_datagrams(visible: &CatalogView, service: &ServiceId) -> bool {
         .any(|(export, cluster)| {
             export.has_datagrams_from(&federation_trust::infra::gateway_id(&cluster.trust_domain))
         })
-}
-
-impl Explanation {
-    /// Returns a failure with a next step if the service is not reachable.
-    pub fn to_result(&self) -> Result<(), Failure> {
-        let host = &self.host;
-        let from = &self.from;
-
-        match self.outcome {
-            Outcome::Reachable => Ok(()),
-            Outcome::NotExported => Err(Failure::new(
-                Kind::NotFound,
-                format!("no cluster exports {host}"),
-            )
-            .hint("create a ServiceExport with that name in a cluster that has the Service")),
-            Outcome::OutOfScope => Err(Failure::new(
-                Kind::Refused,
-                format!("{host} is not exported to cluster {from}"),
-            )
-            .hint("add the cluster to the annotation isthmus.dev/scope of the ServiceExport")),
-            Outcome::NoReadyEndpoints => Err(Failure::new(
-                Kind::Refused,
-                format!("{host} has no healthy endpoints"),
-            )
-            .hint("check the Service's EndpointSlices in the exporting clusters")),
-            Outcome::CallsFail => Err(Failure::new(
-                Kind::Refused,
-                format!("traffic from cluster {from} to {host} fails"),
-            )
-            .hint("list all problems: isthmus check")),
-            Outcome::NoUsableExporter => Err(Failure::new(
-                Kind::Refused,
-                format!("{host} is not reachable from cluster {from}"),
-            )
-            .hint("the routing table above shows the reason for each exporter")),
-        }
-    }
 }

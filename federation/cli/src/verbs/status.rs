@@ -269,8 +269,22 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
 
 /// The problems with the command for the next step, one paragraph each.
 pub(super) fn describe(problems: &[Finding]) -> String {
-    let line =
-        |finding: &Finding| format!("  {}\n    next: {}\n", finding.text, finding.next_command);
+    let line = |finding: &Finding| {
+        let details = finding.problem.details().into_iter();
+        let details: String = details
+            .map(|detail| format!("    also: {detail}\n"))
+            .collect();
+        let Finding {
+            text,
+            next_command,
+            problem,
+            ..
+        } = finding;
+        format!(
+            "  {text} [{}]\n{details}    next: {next_command}\n",
+            problem.code()
+        )
+    };
     problems.iter().map(line).collect()
 }
 

@@ -172,6 +172,14 @@ fn cells(traffic: &Traffic) -> [String; 7] {
     let mtls = match traffic.security {
         Security::Mtls => "yes",
         Security::Gateway => "between clusters",
+        Security::Plaintext
+            if matches!(
+                traffic.security_between_clusters,
+                Security::Gateway | Security::Mtls
+            ) =>
+        {
+            "between clusters"
+        }
         Security::Plaintext => "no",
         Security::Unknown => "",
     };

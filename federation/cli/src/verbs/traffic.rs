@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use federation_api::convert::traffic::import_from_wire;
 use federation_api::federation::{CallerTraffic, Flow, TrafficRequest, TrafficResponse};
+use federation_model::spelling::{nearest_service, suggestion};
 use federation_model::traffic::{TrafficStats, whole_per_minute};
 use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table, format_bytes, format_micros, format_share};
+use crate::output::{Report, Table, format_bytes, format_micros, format_share, note};
 
 /// The calls between clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -76,7 +77,20 @@ pub async fn fetch(
         service: service.map(Into::into),
         caller: caller.map(ToString::to_string).unwrap_or_default(),
     };
-    report(client.call(client.admin.traffic(request)).await?)
+    let traffic = report(client.call(client.admin.traffic(request)).await?)?;
+
+    if let Some(service) = service
+        && traffic.calls.is_empty()
+        && let Ok(catalog) = client.catalog(None).await
+        && !catalog.view.exports.contains_key(service)
+    {
+        let similar = suggestion(nearest_service(service, catalog.view.exports.keys()));
+        note(format_args!(
+            "warning: no cluster exports {service}{similar}"
+        ));
+    }
+
+    Ok(traffic)
 }
 
 /// Creates the report from the response of a server.

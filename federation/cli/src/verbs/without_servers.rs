@@ -1,12 +1,12 @@
-//! `status`, `clusters`, `services`, `drains` and `explain --from`, which ask the agents if the
-//! servers are lost. The exit code still says that no server could be reached.
+//! `status`, `clusters`, `services`, `drains`, `latency` and `explain --from`, which ask the
+//! agents if the servers are lost. The exit code still says that no server could be reached.
 
 use federation_model::traffic_override::TrafficOverride;
-use federation_model::{Cluster, ClusterId, ServiceId};
+use federation_model::{Cluster, ClusterId};
 use serde::Serialize;
 
 use super::{explain, status};
-use crate::arguments::{ConnectionArgs, Format};
+use crate::arguments::{ConnectionArgs, Format, Target};
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
@@ -72,10 +72,11 @@ pub(super) async fn list<R: Report>(
 /// Runs `explain --from`.
 pub(super) async fn explain(
     connection: &ConnectionArgs,
-    service: &ServiceId,
+    target: &Target,
     from: &ClusterId,
     output: Format,
 ) -> Result<(), Failure> {
+    let service = &target.service;
     let fetch = async |client: &Client| explain::fetch(client, service, from).await;
 
     let (report, failure) = match Reading::of(connection, fetch).await? {
@@ -97,6 +98,7 @@ pub(super) async fn explain(
         }
     };
 
+    let report = report.for_target(target);
     print(&report, output)?;
     failure.map_or_else(|| report.to_result(), Err)
 }

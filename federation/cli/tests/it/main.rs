@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed conversion is a failed test")]
 
 mod authz;
+mod causes;
 mod cluster_domain;
 mod drain_progress;
 mod drains;

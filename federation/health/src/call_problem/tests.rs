@@ -70,6 +70,23 @@ fn calls_with_the_same_cause_are_one_problem() {
 }
 
 #[test]
+fn both_directions_of_a_link_are_one_problem() {
+    let degraded = CallHealth {
+        state: HealthState::Degraded,
+        ..down(Cause::LinkDown, &["east"])
+    };
+    let calls = calls(&[
+        ("demo/a", "east", down(Cause::LinkDown, &["west"])),
+        ("demo/b", "west", degraded),
+    ]);
+
+    assert_eq!(
+        texts(&calls),
+        ["the link between east and west is down: traffic fails for demo/a from east"]
+    );
+}
+
+#[test]
 fn measured_failures_are_one_problem_per_service() {
     let calls = calls(&[
         ("demo/a", "east", down(Cause::ConnectionsFail, &[])),

@@ -217,3 +217,15 @@ fn calls_from_a_cluster_without_a_gateway_are_down() {
         )
     );
 }
+
+#[test]
+fn link_is_down_if_another_cluster_reaches_the_exporter() {
+    let mut setup = Setup::new();
+    setup.unreachable("east", "west", 7);
+    let inputs = Arc::make_mut(&mut setup.signals("south").inputs);
+    inputs.links.insert(testing::parse("west"), Link::default());
+    assert_eq!(setup.health().1, Some(Cause::LinkDown));
+
+    setup.unreachable("south", "west", 8);
+    assert_eq!(setup.health().1, Some(Cause::GatewaysUnreachable));
+}

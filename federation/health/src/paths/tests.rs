@@ -150,7 +150,7 @@ fn missing_path_is_reported_with_its_cause_and_remedy() {
 #[test]
 fn relay_instead_of_the_direct_link_is_a_warning() {
     let text =
-        "the direct link from east to west is cut: a relay carries the traffic for demo/echo";
+        "the direct link between east and west is cut: a relay carries the traffic for demo/echo";
 
     for west in [
         testing::with_relays("west", &["south"]),

@@ -6,7 +6,7 @@ use federation_model::DrainScope;
 use federation_model::reported_status::format_age;
 
 use super::Problem;
-use crate::{FailureKind, LocalFailure, RefusedAgent};
+use crate::{FailureKind, IgnoredResource, LocalFailure, RefusedAgent};
 
 impl Problem {
     /// The command that shows details or solves the problem.
@@ -48,6 +48,10 @@ impl Problem {
                 ..
             }) => "isthmus clusters".to_owned(),
             Self::ConflictingExports { .. } => "isthmus services".to_owned(),
+            Self::ResourcesIgnored { resources, .. } => resources
+                .first()
+                .map(IgnoredResource::command)
+                .unwrap_or_default(),
             Self::PolicyNotEnforced { .. } => "kubectl events -A --types=Warning".to_owned(),
             Self::PodsWithoutSidecar { .. }
             | Self::ConfigurationRejected { .. }
@@ -57,9 +61,13 @@ impl Problem {
             }) => "isthmus proxy status".to_owned(),
             Self::TokenNeeded { cluster } => format!("isthmus token create --cluster {cluster}"),
             Self::ClockDiffers { .. } => "timedatectl status".to_owned(),
-            Self::SharedCa { .. } | Self::CertificateExpiring { .. } | Self::RotationStalled(_) => {
-                "isthmus trust status".to_owned()
-            }
+            Self::SharedCa { .. }
+            | Self::CertificateExpiring { .. }
+            | Self::RotationStalled(_)
+            | Self::Local(LocalFailure {
+                kind: FailureKind::TrustIncomplete,
+                ..
+            }) => "isthmus trust status".to_owned(),
             Self::Local(_) | Self::AgentOutdated { .. } => {
                 "kubectl -n isthmus-system logs -l app.kubernetes.io/name=isthmus-agent".to_owned()
             }
@@ -258,19 +266,13 @@ impl fmt::Display for Problem {
                 kind,
                 cluster,
                 causes,
-            }) => {
+            }) => write!(f, "{}: {}", kind.describe(cluster), first_of(causes)),
+            Self::ResourcesIgnored { cluster, resources } => {
                 write!(
                     f,
-                    "{}: {}",
-                    kind.describe(cluster),
-                    causes.first().map_or("", String::as_str)
-                )?;
-
-                if causes.len() > 1 {
-                    write!(f, " (and {} more)", causes.len() - 1)
-                } else {
-                    Ok(())
-                }
+                    "resources of {cluster} do not apply as written: {}",
+                    first_of(resources)
+                )
             }
             Self::MixedVersions { versions } => {
                 write!(
@@ -280,6 +282,15 @@ impl fmt::Display for Problem {
                 )
             }
         }
+    }
+}
+
+/// The first cause, and the number of the others.
+fn first_of(causes: &[impl fmt::Display]) -> String {
+    match causes {
+        [] => String::new(),
+        [only] => only.to_string(),
+        [first, others @ ..] => format!("{first} (and {} more)", others.len()),
     }
 }
 

@@ -129,10 +129,7 @@ impl<'a> Evaluator<'a> {
             ramp_up,
             next_change_at,
             traffic,
-            weight: match &self.policy.order {
-                Order::Weights(weights) => weights.get(id).copied(),
-                Order::Region | Order::Latency | Order::Clusters(_) => None,
-            },
+            weight: self.policy.order.weight(id).filter(|weight| *weight > 0),
             limited: !local,
         }
     }
@@ -240,12 +237,13 @@ impl<'a> Evaluator<'a> {
             return RankReason::Lossy { ready };
         }
 
+        match self.policy.order.weight(id) {
+            Some(weight @ 1..) => return RankReason::Weighted { weight, ready },
+            None if local => return RankReason::Local { ready },
+            Some(0) | None => {}
+        }
+
         match &self.policy.order {
-            Order::Weights(weights) if weights.contains_key(id) => RankReason::Weighted {
-                weight: weights.get(id).copied().unwrap_or_default(),
-                ready,
-            },
-            _ if local => RankReason::Local { ready },
             Order::Clusters(clusters) if clusters.contains(id) => {
                 let before = clusters.iter().take_while(|listed| *listed != id).count();
                 RankReason::Listed {

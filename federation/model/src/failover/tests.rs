@@ -393,6 +393,14 @@ fn policy_sets_the_order() {
             Order::Weights(weights.into()),
             vec![("a-us", 750), ("c-ap", 250)],
         ),
+        (
+            Order::Weights(
+                [("a-us", 100), ("d-eu", 0)]
+                    .map(|(name, weight)| (name.parse().unwrap(), weight))
+                    .into(),
+            ),
+            vec![("a-us", 1000)],
+        ),
     ] {
         let policy = FailoverPolicy {
             order: order.clone(),

@@ -232,9 +232,13 @@ fn proxy_problems(
     if !relays.is_empty() {
         failures.insert(FailureKind::RelayUnusable, relays);
     }
+    let mut ignored = signals.ignored.clone();
+    ignored.retain(|resource| !resource.is_security_policy);
+
     let any = !rejecting_proxies.is_empty()
         || !pods_without_sidecar.is_empty()
         || !policy_problems.is_empty()
+        || !ignored.is_empty()
         || !failures.is_empty();
     if !any {
         return None;
@@ -243,6 +247,7 @@ fn proxy_problems(
     Some(ProxyProblems {
         cluster: cluster.to_string(),
         policies: policy_problems.clone(),
+        ignored,
         failures,
         pods_without_sidecar: pods_without_sidecar.iter().cloned().collect(),
         rejecting: rejecting_proxies.keys().cloned().collect(),

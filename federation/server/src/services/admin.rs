@@ -1,5 +1,6 @@
 //! The Admin service. Every method requires an operator certificate.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use federation_api::federation as wire;
@@ -274,6 +275,13 @@ impl Admin for AdminService {
             .as_ref()
             .map(|cluster| calls_health(&self.0, cluster));
 
+        let mut diagnostics = BTreeMap::new();
+        if as_cluster.is_none() {
+            for (cluster, measurements) in self.0.health.live.last_of_connected_clusters() {
+                diagnostics.insert(cluster.to_string(), (&measurements.diagnostics).into());
+            }
+        }
+
         let outlooks = inputs
             .iter()
             .map(|(cluster, inputs)| (cluster, inputs.as_ref()).into())
@@ -289,6 +297,7 @@ impl Admin for AdminService {
             outlooks,
             health,
             unregistered_clusters,
+            diagnostics,
         }))
     }
 

@@ -349,7 +349,7 @@ fn policy() -> impl Strategy<Value = FailoverPolicy> {
         Just(Order::Region),
         Just(Order::Latency),
         vec(label(), 0..4).prop_map(Order::Clusters),
-        btree_map(label(), 1..=1_000_000_u32, 0..4).prop_map(Order::Weights),
+        btree_map(label(), prop_oneof![Just(0), 1..=1_000_000_u32], 0..4).prop_map(Order::Weights),
     ];
 
     let ramp_up =

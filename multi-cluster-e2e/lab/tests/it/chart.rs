@@ -136,6 +136,9 @@ fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
     let scope = |object: &Object| match (object.kind.as_str(), object.metadata.namespace.as_deref())
     {
         ("ClusterRole", _) if object.metadata.name == "isthmus-sidecars" => Some(Scope::Sidecars),
+        ("ClusterRole", _) if object.metadata.name == "isthmus-validation" => {
+            Some(Scope::Validation)
+        }
         ("ClusterRole", _) if object.metadata.name == "isthmus-ingress" => Some(Scope::Ingress),
         ("ClusterRole", _) if object.metadata.name.ends_with("dns") => Some(Scope::DnsOperator),
         ("ClusterRole", _) => Some(Scope::Cluster),
@@ -164,7 +167,7 @@ fn required(all: bool) -> BTreeSet<Permission> {
     let is_required = |scope: Scope| {
         all || matches!(
             scope,
-            Scope::Cluster | Scope::OwnNamespace | Scope::Replicas
+            Scope::Cluster | Scope::OwnNamespace | Scope::Replicas | Scope::Validation
         )
     };
 

@@ -153,6 +153,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-objects",
             "agent-policy",
             "agent-translate",
+            "federation-model",
             "federation-trust",
         ],
     ),

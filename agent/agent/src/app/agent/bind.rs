@@ -24,6 +24,7 @@ use super::mesh_parts::MeshParts;
 use super::planning::PlannerParts;
 use super::shared::Shared;
 use super::{Agent, ReadinessGates};
+use crate::app::analysis::AnalysisTask;
 use crate::app::api_server::ApiServer;
 use crate::app::gateway_hosts::GatewayHosts;
 use crate::app::global_hosts::GlobalHosts;
@@ -106,8 +107,7 @@ impl Agent {
 
         // The mesh, if Envoys follow routes and policies.
         let feeds = feeds.kubernetes;
-        let mesh =
-            MeshParts::bind(&shared, feeds.as_ref(), &local_api, process, &mut registry).await?;
+        let mesh = MeshParts::start(&shared, feeds.as_ref(), &local_api, process)?;
         let ir = mesh.ir;
         let global_hosts =
             GlobalHosts::bind(&config, mesh.translations.clone(), &mut registry).await?;
@@ -125,6 +125,18 @@ impl Agent {
         {
             local_api = local_api.with_mesh(ir, limits);
         }
+
+        let (effective_view, effective_view_seen) = watch::channel(Arc::clone(&last_view));
+        let (local, local_seen) = watch::channel(Arc::default());
+        let analysis = AnalysisTask {
+            source: shared.source.clone(),
+            local: local_seen.clone(),
+            view: effective_view_seen.clone(),
+            mesh: mesh.analysis,
+            metrics: shared.metrics.clone(),
+            problems: watch::Sender::default(),
+            checked: watch::Sender::default(),
+        };
 
         // The parts that exist only on Kubernetes.
         let replicas = shared
@@ -146,6 +158,13 @@ impl Agent {
             local_api = local_api
                 .with_assigned_ports()
                 .with_local_addresses(api.client());
+            let webhooks = shared
+                .bind_webhooks(
+                    mesh.sidecars.as_ref(),
+                    effective_view_seen.clone(),
+                    &mut registry,
+                )
+                .await?;
             let parts = Parts {
                 config: &config,
                 kubernetes: settings,
@@ -159,8 +178,10 @@ impl Agent {
                 translations: mesh.translations,
                 problems: ProblemFeeds {
                     source: shared.source.clone(),
-                    routes: mesh.route_problems.clone(),
+                    routes: analysis.problems.subscribe(),
+                    checked: analysis.checked.subscribe(),
                 },
+                webhooks,
             };
             let tasks = kubernetes.insert(KubernetesTasks::new(parts, &mut registry));
 
@@ -186,10 +207,8 @@ impl Agent {
         let link_traffic = local_api.probes().traffic().clone();
         registry.register_collector(Box::new(link_traffic.clone()));
 
-        let (effective_view, effective_view_seen) = watch::channel(Arc::clone(&last_view));
         let (view, view_seen) = watch::channel(last_view);
         let (health_checks, health_checks_seen) = watch::channel(Arc::default());
-        let (local, local_seen) = watch::channel(Arc::default());
         let (join_problem, join_problem_seen) = watch::channel(None);
         let (gateway_hosts, host_resolver) =
             GatewayHosts::load(shared.data.file("gateway-hosts.json"));
@@ -199,7 +218,7 @@ impl Agent {
             client: Arc::clone(&shared.client),
             join_problem: join_problem_seen,
             source: shared.source.clone(),
-            route_problems: mesh.route_problems,
+            route_problems: analysis.problems.subscribe(),
             local: local_seen,
             view: effective_view_seen,
             stored_view: view_seen,
@@ -266,7 +285,7 @@ impl Agent {
                 None
             },
             replicas,
-            analysis: mesh.analysis,
+            analysis,
             view,
             ca_manager: installation.ca_manager,
             identity,

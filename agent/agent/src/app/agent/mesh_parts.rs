@@ -1,16 +1,11 @@
 //! The parts of the agent for Envoys that follow routes and policies.
 
-use std::sync::Arc;
-
-use agent_objects::source_state::Problem;
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
-use prometheus_client::registry::Registry;
-use tokio::sync::watch;
 
 use super::shared::Shared;
-use crate::app::analysis::AnalysisTask;
+use crate::app::analysis::MeshAnalysis;
 use crate::app::mesh::{self, Translations};
 use crate::app::planner::MeshPlanner;
 use crate::app::sidecars::SidecarTasks;
@@ -21,20 +16,17 @@ use crate::control::LocalApi;
 pub(super) struct MeshParts {
     pub(super) planner: Option<MeshPlanner>,
     pub(super) sidecars: Option<SidecarTasks>,
-    pub(super) analysis: Option<AnalysisTask>,
+    pub(super) analysis: Option<MeshAnalysis>,
     pub(super) ir: Option<MeshReceiver>,
     pub(super) translations: Option<Translations>,
-    /// The findings of the analysis.
-    pub(super) route_problems: watch::Receiver<Arc<Vec<Problem>>>,
 }
 
 impl MeshParts {
-    pub(super) async fn bind(
+    pub(super) fn start(
         shared: &Shared,
         feeds: Option<&KubernetesFeeds>,
         local_api: &LocalApi,
         process: &Process,
-        registry: &mut Registry,
     ) -> Result<Self, Failure> {
         let objects = feeds.map(|feeds| feeds.mesh.clone());
         let (planner, mesh) = mesh::start(
@@ -46,17 +38,16 @@ impl MeshParts {
             process,
         )?
         .unzip();
-        let sidecars = shared.bind_sidecars(mesh.as_ref(), registry).await?;
+        let sidecars = shared.sidecar_tasks(mesh.as_ref());
 
-        let (route_problems, route_problems_seen) = watch::channel(Arc::default());
-        let analysis = mesh.as_ref().map(|mesh| AnalysisTask {
-            settings: mesh.settings.clone(),
-            source: shared.source.clone(),
-            translations: mesh.translations.clone(),
-            rejected: local_api.xds_status().rejected_resources(),
-            knows_pods: sidecars.is_some(),
-            metrics: shared.metrics.clone(),
-            problems: route_problems,
+        let analysis = mesh.as_ref().map(|mesh| {
+            let rejected = local_api.xds_status().rejected_resources();
+            MeshAnalysis::new(
+                mesh.settings.clone(),
+                mesh.translations.clone(),
+                rejected,
+                sidecars.is_some(),
+            )
         });
 
         let (ir, translations) = mesh.map(|mesh| (mesh.ir, mesh.translations)).unzip();
@@ -66,7 +57,6 @@ impl MeshParts {
             analysis,
             ir,
             translations,
-            route_problems: route_problems_seen,
         })
     }
 }

@@ -29,6 +29,7 @@ use crate::control::probes::Probes;
 use crate::federation::publication::{self, GatewaySupport};
 use crate::source::SourceState;
 use crate::status::StatusPage;
+use crate::storage::export_settings;
 
 /// How long the first exports may wait for the list of pods with a sidecar.
 const SIDECARS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,6 +81,11 @@ impl PlannerParts {
         let knows_paths = follow(Capability::KnowsPaths);
 
         let mut local_views = LocalViewCache::new(cluster_facts(config));
+        let settings = local_views.restore(export_settings::load(&shared.data), &view);
+        let saving =
+            export_settings::save_changes(Arc::clone(&shared.data), settings, drain.clone());
+        tasks.spawn("settings of exports", saving);
+
         local_views.set_gateways_keep_connections(*keeps_connections.borrow());
         let clock = shared.clock();
         let local = local_views.get(&source, &view, mesh.as_mut(), clock.now());

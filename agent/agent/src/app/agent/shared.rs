@@ -8,7 +8,7 @@ use federation_client::{AgentHandle, RequestCounts};
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
 use federation_kit::expiry::Certificates;
-use federation_model::CertificateKind;
+use federation_model::{CertificateKind, FederationView};
 use federation_trust::LocalCa;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
@@ -20,6 +20,7 @@ use crate::app::mesh::MeshChannels;
 use crate::app::peer_health::ClustersetClock;
 use crate::app::replicas::{self, ReplicaTasks};
 use crate::app::sidecars::SidecarTasks;
+use crate::app::webhooks::WebhookTasks;
 use crate::ca::ClusterTrust;
 use crate::config::Config;
 use crate::control::{LocalApi, RequestLimits};
@@ -57,27 +58,35 @@ impl Shared {
         ClustersetClock(Arc::clone(&self.client))
     }
 
-    /// Binds the injection webhook, if sidecars are configured.
-    pub(super) async fn bind_sidecars(
+    /// `None` unless sidecars are configured.
+    pub(super) fn sidecar_tasks(&self, mesh: Option<&MeshChannels>) -> Option<SidecarTasks> {
+        let kubernetes = self.config.kubernetes()?;
+        let sidecars = kubernetes.sidecars.as_ref()?;
+        Some(SidecarTasks::new(
+            &self.config,
+            kubernetes,
+            sidecars,
+            self.source.clone(),
+            mesh?,
+        ))
+    }
+
+    /// Binds the admission webhooks, if they have an address.
+    pub(super) async fn bind_webhooks(
         &self,
-        mesh: Option<&MeshChannels>,
+        sidecars: Option<&SidecarTasks>,
+        view: watch::Receiver<Arc<FederationView>>,
         registry: &mut Registry,
-    ) -> Result<Option<SidecarTasks>, Failure> {
-        if let Some(mesh) = mesh
-            && let Some(kubernetes) = self.config.kubernetes()
-            && let Some(sidecars) = &kubernetes.sidecars
-        {
-            let source = self.source.clone();
-            let tasks =
-                SidecarTasks::bind(&self.config, kubernetes, sidecars, source, mesh, registry)
-                    .await?;
+    ) -> Result<Option<WebhookTasks>, Failure> {
+        let injector = sidecars.map(|sidecars| sidecars.injector.clone());
+        let tasks = WebhookTasks::bind(&self.config, injector, view, registry).await?;
+        if let Some(tasks) = &tasks {
             let certificate = tasks.certificate.clone();
             self.certificates
                 .add(CertificateKind::Webhook, move || certificate.lifetime());
-            Ok(Some(tasks))
-        } else {
-            Ok(None)
         }
+
+        Ok(tasks)
     }
 
     /// Starts to follow the global rate limits in `ir`.

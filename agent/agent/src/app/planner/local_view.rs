@@ -5,9 +5,10 @@ use std::sync::Arc;
 use agent_exports::active_clusters::ActiveClusters;
 use agent_exports::listing::EndpointLister;
 use agent_exports::local::FailingEndpoints;
-use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder};
+use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder, SavedSettings};
 use agent_ir::Workloads;
 use federation_model::{ClusterId, FederationView, UnixMillis};
+use tokio::sync::watch;
 
 use super::MeshPlanner;
 use crate::source::SourceState;
@@ -22,6 +23,7 @@ pub(in crate::app) struct LocalViewCache {
     active_clusters: ActiveClusters,
     source: Option<Arc<SourceState>>,
     view: Arc<LocalView>,
+    settings: watch::Sender<Option<SavedSettings>>,
 }
 
 impl LocalViewCache {
@@ -33,7 +35,18 @@ impl LocalViewCache {
             facts,
             source: None,
             view: Arc::default(),
+            settings: watch::Sender::default(),
         }
+    }
+
+    /// See [`LocalViewBuilder::restore`]. Returns the settings to save from now on.
+    pub(in crate::app) fn restore(
+        &mut self,
+        settings: SavedSettings,
+        view: &FederationView,
+    ) -> watch::Receiver<Option<SavedSettings>> {
+        self.builder.restore(settings, view);
+        self.settings.subscribe()
     }
 
     /// See [`EndpointLister::gateways_keep_connections`].
@@ -93,6 +106,10 @@ impl LocalViewCache {
             let mut view = self
                 .builder
                 .build(exportable.as_deref().unwrap_or(&source.objects), now);
+
+            if let Some(settings) = self.builder.take_new_settings() {
+                self.settings.send_replace(Some(settings));
+            }
 
             match mesh {
                 Some(mesh) => mesh.complete_exports(

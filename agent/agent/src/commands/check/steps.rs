@@ -35,6 +35,7 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
     let optional: Vec<Scope> = coredns
         .into_iter()
         .flatten()
+        .chain(config.webhook_address().map(|_| Scope::Validation))
         .chain(sidecars)
         .chain(ingress)
         .chain(

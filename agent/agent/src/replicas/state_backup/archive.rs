@@ -1,21 +1,29 @@
-//! The files of the last valid state in one gzip stream: for each of [`FILES`], its length (8
-//! bytes, big-endian) and its content. A missing file is empty.
+//! The files of the last valid state in a gzip stream: for each of [`FILES`], its length (8 bytes,
+//! big-endian) and its content. A missing file is empty.
+//!
+//! Release 0.3 reads only the first gzip member, so the files that it does not know are in a second.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 
 use federation_client::last_known_good::MAX_FILE;
 use federation_kit::files::{self, FileError};
 use flate2::Compression;
-use flate2::read::GzDecoder;
+use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
-use crate::storage::DataDir;
+use crate::storage::{DataDir, export_settings};
 
 /// The view of the federation.
 pub(super) const VIEW: &str = "view.lkg";
-/// The last valid resources, the JWKS and the view. The view is last, because a directory with it
-/// counts as complete.
-pub(super) const FILES: [&str; 3] = ["objects.snapshot", "token-keys.json", VIEW];
+/// The last valid resources, the JWKS, the view and the last valid settings of exports.
+pub(super) const FILES: [&str; 4] = [
+    "objects.snapshot",
+    "token-keys.json",
+    VIEW,
+    export_settings::FILE,
+];
+/// The number of files in the first gzip member.
+const FIRST_MEMBER: usize = 3;
 
 /// The archive cannot be created or unpacked.
 #[derive(Debug, thiserror::Error)]
@@ -30,8 +38,13 @@ pub enum ArchiveError {
 
 /// Blocking.
 pub(super) fn pack(data: &DataDir) -> Result<Vec<u8>, ArchiveError> {
+    let (first, second) = FILES.split_at(FIRST_MEMBER);
+    Ok([pack_member(data, first)?, pack_member(data, second)?].concat())
+}
+
+fn pack_member(data: &DataDir, names: &[&str]) -> Result<Vec<u8>, ArchiveError> {
     let mut archive = GzEncoder::new(Vec::new(), Compression::default());
-    for name in FILES {
+    for name in names {
         let content = match files::read_bounded(&data.file(name), MAX_FILE) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             content => content?,
@@ -45,10 +58,14 @@ pub(super) fn pack(data: &DataDir) -> Result<Vec<u8>, ArchiveError> {
 
 /// Writes the files only if the whole archive is intact. Blocking.
 pub(super) fn unpack(archive: &[u8], data: &DataDir) -> Result<(), ArchiveError> {
-    let mut stream = GzDecoder::new(archive).take(MAX_FILE);
+    let mut stream = BufReader::new(MultiGzDecoder::new(archive).take(MAX_FILE));
 
     let mut contents = Vec::new();
     for name in FILES {
+        if contents.len() == FIRST_MEMBER && stream.fill_buf()?.is_empty() {
+            break;
+        }
+
         let mut length = [0; 8];
         let mut content = Vec::new();
         stream.read_exact(&mut length)?;
@@ -60,10 +77,12 @@ pub(super) fn unpack(archive: &[u8], data: &DataDir) -> Result<(), ArchiveError>
     }
 
     // The decoder verifies the checksum at the end of the stream.
-    if stream.read(&mut [0])? > 0 || stream.limit() == 0 {
+    if stream.read(&mut [0])? > 0 || stream.get_ref().limit() == 0 {
         return Err(io::Error::from(io::ErrorKind::InvalidData).into());
     }
 
+    // A directory with the view counts as complete.
+    contents.sort_by_key(|(name, _)| *name == VIEW);
     for (name, content) in contents.iter().filter(|(_, content)| !content.is_empty()) {
         files::write_atomic(&data.file(name), content, 0o600)?;
     }
@@ -90,18 +109,34 @@ mod tests {
         std::fs::write(from.file(VIEW), "view").unwrap();
         std::fs::write(from.file(FILES[0]), "objects").unwrap();
 
+        std::fs::write(from.file(FILES[3]), "settings").unwrap();
+
         let archive = pack(&from).unwrap();
-        for length in 0..archive.len() {
+        let earlier = pack_member(&from, &FILES[..FIRST_MEMBER]).unwrap();
+        for length in (0..archive.len()).filter(|length| *length != earlier.len()) {
             assert!(unpack(&archive[..length], &to).is_err(), "{length}");
         }
 
         assert!(FILES.iter().all(|name| !to.file(name).exists()));
 
+        unpack(&earlier, &to).unwrap();
+        assert!(to.file(VIEW).exists() && !to.file(FILES[3]).exists());
+
         unpack(&archive, &to).unwrap();
-        let read = FILES.map(|name| std::fs::read_to_string(to.file(name)).ok());
+        let read = FILES.map(|name| std::fs::read_to_string(to.file(name)).unwrap_or_default());
+        assert_eq!(read, ["objects", "", "view", "settings"]);
+
+        let first_member = |archive: &[u8]| {
+            let mut content = Vec::new();
+            flate2::read::GzDecoder::new(archive)
+                .read_to_end(&mut content)
+                .unwrap();
+            content
+        };
         assert_eq!(
-            read,
-            [Some("objects".to_owned()), None, Some("view".to_owned())]
+            first_member(&archive),
+            first_member(&earlier),
+            "as release 0.3 reads it"
         );
     }
 }

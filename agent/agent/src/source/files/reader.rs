@@ -162,6 +162,7 @@ impl Reader {
                 objects,
                 problems,
                 loaded: self.loaded,
+                generations: Default::default(),
             },
             next_scan_in,
         }

@@ -89,3 +89,66 @@ proptest! {
         }
     }
 }
+
+fn annotated(key: &str) -> LocalObjects {
+    let mut objects = LocalObjects::default();
+    apply_edit(&mut objects, &Edit::Namespace(true));
+    apply_edit(&mut objects, &Edit::Service(0, Some(80)));
+
+    let export = ServiceExport {
+        annotations: [(key.to_owned(), "west".to_owned())].into(),
+        ..ServiceExport::default()
+    };
+    objects.exports.insert(parse("demo/s0"), Arc::new(export));
+    objects
+}
+
+fn restarted(settings: SavedSettings, view: &FederationView) -> LocalViewBuilder {
+    let mut builder = LocalViewBuilder::new(ClusterFacts {
+        cluster: parse("east"),
+        trust_domain: parse("east.lab"),
+        zone: None,
+        pod_vips: false,
+    });
+    builder.restore(settings, view);
+    builder
+}
+
+#[test]
+fn last_valid_settings_survive_a_restart_until_the_export_is_deleted() {
+    let now = UnixMillis(0);
+    let unknown = FederationView::default();
+    let misspelled = annotated("isthmus.dev/scop");
+
+    let mut builder = restarted(SavedSettings::default(), &unknown);
+    let valid = builder.build(&annotated("isthmus.dev/scope"), now);
+    let saved = serde_json::to_string(&builder.take_new_settings().unwrap()).unwrap();
+    let before = builder.build(&misspelled, now);
+    assert_eq!((&before.exports, before.invalid.len()), (&valid.exports, 1));
+    assert_eq!(builder.take_new_settings(), None);
+
+    let mut builder = restarted(serde_json::from_str(&saved).unwrap(), &unknown);
+    assert_eq!(builder.build(&misspelled, now), before);
+
+    builder.build(&LocalObjects::default(), now);
+    assert_eq!(builder.take_new_settings(), Some(SavedSettings::default()));
+    assert!(builder.build(&misspelled, now).exports.is_empty());
+}
+
+#[test]
+fn published_export_keeps_its_scope_without_saved_settings() {
+    let now = UnixMillis(0);
+    let id: ServiceId = parse("demo/s0");
+    let mut view = FederationView::default();
+    let valid =
+        restarted(SavedSettings::default(), &view).build(&annotated("isthmus.dev/scope"), now);
+    let exporters = [(parse("east"), Arc::clone(&valid.exports[&id].export))];
+    view.exports.insert(id, Arc::new(exporters.into()));
+
+    let upgraded =
+        restarted(SavedSettings::default(), &view).build(&annotated("isthmus.io/scope"), now);
+    assert_eq!(
+        (upgraded.exports, upgraded.invalid.len()),
+        (valid.exports, 1)
+    );
+}

@@ -1,7 +1,7 @@
 //! The reports in a fake API server.
 
-use agent_objects::source_state::Reason;
-use agent_objects::{Kind, VirtualService};
+use agent_objects::VirtualService;
+use agent_objects::source_state::Severity;
 use agent_testkit::fake_api::objects::put;
 use federation_kit::drain;
 use federation_testkit::eventually;
@@ -36,7 +36,7 @@ fn condition_of(fake: &FakeApiServer, name: &str) -> Vec<String> {
     let object = fake
         .get(&key("virtualservices", &format!("shop/{name}")))
         .unwrap();
-    let (own, _) = conditions(&object["status"]);
+    let (own, _) = conditions::split(&object["status"]);
     let text = |field: &str| {
         own.first()
             .map(|own| own[field].as_str().unwrap().to_owned())
@@ -51,8 +51,7 @@ fn condition_of(fake: &FakeApiServer, name: &str) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
     let fake = FakeApiServer::new();
-    let former =
-        json!({ "type": CONDITION, "status": "False", "reason": "Weights", "message": "former" });
+    let former = json!({ "type": conditions::VALID, "status": "False", "reason": "Weights", "message": "former" });
     let of_istio = json!({ "type": "Reconciled", "status": "True" });
     fake.edit(|store| {
         put(
@@ -74,7 +73,11 @@ async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
     let (_trigger, watcher) = drain::channel();
     tokio::spawn(run(
         fake.client(),
-        ProblemFeeds { source, routes },
+        ProblemFeeds {
+            source,
+            routes,
+            checked: watch::channel(Arc::default()).1,
+        },
         WriteErrors::default().reporter("test"),
         watcher,
     ));

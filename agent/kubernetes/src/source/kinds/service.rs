@@ -1,14 +1,16 @@
 //! Services: those of users, for exports and to locate the gateways; and the derived ones that the
 //! controller writes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_mcs::content::DerivedContent;
 use agent_mcs::observed::{ObjectName, ObservedObject};
 use agent_mcs::parse;
-use agent_objects::{DerivedService, Document, Finding, Kind, ObjectKey, Resource, decode, put};
+use agent_objects::{
+    DerivedService, Document, Finding, Kind, ObjectKey, Resource, decode, names, put,
+};
 use agent_translate::cluster::waypoint_labels;
 use federation_model::ServiceId;
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
@@ -212,7 +214,20 @@ fn reduced(service: Service) -> Service {
         ..ServiceSpec::default()
     });
 
-    let labels = Some(waypoint_labels(&service.metadata)).filter(|labels| !labels.is_empty());
+    // A setting of the ServiceExport on the Service makes the export invalid.
+    let misplaced = |entries: &Option<BTreeMap<String, String>>| {
+        let entries = entries
+            .iter()
+            .flatten()
+            .filter(|(key, _)| names::is_for_export(key));
+        entries
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect::<BTreeMap<_, _>>()
+    };
+    let annotations = misplaced(&service.metadata.annotations);
+    let mut labels = misplaced(&service.metadata.labels);
+    labels.extend(waypoint_labels(&service.metadata));
+
     let ObjectMeta {
         namespace, name, ..
     } = service.metadata;
@@ -221,7 +236,8 @@ fn reduced(service: Service) -> Service {
         metadata: ObjectMeta {
             namespace,
             name,
-            labels,
+            labels: Some(labels).filter(|labels| !labels.is_empty()),
+            annotations: Some(annotations).filter(|annotations| !annotations.is_empty()),
             ..ObjectMeta::default()
         },
         spec,

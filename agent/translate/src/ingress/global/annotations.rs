@@ -24,6 +24,15 @@ pub(super) const HEALTH_CHECK: &str = "isthmus.dev/health-check";
 type Annotations = BTreeMap<String, String>;
 
 pub(super) fn is_global(annotations: &Annotations) -> Result<bool, String> {
+    let dependent = [PUBLIC_ADDRESSES, HEALTH_CHECK]
+        .into_iter()
+        .find(|it| annotations.contains_key(*it));
+    if let Some(dependent) = dependent
+        && !annotations.contains_key(GLOBAL)
+    {
+        return Err(format!("is missing, so {dependent} has no effect"));
+    }
+
     let value = annotations
         .get(GLOBAL)
         .map_or(Ok(false), |value| value.parse());

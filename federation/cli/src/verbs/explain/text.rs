@@ -2,7 +2,7 @@
 
 use federation_model::RoundTrip;
 
-use super::{Explanation, Outcome, PortRouting, capacity, endpoints, paths};
+use super::{Explanation, IgnoredRow, Outcome, PortRouting, capacity, endpoints, paths};
 use crate::output::{Report, Table, format_age, format_share};
 
 impl Report for Explanation {
@@ -11,6 +11,19 @@ impl Report for Explanation {
         let mut text = format!("{} (revision {})\n", self.summary(), self.revision);
         if let (Some(health), Some(reason)) = (self.health, &self.health_reason) {
             text.push_str(&format!("Health: {health}, because {reason}\n"));
+        }
+
+        for IgnoredRow { cluster, resource } in &self.causes.ignored {
+            text.push_str(&format!("Warning: in {cluster}, {resource}\n"));
+        }
+
+        for note in &self.causes.notes {
+            text.push_str(&format!("Note: {note}\n"));
+        }
+
+        // Otherwise, the error of the command has it.
+        if let (Outcome::Reachable, Some(step)) = (self.outcome, &self.causes.next_step) {
+            text.push_str(&format!("Next: {step}\n"));
         }
 
         if let Some(vip) = &self.vip {
@@ -40,7 +53,7 @@ impl Report for Explanation {
 }
 
 impl Explanation {
-    fn summary(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         let Self { host, from, .. } = self;
         match self.outcome {
             Outcome::Reachable => format!("{host} is reachable from cluster {from}"),
@@ -53,6 +66,13 @@ impl Explanation {
                 format!("{host} is exported to cluster {from} but not reachable from there")
             }
             Outcome::CallsFail => format!("traffic from cluster {from} to {host} fails"),
+            Outcome::NoNamespace => {
+                format!("{host} does not resolve in cluster {from}, which lacks the namespace")
+            }
+            Outcome::NoPort => format!(
+                "{host} has no port {}",
+                self.causes.requested_port.unwrap_or_default()
+            ),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use federation_health::diagnostics::{Root, describe_roots, roots};
 use federation_model::{Bundle, TrustDomain};
 use federation_trust::bundle_set::BundleSet;
 use federation_trust::ca::{CaProblem, CertificateWarning, inspect};
@@ -26,6 +27,8 @@ pub struct TrustStatus {
     pub revision: u64,
     /// Sorted by name.
     pub domains: Vec<Domain>,
+    /// The root CAs of the connected clusters, as their agents report them.
+    pub roots: Vec<Root>,
     /// Federated trust domains outside the clusterset.
     pub federated: Vec<FederatedDomain>,
     /// One for each kind of certificate.
@@ -63,6 +66,8 @@ pub struct Ca {
     pub sha256: String,
     /// Key type.
     pub key: String,
+    /// A distinguished name, or `self-signed`. Known while the CA signs in a connected cluster.
+    pub issuer: Option<String>,
     /// Expiry time, RFC 3339.
     pub not_after: String,
     /// Whole days until the certificate expires; negative afterwards.
@@ -124,9 +129,26 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
         }
     }
 
+    let issuers = catalog
+        .diagnostics
+        .iter()
+        .filter_map(|(cluster, it)| Some((cluster, it.ca_issuer.as_ref()?)));
+    for (cluster, issuer) in issuers.clone() {
+        let own = domains
+            .iter_mut()
+            .filter(|it| it.clusters.contains(&cluster.to_string()));
+        for ca in own
+            .flat_map(|it| &mut it.authorities)
+            .filter(|ca| ca.id == issuer.ca)
+        {
+            ca.issuer = Some(issuer.name().to_owned());
+        }
+    }
+
     TrustStatus {
         revision: view.revision.0,
         domains,
+        roots: roots(issuers),
         federated: Vec::new(),
         certificates: Vec::new(),
     }
@@ -171,6 +193,7 @@ impl Domain {
                 sha256: info.sha256,
                 id,
                 key: info.key,
+                issuer: None,
             });
         }
 
@@ -215,6 +238,10 @@ impl Report for TrustStatus {
         } else {
             format!("Needs attention:\n{warnings}\n{}", table.to_text())
         };
+
+        if let Some(roots) = describe_roots(&self.roots) {
+            text.push_str(&format!("\n{roots}\n"));
+        }
 
         if !self.certificates.is_empty() {
             text.push('\n');
@@ -263,6 +290,7 @@ fn ca_table(domains: &[Domain]) -> Table {
         "KEY",
         "EXPIRES",
         "DAYS LEFT",
+        "ISSUER",
     ]);
 
     for domain in domains {
@@ -278,7 +306,7 @@ fn ca_table(domains: &[Domain]) -> Table {
             table.row(
                 first_cells()
                     .into_iter()
-                    .chain([const { String::new() }; 4]),
+                    .chain([const { String::new() }; 5]),
             );
         }
 
@@ -288,6 +316,7 @@ fn ca_table(domains: &[Domain]) -> Table {
                 ca.key.clone(),
                 ca.not_after.clone(),
                 ca.days_left.to_string(),
+                ca.issuer.clone().unwrap_or_default(),
             ]));
         }
     }

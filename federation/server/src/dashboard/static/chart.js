@@ -77,7 +77,7 @@ function options(element, series, format, least) {
     hooks: { draw: [(plot) => drawMarks(plot, element.chart.marks, color("--text"))] },
     padding: [18, 24, 0, 0],
     cursor: { y: false },
-    axes: [axis, { ...axis, size: 66, values: (_plot, values) => values.map((value) => (value === null ? "" : format(value))) }],
+    axes: [{ ...axis, space: 90 }, { ...axis, size: 66, values: (_plot, values) => values.map((value) => (value === null ? "" : format(value))) }],
     series: [{ value: (_plot, at) => (at ? new Date(at).toLocaleString() : "–") }, ...series.map(line)],
   };
 }

@@ -5,6 +5,9 @@ import { bytes, millis, percent, rate } from "./format.js";
 
 export const SECURITY = { mtls: "mTLS", gateway: "mTLS between clusters", plaintext: "no mTLS", unknown: "mTLS unknown" };
 
+/** The key of `SECURITY` for an edge. Plaintext inside a cluster must not read as plaintext between clusters. */
+export const securityOf = ({ security, security_between_clusters: remote }) => (security === "plaintext" && ["gateway", "mtls"].includes(remote) ? "gateway" : security);
+
 /** From this share of failures, in thousandths, traffic is shown as failing. The servers report a problem from the same share. */
 const FAILING = 50;
 

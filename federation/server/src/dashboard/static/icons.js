@@ -37,6 +37,12 @@ export function icon(state, label = LABELS[state]) {
   return s("svg", { class: `icon ${shape}`, viewBox: "0 0 12 12", role: "img", "aria-label": label }, s("title", null, label), SHAPES[shape]());
 }
 
+/** Whether an entry of the timeline is an incident that is over. Its text is still in the present tense. */
+export const hasEnded = ({ severity, from, to }) => severity !== "info" && to !== null && to > from;
+
+/** The icon of an entry of the timeline. */
+export const entryIcon = (entry) => (hasEnded(entry) ? icon("good", "ended") : icon(entry.severity));
+
 /** The state of a cluster that an icon shows: its own, or that of the problems that it causes. */
 export const clusterState = ({ standing, severity }) => (standing === "well" && severity ? severity : standing);
 

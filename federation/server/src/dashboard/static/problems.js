@@ -5,12 +5,13 @@ import { icon, shellCommand } from "./icons.js";
 
 /** Each problem with its page, the next command and its runbook. */
 export function problemList(problems) {
-  const problem = ({ grave: critical, code, text, page: path, command, runbook }) =>
+  const problem = ({ grave: critical, code, text, details, page: path, command, runbook }) =>
     h(
       "li",
       { "data-key": `${code} ${text}`, class: critical ? "critical" : "warning" },
       h("a", { href: `/dashboard/${path}`, "data-row": true }, icon(critical ? "bad" : "weak", critical ? "critical" : "warning"), h("span", null, text)),
-      h("p", null, shellCommand(command), runbook && h("a", { href: page(`runbooks/${runbook}`) }, "Runbook")),
+      details.map((detail) => h("div", null, detail)),
+      h("p", null, shellCommand(command), h("span", null, code), runbook && h("a", { href: page(`runbooks/${runbook}`) }, "Runbook")),
     );
   return h("ol", { class: "problems" }, problems.map(problem));
 }

@@ -1,5 +1,8 @@
 //! Latency between the clusters: the round trips of their gateways, and the latency of calls.
 
+use std::collections::BTreeMap;
+
+use federation_health::HealthState;
 use federation_health::measurements::LinkSample;
 use federation_model::link::Percentiles;
 use federation_model::traffic::Figures;
@@ -24,6 +27,8 @@ pub(super) struct Latency {
     rows: Vec<Vec<Option<LinkSummary>>>,
     /// The calls within the last minute, in the same order as `rows`.
     calls: Vec<Vec<Option<Figures>>>,
+    /// The number of services that are down because of each link, in the same order as `rows`.
+    services_down: Vec<Vec<usize>>,
     /// The data within the last minute, in the same order as `rows`.
     flows: Vec<Vec<Option<FlowSummary>>>,
     /// The paths that are not direct, in the same order as `rows`.
@@ -204,14 +209,34 @@ pub(super) fn latency(
         clusters.iter().map(summary).collect()
     };
 
+    let down = services_down(snapshot);
+    let down_of = |from: &&Cluster| {
+        let count = |to: &&Cluster| down.get(&(&from.id, &to.id)).copied().unwrap_or(0);
+        clusters.iter().map(count).collect()
+    };
+
     Some(Latency {
         paths: clusters.iter().map(paths_of).collect(),
+        services_down: clusters.iter().map(down_of).collect(),
         flows: clusters.iter().map(flows_of).collect(),
         calls: clusters.iter().map(calls_of).collect(),
         rows: clusters.iter().map(row).collect(),
         clusters: clusters.iter().map(cluster_ref).collect(),
         pair,
     })
+}
+
+/// Failed requests name no target cluster, so the health says on which link they fail.
+fn services_down(snapshot: &DashboardSnapshot) -> BTreeMap<(&ClusterId, &ClusterId), usize> {
+    let mut counts = BTreeMap::new();
+    for (caller, health) in snapshot.health.calls.unhealthy.values().flatten() {
+        if health.state == HealthState::Down {
+            for exporter in &health.clusters {
+                *counts.entry((caller, exporter)).or_default() += 1;
+            }
+        }
+    }
+    counts
 }
 
 fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) -> LinkDetails {

@@ -14,6 +14,8 @@ pub(super) struct ProblemRow {
     grave: bool,
     code: &'static str,
     text: String,
+    /// The causes that the text only counts.
+    details: Vec<String>,
     /// The command that shows details or solves it.
     command: String,
     /// Path of the page with details, relative to the dashboard.
@@ -53,6 +55,7 @@ impl From<&Problem> for ProblemRow {
             grave: problem.severity() == Severity::Critical,
             code: problem.code(),
             text: problem.to_string(),
+            details: problem.details(),
             command: problem.next_command(),
             page: page(problem),
             runbook: runbook(problem),
@@ -60,13 +63,16 @@ impl From<&Problem> for ProblemRow {
     }
 }
 
-/// The highest severity of the problems that a cluster causes.
+/// The highest severity of the problems that a cluster causes. A cut link marks neither of its
+/// ends.
 pub(super) fn severity_of(snapshot: &DashboardSnapshot, cluster: &ClusterId) -> Option<Severity> {
     let causes = |problem: &&Problem| {
-        problem
-            .clusters()
-            .iter()
-            .any(|name| name == cluster.as_str())
+        let is_about_link = matches!(problem, Problem::Calls(calls) if calls.cause.is_about_link());
+        !is_about_link
+            && problem
+                .clusters()
+                .iter()
+                .any(|name| name == cluster.as_str())
     };
 
     snapshot
@@ -101,6 +107,7 @@ pub(super) fn problems(snapshot: &DashboardSnapshot) -> Vec<ProblemRow> {
             grave: false,
             code: "certificate_ending",
             text: format!("{more} more certificates expire soon or have expired"),
+            details: Vec::new(),
             command: "isthmus trust status".to_owned(),
             page: "trust".to_owned(),
             runbook: "certificate-ending",
@@ -129,6 +136,7 @@ fn runbook(problem: &Problem) -> &'static str {
         | Problem::AgentRefused(_)
         | Problem::PodsWithoutSidecar { .. }
         | Problem::PolicyNotEnforced { .. }
+        | Problem::ResourcesIgnored { .. }
         | Problem::ConfigurationRejected { .. }
         | Problem::Local(_)
         | Problem::DataLost { .. }
@@ -141,6 +149,12 @@ fn runbook(problem: &Problem) -> &'static str {
 
 fn page(problem: &Problem) -> String {
     match problem {
+        Problem::Calls(calls)
+            if calls.cause.is_about_link()
+                && let [from, to] = calls.clusters.as_slice() =>
+        {
+            format!("latency?from={from}&to={to}")
+        }
         Problem::Calls(calls) => match (calls.services.as_slice(), calls.down + calls.degraded) {
             ([service], 1) => format!("services/{service}"),
             _ if calls.down > 0 => "services?show=down".to_owned(),
@@ -150,6 +164,7 @@ fn page(problem: &Problem) -> String {
         | Problem::AgentDisconnected { cluster, .. }
         | Problem::PodsWithoutSidecar { cluster, .. }
         | Problem::PolicyNotEnforced { cluster, .. }
+        | Problem::ResourcesIgnored { cluster, .. }
         | Problem::ConfigurationRejected { cluster, .. }
         | Problem::Local(LocalFailure { cluster, .. })
         | Problem::TokenNeeded { cluster }

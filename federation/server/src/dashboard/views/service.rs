@@ -35,6 +35,8 @@ pub(super) struct Service {
     headless: bool,
     /// Conflicts between the exports, and the clusters that differ from the oldest export.
     conflicts: Vec<Conflict>,
+    /// The resources that concern it, and that do not apply as written.
+    ignored: Vec<String>,
     exporters: Vec<Exporter>,
     ports: Vec<Port>,
     /// The port that `ways` refers to.
@@ -167,6 +169,7 @@ pub(super) fn service(
         vip: if headless { None } else { vip(snapshot, id) },
         headless,
         conflicts: import.conflicts.iter().map(conflict).collect(),
+        ignored: ignored(snapshot, id),
         exporters: exports
             .iter()
             .map(|export| exporter(snapshot, export))
@@ -201,6 +204,16 @@ pub(super) fn service(
         history: history(snapshot, id),
         changes: changes(snapshot, id),
     })
+}
+
+fn ignored(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<String> {
+    let mut texts = Vec::new();
+    for (cluster, measurements) in snapshot.live.last_of_connected_clusters() {
+        let resources = measurements.diagnostics.ignored.iter();
+        let concerned = resources.filter(|resource| resource.concerns(id));
+        texts.extend(concerned.map(|resource| format!("In {cluster}, {resource}")));
+    }
+    texts
 }
 
 fn callers(

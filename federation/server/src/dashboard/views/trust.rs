@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use federation_health::diagnostics::{CaIssuer, describe_roots, roots};
+use federation_model::ClusterId;
 use federation_model::rotation::{RotationTarget, Step};
 use federation_model::{Bundle, Cluster, Lease, Relationship, Rotation, State, TrustDomain};
 use federation_trust::BundleSet;
@@ -17,6 +19,8 @@ use crate::dashboard::snapshot::DashboardSnapshot;
 pub(super) struct Trust {
     /// Expiry of the clusterset CA.
     own: Vec<(&'static str, i64)>,
+    /// Says which clusters share a root CA.
+    roots: Option<String>,
     domains: Vec<Domain>,
     /// Federated trust domains.
     federated: Vec<FederatedDomain>,
@@ -39,6 +43,8 @@ struct Domain {
 struct Ca {
     id: String,
     key: String,
+    /// As its agent reports it, while the CA signs.
+    issuer: Option<String>,
     /// Start of its validity, in seconds since 1970.
     from: i64,
     until: i64,
@@ -92,13 +98,20 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
             .push(cluster.id.to_string());
     }
 
+    let reports = snapshot.live.last_of_connected_clusters().into_iter();
+    let issuers: BTreeMap<ClusterId, CaIssuer> = reports
+        .filter_map(|(cluster, report)| Some((cluster, report.diagnostics.ca_issuer.clone()?)))
+        .collect();
+
     let now = SystemTime::UNIX_EPOCH + Duration::from_millis(snapshot.now.0);
     let domain = |bundle: Bundle| {
         let clusters = owners
             .get(&bundle.trust_domain)
             .cloned()
             .unwrap_or_default();
-        Domain::of(state, &bundle, clusters, now)
+        let mut domain = Domain::of(state, &bundle, clusters, now);
+        domain.add_issuers(&issuers);
+        domain
     };
 
     let to_federated_domain = |(domain, relationship): (&TrustDomain, &Relationship)| {
@@ -114,6 +127,7 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
 
     Trust {
         own: snapshot.server.certificates.clone(),
+        roots: describe_roots(&roots(&issuers)),
         domains: state.bundles().map(domain).collect(),
         federated: state
             .relationships()
@@ -124,6 +138,18 @@ pub(super) fn trust(snapshot: &DashboardSnapshot) -> Trust {
 }
 
 impl Domain {
+    fn add_issuers(&mut self, issuers: &BTreeMap<ClusterId, CaIssuer>) {
+        let own = self
+            .clusters
+            .iter()
+            .filter_map(|name| issuers.get(&name.parse::<ClusterId>().ok()?));
+        for issuer in own {
+            for ca in self.authorities.iter_mut().filter(|ca| ca.id == issuer.ca) {
+                ca.issuer = Some(issuer.name().to_owned());
+            }
+        }
+    }
+
     fn of(state: &State, bundle: &Bundle, clusters: Vec<String>, now: SystemTime) -> Self {
         let (_, unusable) = BundleSet::from_bundles([bundle]);
         let mut problems: Vec<String> = unusable
@@ -141,6 +167,7 @@ impl Domain {
             Some(Ca {
                 id: ca.ca_id?.to_string(),
                 key: ca.key,
+                issuer: None,
                 from: ca.lifetime.not_before,
                 until: ca.lifetime.not_after,
             })

@@ -202,6 +202,9 @@ impl Live {
             failures: live
                 .map(|live| live.measurements.failures.clone())
                 .unwrap_or_default(),
+            ignored: live
+                .map(|live| live.measurements.diagnostics.ignored.clone())
+                .unwrap_or_default(),
             policy_problems: live
                 .map(|live| live.measurements.policy_problems.clone())
                 .unwrap_or_default(),

@@ -4,9 +4,11 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_health::FailureKind;
+use federation_health::diagnostics::{CaIssuer, PortMapping};
 use federation_health::measurements::{
     AgentReplica, GatewayState, LinkSample, Measurements, ProxyState, RouteRule,
 };
+use federation_health::{Diagnostics, IgnoredResource};
 use federation_model::link_traffic::LinkCounters;
 use federation_model::traffic::{Latencies, TrafficReport, TrafficStats};
 use federation_model::*;
@@ -160,6 +162,7 @@ pub fn measurements() -> impl Strategy<Value = Measurements> {
                     failures: [(FailureKind::WritesRejected, vec!["quota".to_owned()])].into(),
                     certificates: [(CertificateKind::Envoy, Lifetime::UNLIMITED)].into(),
                     clock_offset_ms: Some(-7),
+                    diagnostics: diagnostics(),
                     policy_problems: proxies.1.iter().rev().cloned().collect(),
                     pods_without_sidecar: proxies.1,
                     access: [("demo/a".parse().unwrap(), vec![RouteRule::default()])].into(),
@@ -169,4 +172,26 @@ pub fn measurements() -> impl Strategy<Value = Measurements> {
                 }
             },
         )
+}
+
+fn diagnostics() -> Diagnostics {
+    let mapping = PortMapping {
+        port: NonZeroU16::MIN,
+        target: NonZeroU16::MAX,
+    };
+
+    Diagnostics {
+        ignored: vec![IgnoredResource {
+            cause: "is unknown".to_owned(),
+            services: vec!["demo/*".parse().unwrap()],
+            is_unresolved: true,
+            ..IgnoredResource::default()
+        }],
+        missing_namespaces: ["shop".parse().unwrap()].into(),
+        target_ports: [("demo/a".parse().unwrap(), [mapping].into())].into(),
+        ca_issuer: Some(CaIssuer {
+            root: "O=lab".to_owned(),
+            ..CaIssuer::default()
+        }),
+    }
 }

@@ -90,14 +90,14 @@ const FAULTS: [Fault; 7] = [
     Fault {
         name: "link from east to west",
         stopped: Component::Link(["east", "west"]),
-        problems: &["gateways_unreachable"],
+        problems: &["link_down"],
         alert: "IsthmusOutage",
         calls: ("east", "demo/echo", "down"),
     },
     Fault {
         name: "link from west to east",
         stopped: Component::Link(["west", "east"]),
-        problems: &["gateways_unreachable"],
+        problems: &["link_down"],
         alert: "IsthmusDegraded",
         calls: ("west", "demo/whoami", "degraded"),
     },

@@ -1,7 +1,7 @@
 // Draws the service graph, with clients on the left. dagre (vendor/dagre.js) places the nodes, edges and labels.
 
 import { h, s } from "../dom.js";
-import { SECURITY, latency, severity } from "../figures.js";
+import { SECURITY, latency, securityOf, severity } from "../figures.js";
 import { names, percent, rate } from "../format.js";
 import { Graph, layout } from "../vendor/dagre.js";
 
@@ -72,7 +72,8 @@ function path(from, points, to) {
 }
 
 function drawEdge(edge, from, { points, x, y }, to, most) {
-  const { per_minute: perMinute, failed_share: failed, security } = edge;
+  const { per_minute: perMinute, failed_share: failed } = edge;
+  const security = securityOf(edge);
   const below = [percent(failed), edge.latency_micros ? latency(edge, 1) : edge.protocols.join(" ")].join(" · ");
   return s(
     "g",

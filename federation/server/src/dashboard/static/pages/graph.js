@@ -1,7 +1,7 @@
 // The service graph of all clusters: filters, the diagram, and its edges as a table.
 
 import { h, page } from "../dom.js";
-import { SECURITY, failures, figureColumns, latency } from "../figures.js";
+import { SECURITY, failures, figureColumns, latency, securityOf } from "../figures.js";
 import { count, number, rate } from "../format.js";
 import { emptyState } from "../icons.js";
 import { table } from "../table.js";
@@ -87,6 +87,6 @@ const edgeTable = (rows, nodeLink) =>
       { title: "Server", sort: ({ to }) => to, cell: ({ to }) => nodeLink(to) },
       ...figureColumns((edge) => edge),
       { title: "Protocol", kind: "secondary", sort: ({ protocols }) => protocols.join(), cell: ({ protocols }) => protocols.join(", ") },
-      { title: "Security", kind: "secondary", sort: ({ security }) => security, cell: ({ security }) => SECURITY[security] },
+      { title: "Security", kind: "secondary", sort: securityOf, cell: (edge) => SECURITY[securityOf(edge)] },
     ],
   });

@@ -43,7 +43,8 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
     const relay = positions.has(relayOf(path)) && relayOf(path);
     const legs = (relay ? [[from, relay], [relay, to]] : [[from, to]]).map((ends) => route(...ends.map((id) => positions.get(id))));
     const line = legs.map((leg) => leg.line).join("");
-    const caption = [calls > 0 && `${rate(calls)}/min`, relay && `${label(from)} → ${label(to)}`].filter(Boolean).join(" ");
+    const roundTrip = reachable && micros !== null && `${millis(micros)} ms`;
+    const caption = [calls > 0 && `${rate(calls)}/min`, roundTrip, relay && `${label(from)} → ${label(to)}`].filter(Boolean).join(" · ");
     const labelAt = !dense && caption && placeLabel(caption, legs[0].pointAt);
     const inbound = selected && from !== selected.id;
     const latency = !reachable ? "; gateways unreachable" : micros === null ? "" : `; ${millis(micros)} ms round trip`;

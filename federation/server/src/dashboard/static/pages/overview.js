@@ -5,10 +5,10 @@ import { h, page } from "../dom.js";
 import { drains } from "../drains.js";
 import { failures, latency } from "../figures.js";
 import { number, percent, rate } from "../format.js";
-import { clusterState, emptyState, icon, readyBar } from "../icons.js";
+import { clusterState, emptyState, entryIcon, hasEnded, icon, readyBar } from "../icons.js";
 import { problemList } from "../problems.js";
 import { table } from "../table.js";
-import { time } from "../time.js";
+import { duration, time } from "../time.js";
 
 export const refreshOn = "revision";
 export const request = () => "overview";
@@ -81,7 +81,8 @@ const clusters = (rows) =>
 const drain = ({ traffic, traffic_to: target }) => (traffic < 100 || target !== null) && h("small", null, `drained to ${traffic}${target === null ? "" : ` → ${target}`} %`);
 
 function latest(entries) {
-  const entry = ({ severity, text, from, to }) => h("li", { "data-key": `${from} ${text}` }, icon(severity), h("span", null, text, to === null && h("em", null, " ongoing")), time(from));
+  const text = (event) => (hasEnded(event) ? h("span", { class: "ended" }, h("b", null, `Ended after ${duration(event.to - event.from)}: `), event.text) : h("span", null, event.text, event.to === null && h("em", null, " ongoing")));
+  const entry = (event) => h("li", { "data-key": `${event.from} ${event.text}` }, entryIcon(event), text(event), time(event.from));
   return h(
     "section",
     null,

@@ -24,6 +24,7 @@ export function view(data) {
     h("h1", null, h("span", { class: "namespace" }, `${namespace}/`), name),
     h("p", { class: "lead" }, h("code", null, data.host), data.vip && [" at ", h("code", null, data.vip)], data.headless && " (headless: clients choose an endpoint)", " · ", h("a", { href: page("graph", { by: "service", node: `svc/${data.service}` }) }, "Graph")),
     data.conflicts.length > 0 && h("ol", { class: "problems" }, data.conflicts.map(conflict)),
+    data.ignored.length > 0 && h("ol", { class: "problems" }, data.ignored.map((text) => h("li", { "data-key": text }, h("span", null, icon("weak", "does not apply as written"), text)))),
     callers(data.callers),
     drains(data.drains),
     data.capacity !== null && capacity(data),

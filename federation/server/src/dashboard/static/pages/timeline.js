@@ -2,7 +2,7 @@
 
 import { h, page } from "../dom.js";
 import { count } from "../format.js";
-import { emptyState, icon } from "../icons.js";
+import { emptyState, entryIcon } from "../icons.js";
 import { bothTimes, clock, day, duration, now } from "../time.js";
 
 export const refreshOn = "revision";
@@ -78,7 +78,7 @@ function list(entries) {
       "tr",
       { "data-key": `${entry.from} ${entry.text}`, class: entry.severity },
       h("td", { class: "nowrap" }, bothTimes(entry.from)),
-      h("td", null, icon(entry.severity), entry.text),
+      h("td", null, entryIcon(entry), entry.text),
       h("td", { class: "nowrap" }, lasted(entry)),
     );
   const headings = ["Start", "What", "Lasted"].map((text) => h("th", { scope: "col" }, text));

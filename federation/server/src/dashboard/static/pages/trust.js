@@ -16,10 +16,10 @@ const MAX_NOTICE = 60 * 24 * 3_600_000;
 /** Labels of the certificates that the API names in `own`. */
 const OWN_LABELS = { "authority of the clusterset": "Clusterset CA" };
 
-export function view({ own, domains, federated }) {
+export function view({ own, roots, domains, federated }) {
   return [
     h("h1", null, "Trust"),
-    h("p", { class: "lead" }, "Certificates of a trust domain are verified only with the CAs of that domain."),
+    h("p", { class: "lead" }, roots && `${roots} `, "Certificates of a trust domain are verified only with the CAs of that domain."),
     h("dl", { class: "stats" }, own.map(([name, until]) => h("div", { "data-key": name }, h("dt", null, OWN_LABELS[name] ?? name), h("dd", null, expiry(until * 1000))))),
     domains.length === 0 ? emptyState("No cluster has published its trust bundle yet. Agents publish it when they join.") : h("section", null, h("h2", null, "Trust domains"), h("div", { class: "domains" }, domains.map(domain))),
     h("section", null, h("h2", null, "Federated trust domains"), federated.length === 0 ? emptyState("None. To add one:", "isthmus trust federate DOMAIN --endpoint URL") : h("ol", { class: "events wide" }, federated.map(federatedDomain))),
@@ -46,7 +46,7 @@ function domain(data) {
 }
 
 /** A CA certificate, with the elapsed part of its validity as a bar. */
-function ca({ id, key, from, until }) {
+function ca({ id, key, issuer, from, until }) {
   const [start, end] = [from * 1000, until * 1000];
   const elapsed = Math.min(100, Math.max(0, ((now() - start) / (end - start)) * 100));
   return h(
@@ -56,6 +56,7 @@ function ca({ id, key, from, until }) {
     h("span", null, key),
     h("span", { class: "validity", title: `${day(start)} to ${day(end)}`, "aria-hidden": "true" }, h("i", { style: { width: `${elapsed.toFixed(1)}%` } })),
     h("span", { class: "expiry" }, expiry(end, start)),
+    issuer && h("span", { class: "issuer" }, `Issuer: ${issuer}`),
   );
 }
 

@@ -68,6 +68,7 @@ impl EntryKind {
             | "agent_refused"
             | "pods_without_sidecar"
             | "policy_not_enforced"
+            | "resources_ignored"
             | "configuration_rejected" => Self::Cluster,
             "certificate_ending" | "shared_ca" | "rotation_stalled" | "token_needed"
             | "clock_differs" => Self::Certificate,
@@ -75,6 +76,7 @@ impl EntryKind {
             _ => match Cause::from_code(code) {
                 Cause::NoGateway => Self::Gateway,
                 Cause::GatewaysUnreachable
+                | Cause::LinkDown
                 | Cause::CallerOutdated
                 | Cause::NoRelay
                 | Cause::NoInternalPort

@@ -228,7 +228,10 @@ impl ClockLab {
 
         self.until("a healthy clusterset", async || {
             let check = self.isthmus(&["check"]).await?;
-            ensure!(check["healthy"] == true, "{check}");
+            let problems = check["problems"].as_array().context("no problems")?;
+            // Pings that span a jump of the clock, or wait for a busy CPU, look like lost packets.
+            let is_healthy = problems.iter().all(|it| it["problem"] == "link_lossy");
+            ensure!(is_healthy, "{check}");
 
             self.isthmus(&["token", "create", "--cluster=west"]).await?;
             let audit = self.isthmus(&["audit"]).await?;

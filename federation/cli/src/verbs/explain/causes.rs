@@ -1,0 +1,176 @@
+//! What the agents know about an unexpected result, and the next step. `check` refers to `explain`,
+//! so no step here refers to `check`.
+
+use federation_health::diagnostics::PortMapping;
+use federation_health::ignored::FILE;
+use federation_health::{CallHealth, Cause, IgnoredResource};
+use federation_model::spelling::nearest_service;
+use federation_model::{ClusterId, ServiceId};
+use serde::Serialize;
+
+use super::Outcome;
+use crate::catalog::CatalogView;
+
+/// The parts of an explanation that exist only if something is wrong.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Causes {
+    /// The resources that concern the service, and do not apply as written.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignored: Vec<IgnoredRow>,
+    /// Further facts, such as the port on which connections fail.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// The port of the command line, if the service does not have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requested_port: Option<u16>,
+    /// What to do next.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_step: Option<String>,
+}
+
+/// A resource of one cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct IgnoredRow {
+    pub cluster: ClusterId,
+    /// The resource and the cause.
+    #[serde(flatten)]
+    pub resource: IgnoredResource,
+}
+
+pub(super) fn lacks_namespace(all: &CatalogView, service: &ServiceId, from: &ClusterId) -> bool {
+    let reported = all.diagnostics.get(from);
+    reported.is_some_and(|it| it.missing_namespaces.contains(&service.namespace))
+}
+
+impl Causes {
+    pub(super) fn find(
+        all: &CatalogView,
+        service: &ServiceId,
+        from: &ClusterId,
+        outcome: Outcome,
+        unhealthy: Option<&CallHealth>,
+    ) -> Self {
+        let ignored = ignored(all, service, from);
+        let invalid_export = ignored.iter().find(|it| is_export(&it.resource));
+
+        let next_step = match outcome {
+            Outcome::NotExported | Outcome::OutOfScope if let Some(export) = invalid_export => {
+                let IgnoredRow { cluster, resource } = export;
+                Some(format!(
+                    "correct {} {} in {cluster}; see the warning above",
+                    resource.kind, resource.name
+                ))
+            }
+            Outcome::NotExported => Some(match nearest_service(service, all.view.exports.keys()) {
+                Some(similar) => format!("did you mean {similar}?"),
+                None => "create a ServiceExport with that name in a cluster that has the Service"
+                    .to_owned(),
+            }),
+            Outcome::OutOfScope => Some(
+                "add the cluster to the annotation isthmus.dev/scope of the ServiceExport"
+                    .to_owned(),
+            ),
+            Outcome::NoNamespace => Some(format!(
+                "in {from}, run: kubectl create namespace {}",
+                service.namespace
+            )),
+            Outcome::NoReadyEndpoints => {
+                Some("check the Service's EndpointSlices in the exporting clusters".to_owned())
+            }
+            Outcome::NoUsableExporter => {
+                Some("the routing table above shows the reason for each exporter".to_owned())
+            }
+            Outcome::CallsFail | Outcome::Reachable | Outcome::NoPort => {
+                unhealthy.and_then(|health| Some(step_for(health.cause?, service, from)))
+            }
+        };
+
+        Self {
+            ignored,
+            notes: unhealthy
+                .map(|health| target_ports(all, service, health))
+                .unwrap_or_default(),
+            requested_port: None,
+            next_step,
+        }
+    }
+}
+
+fn is_export(resource: &IgnoredResource) -> bool {
+    matches!(resource.kind.as_str(), "ServiceExport" | FILE)
+}
+
+fn ignored(all: &CatalogView, service: &ServiceId, from: &ClusterId) -> Vec<IgnoredRow> {
+    let exporters = all.view.exports.get(service);
+    let mut rows = Vec::new();
+
+    for (cluster, reported) in &all.diagnostics {
+        let is_exporter = exporters.is_some_and(|it| it.contains_key(cluster));
+        let applies = |resource: &IgnoredResource| match resource.kind.as_str() {
+            "FailoverPolicy" | "TrafficOverride" => cluster == from,
+            _ => cluster == from || is_exporter || is_export(resource),
+        };
+
+        let concerning = reported
+            .ignored
+            .iter()
+            .filter(|it| applies(it) && it.concerns(service));
+        rows.extend(concerning.map(|resource| IgnoredRow {
+            cluster: cluster.clone(),
+            resource: resource.clone(),
+        }));
+    }
+
+    rows
+}
+
+/// The ports of the pods to which the failing connections or requests go.
+fn target_ports(all: &CatalogView, service: &ServiceId, health: &CallHealth) -> Vec<String> {
+    let failing = match health.cause {
+        Some(Cause::ConnectionsFail) => "connections",
+        Some(Cause::RequestsFail) => "requests",
+        _ => return Vec::new(),
+    };
+
+    let mut notes = Vec::new();
+    for (cluster, reported) in &all.diagnostics {
+        if let Some(mappings) = reported.target_ports.get(service)
+            && (health.clusters.is_empty() || health.clusters.contains(cluster))
+        {
+            let describe =
+                |it: &PortMapping| format!("{} (the targetPort of port {})", it.target, it.port);
+            let ports: Vec<String> = mappings.iter().map(describe).collect();
+            notes.push(format!(
+                "the endpoints in {cluster} are ready, but {failing} fail on their port {}",
+                ports.join(" or ")
+            ));
+        }
+    }
+
+    notes
+}
+
+fn step_for(cause: Cause, service: &ServiceId, from: &ClusterId) -> String {
+    let ServiceId { namespace, name } = service;
+    let describe = format!("kubectl -n {namespace} describe service {name}");
+
+    match cause {
+        Cause::ConnectionsFail => format!("check that the pods listen on the targetPort, and that no policy denies the client: {describe}"),
+        Cause::RequestsFail => format!("read the logs of the pods, and compare their port with the targetPort: {describe}"),
+        Cause::NoReadyEndpoints | Cause::FewReadyEndpoints => format!("check the readiness of the pods: {describe}"),
+        Cause::NoGateway | Cause::GatewaysUnreachable => {
+            "check the east-west gateways of the named cluster: kubectl -n isthmus-system get pods,services".to_owned()
+        }
+        Cause::LinkDown | Cause::DirectLinkCut => {
+            "check the routes and firewalls between the two clusters; isthmus latency shows all links".to_owned()
+        }
+        Cause::NoRelay | Cause::NoInternalPort => "check the chart value connectivity of both clusters".to_owned(),
+        Cause::CallerOutdated => format!("upgrade {from}: isthmus upgrade"),
+        Cause::Drained => "list the drains: isthmus drains".to_owned(),
+        Cause::NotAllowed | Cause::RelayNotAllowed => format!("check allowedRegions in {from}: kubectl get failoverpolicies -A"),
+        Cause::ExporterDisconnected | Cause::CallerDisconnected => {
+            "read the log of the disconnected agent: kubectl -n isthmus-system logs deployment/isthmus-agent".to_owned()
+        }
+        Cause::Other => format!("show the failures: isthmus traffic {service} --from {from}"),
+    }
+}

@@ -1,0 +1,150 @@
+//! What only the agent of a cluster knows, and what `isthmus explain`, `isthmus trust status` and
+//! the dashboard need.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+
+use federation_model::{ClusterId, Namespace, ServiceId};
+use serde::Serialize;
+
+use crate::IgnoredResource;
+
+/// Maximum number of missing namespaces in a report.
+pub const MAX_NAMESPACES: usize = 1_000;
+
+/// Maximum number of exports whose target ports the servers request.
+pub const MAX_FAILING_EXPORTS: usize = 20;
+
+/// Maximum number of target ports of one export.
+pub const MAX_TARGET_PORTS: usize = 16;
+
+/// The part of a cluster's measurements that explains problems.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Diagnostics {
+    pub ignored: Vec<IgnoredResource>,
+    /// The cluster imports no service of these namespaces, because it lacks them.
+    pub missing_namespaces: BTreeSet<Namespace>,
+    /// Only of the exports to which connections fail.
+    pub target_ports: BTreeMap<ServiceId, BTreeSet<PortMapping>>,
+    /// `None` from an earlier release.
+    pub ca_issuer: Option<CaIssuer>,
+}
+
+/// A TCP port of a Service, and a port of its ready endpoints behind it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PortMapping {
+    pub port: NonZeroU16,
+    pub target: NonZeroU16,
+}
+
+/// The issuer of the CA that signs in a cluster. The agent reports it, and no server verifies it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CaIssuer {
+    /// The id of the CA.
+    pub ca: String,
+    /// A distinguished name; empty if the CA is self-signed.
+    pub issuer: String,
+    /// The distinguished name of the root; empty if the CA is self-signed.
+    pub root: String,
+    /// The key identifier of the root, in hex.
+    pub root_key_id: String,
+}
+
+/// A root CA, and the clusters whose CAs are below it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Root {
+    /// A distinguished name; absent for a self-signed CA of one cluster.
+    pub name: Option<String>,
+    /// Its key identifier in hex; empty if it is unknown.
+    pub key_id: String,
+    pub clusters: Vec<ClusterId>,
+}
+
+impl CaIssuer {
+    /// The issuer for operators.
+    pub fn name(&self) -> &str {
+        if self.issuer.is_empty() {
+            "self-signed"
+        } else {
+            &self.issuer
+        }
+    }
+}
+
+/// Groups clusters by their root.
+pub fn roots<'a>(issuers: impl IntoIterator<Item = (&'a ClusterId, &'a CaIssuer)>) -> Vec<Root> {
+    let mut roots: Vec<Root> = Vec::new();
+
+    for (cluster, issuer) in issuers {
+        let name = Some(issuer.root.clone()).filter(|name| !name.is_empty());
+        let is_same = |root: &&mut Root| {
+            name.is_some() && root.name == name && root.key_id == issuer.root_key_id
+        };
+
+        match roots.iter_mut().find(is_same) {
+            Some(root) => root.clusters.push(cluster.clone()),
+            None => roots.push(Root {
+                name,
+                key_id: issuer.root_key_id.clone(),
+                clusters: vec![cluster.clone()],
+            }),
+        }
+    }
+    roots
+}
+
+/// One sentence about all roots; `None` for fewer than two clusters.
+pub fn describe_roots(roots: &[Root]) -> Option<String> {
+    let clusters: usize = roots.iter().map(|root| root.clusters.len()).sum();
+    if clusters < 2 {
+        return None;
+    }
+
+    if clusters == roots.len() {
+        return Some("No two clusters share a root CA.".to_owned());
+    }
+
+    let mut parts = Vec::new();
+    let mut single = Vec::new();
+    for root in roots {
+        let names: Vec<&str> = root.clusters.iter().map(ClusterId::as_str).collect();
+        match &root.name {
+            Some(name) if names.len() > 1 => {
+                parts.push(format!("{} share the root CA {name}", names.join(", ")));
+            }
+            _ => single.extend(names),
+        }
+    }
+
+    if !single.is_empty() {
+        parts.push(format!("not shared: {}", single.join(", ")));
+    }
+    Some(format!("Clusters {}.", parts.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use federation_model::testing::parse;
+
+    use super::*;
+
+    fn describe(roots_of_clusters: [(&str, &str); 3]) -> String {
+        let clusters: [ClusterId; 3] = ["east", "south", "west"].map(parse);
+        let issuers = roots_of_clusters.map(|(root, key_id)| CaIssuer {
+            root: root.to_owned(),
+            root_key_id: key_id.to_owned(),
+            ..CaIssuer::default()
+        });
+
+        describe_roots(&roots(clusters.iter().zip(&issuers))).unwrap()
+    }
+
+    #[test]
+    fn clusters_share_a_root_only_with_the_same_name_and_key() {
+        assert_eq!(describe([("", ""); 3]), "No two clusters share a root CA.");
+        assert_eq!(
+            describe([("O=a", "01"), ("O=a", "02"), ("O=a", "01")]),
+            "Clusters east, west share the root CA O=a; not shared: south."
+        );
+    }
+}
