@@ -190,10 +190,17 @@ fn meant_setting(key: &str) -> Option<&'static Setting> {
     }
 
     let name = without_domain(key)?.to_ascii_lowercase();
-    let names = || SETTINGS.iter().map(|setting| setting.name);
-    // `injection` is Istio's word.
-    let longer = || names().find(|known| name.starts_with(known));
-    find(nearest(&name, names()).or_else(longer)?)
+    // Istio's label is `istio-injection`.
+    if name == "injection" {
+        return find("inject");
+    }
+
+    // A team's own label, such as `isthmus-team`, is no misspelled `term`.
+    if !key.contains('/') {
+        return find(&name);
+    }
+
+    find(nearest(&name, SETTINGS.iter().map(|setting| setting.name))?)
 }
 
 /// The rest of a key that begins like `isthmus.dev/`: also `isthmus.io/`, `istmus.dev/`,

@@ -133,7 +133,9 @@ impl Index {
     }
 
     fn set(&mut self, kind: KindRef, mut item: Item) -> Touched {
-        let warnings = std::mem::take(&mut item.warnings);
+        let mut warnings = std::mem::take(&mut item.warnings);
+        warnings.retain(|warning| !(warning.is_without_mesh && self.mesh.is_enabled()));
+
         let changed =
             self.problems
                 .describe(kind.resource(), &item.key, warnings, item.generation.take());
@@ -208,3 +210,5 @@ impl Index {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod warning_tests;

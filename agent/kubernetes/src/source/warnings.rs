@@ -1,6 +1,6 @@
 //! The labels, annotations and fields of an object that have no effect, and its generation.
 
-use agent_objects::names::Metadata;
+use agent_objects::names::{Metadata, Place};
 use agent_objects::source_state::{Generation, Reason};
 use agent_objects::{Document, FieldPath, Resource, fields};
 use serde::Deserialize;
@@ -21,6 +21,8 @@ pub(super) struct Warning {
     pub(super) reason: Reason,
     pub(super) field: FieldPath,
     pub(super) message: String,
+    /// Whether it holds only in a cluster without sidecars and node proxies.
+    pub(super) is_without_mesh: bool,
 }
 
 #[derive(Deserialize)]
@@ -41,8 +43,10 @@ pub(super) fn find(kind: &Resource, document: &Document<'_>) -> Vec<Warning> {
                     reason: Reason::MetadataIgnored,
                     field: finding.field,
                     message: finding.message,
+                    is_without_mesh: false,
                 }),
         );
+        warnings.extend(mesh_labels(kind, &metadata));
     }
 
     if kind.is_of_istio()
@@ -52,10 +56,33 @@ pub(super) fn find(kind: &Resource, document: &Document<'_>) -> Vec<Warning> {
             reason: Reason::FieldIgnored,
             field: finding.field,
             message: finding.message,
+            is_without_mesh: false,
         }));
     }
 
     warnings
+}
+
+/// The labels of a namespace that ask for proxies.
+fn mesh_labels(kind: &Resource, metadata: &Metadata) -> Vec<Warning> {
+    let ("Namespace", Some(labels)) = (kind.kind, &metadata.labels) else {
+        return Vec::new();
+    };
+
+    let features = [
+        ("isthmus.dev/inject", "enabled", "sidecars"),
+        ("isthmus.dev/dataplane-mode", "ambient", "ambient"),
+    ];
+    let requested = features
+        .into_iter()
+        .filter(|(key, value, _)| labels.get(*key).is_some_and(|it| it == value));
+    let warning = |(key, _, feature)| Warning {
+        reason: Reason::MetadataIgnored,
+        field: Place::Label.field(key),
+        message: format!("has no effect; set the chart value {feature}.enabled"),
+        is_without_mesh: true,
+    };
+    requested.map(warning).collect()
 }
 
 /// `None` for the kinds whose resources get no conditions while they are valid.

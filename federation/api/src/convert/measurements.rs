@@ -158,7 +158,8 @@ impl From<&Measurements> for wire::Measurements {
             demand: capacity::demand_to_wire(&from.demand),
             certificates: certificates_to_wire(&from.certificates),
             clock_offset_millis: from.clock_offset_ms,
-            diagnostics: Some((&from.diagnostics).into()),
+            diagnostics: Some((&from.diagnostics).into())
+                .filter(|it| *it != wire::Diagnostics::default()),
             drained_connections: from
                 .drained_connections
                 .iter()

@@ -1,9 +1,9 @@
-//! What `explain` and `latency` make of the reports of the agents.
+//! What `explain` makes of the reports of the agents.
 
 use federation_cli::arguments::TargetArgs;
 use federation_cli::catalog::CatalogView;
 use federation_cli::output::Report;
-use federation_cli::verbs::{explain, latency};
+use federation_cli::verbs::explain;
 use federation_health::diagnostics::PortMapping;
 use federation_health::{CallHealth, Cause, Diagnostics, HealthState, IgnoredResource};
 use federation_model::policy::Scope;
@@ -125,13 +125,4 @@ fn explain_names_the_target_port_and_never_refers_to_check() {
             );
         }
     }
-}
-
-#[test]
-fn latency_prints_the_matrix() {
-    let report = latency::report(&catalog());
-    insta::assert_snapshot!(
-        "latency",
-        report.to_text() + &serde_json::to_string_pretty(&report).unwrap()
-    );
 }

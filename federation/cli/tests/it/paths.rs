@@ -185,3 +185,9 @@ fn drain_finds_private_addresses_unless_they_are_ambiguous() {
     assert_eq!(owner("10.0.0.6:15443"), Err(Kind::Usage));
     assert_eq!(owner("10.0.0.7:15443"), Err(Kind::NotFound));
 }
+
+#[test]
+fn latency_prints_round_trips_and_cut_links() {
+    let report = federation_cli::verbs::latency::report(&after(catalog(), "cut(east,south)"));
+    insta::assert_snapshot!("latency", report.to_text());
+}

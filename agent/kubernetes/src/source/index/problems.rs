@@ -118,6 +118,7 @@ impl ObjectProblems {
                 reason,
                 field,
                 message,
+                ..
             } in warnings
             {
                 if **kind == Pods::RESOURCE

@@ -361,6 +361,35 @@ mod tests {
     }
 
     #[test]
+    fn issuer_and_shared_root_are_shown() {
+        let mut catalog = catalog("east.lab", vec![expires_in(100 * DAY_SECONDS)]);
+        let mut east = federation_model::testing::cluster("east");
+        east.trust_domain = "east.lab".parse().unwrap();
+        catalog.view.upsert(Item::Cluster(east));
+
+        let issuer = federation_health::diagnostics::CaIssuer {
+            ca: report(&catalog).domains[0].authorities[0].id.clone(),
+            issuer: "CN=Issuing".to_owned(),
+            root: "CN=Root".to_owned(),
+            root_key_id: "01".to_owned(),
+        };
+        for cluster in ["east", "west"] {
+            let reported = catalog
+                .diagnostics
+                .entry(cluster.parse().unwrap())
+                .or_default();
+            reported.ca_issuer = Some(issuer.clone());
+        }
+
+        let text = report(&catalog).to_text();
+        assert!(text.contains("  CN=Issuing\n"), "{text}");
+        assert!(
+            text.contains("Clusters east, west share the root CA CN=Root."),
+            "{text}"
+        );
+    }
+
+    #[test]
     fn ca_expiry_is_reported_60_days_ahead() {
         let status = |seconds| {
             let report = report(&catalog("east.lab", vec![expires_in(seconds)]));

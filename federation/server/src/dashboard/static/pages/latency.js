@@ -19,7 +19,7 @@ export function view(data, params) {
   const measured = data.rows.some((row) => row.some(Boolean));
   return [
     h("h1", null, "Latency"),
-    h("p", { class: "lead" }, "From each row to each column: the median round trip between the gateways, then the median of the requests within the last minute. Below the round trip: the path unless it is direct, the throughput, and lost probes or TCP retransmissions. Select a pair to see its history."),
+    h("p", { class: "lead" }, "From each row to each column: the median round trip between the gateways, then the median of the requests within the last minute, rounded by up to 6 %. Below the round trip: the path unless it is direct, the throughput, and lost probes or TCP retransmissions. Select a pair to see its history."),
     data.clusters.length < 2
       ? emptyState("Latency is measured once two clusters have joined:", "isthmus token create --cluster NAME")
       : !measured
