@@ -65,8 +65,8 @@ impl Metadata {
         findings.take(MAX_FINDINGS).collect()
     }
 
-    /// The same for a workload, such as a Deployment, whose pods get `template`. Charts often repeat
-    /// the entries of the template on the workload.
+    /// The same for a workload, such as a Deployment, whose pods get `template`. Charts often
+    /// repeat the entries of the template on the workload.
     pub fn findings_of_workload(&self, template: &Self) -> Vec<Finding> {
         let is_inherited = |key: &str| template.entries().any(|(_, own, _)| own == key);
         let misplaced = self.entries().filter_map(|(place, key, _)| {

@@ -6,18 +6,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_inject::Settings;
-
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{capture_failures, machines, missing_sidecars};
 use agent_objects::source_state::SourceState;
-
 use federation_kit::build_info;
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
-
 use federation_model::Namespace;
-
 use tokio::sync::{mpsc, watch};
 
 use super::api_server::ApiServer;
@@ -41,14 +37,12 @@ pub(super) struct SidecarTasks {
     pub(super) injector: Injector,
 
     settings: Settings,
-
     pub(super) has_ambient: bool,
     has_capture_daemon_set: bool,
     pub(super) node_namespace: Namespace,
     /// The listen address for virtual machines.
     pub(super) machines: Option<SocketAddr>,
     source: watch::Receiver<Arc<SourceState>>,
-
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
 }
@@ -116,7 +110,6 @@ impl SidecarTasks {
             namespaces: watch::Sender::default(),
             injector,
             settings,
-
             has_ambient: sidecars.ambient.is_some(),
             has_capture_daemon_set: sidecars.capture_image.is_none(),
             node_namespace: sidecars.node_namespace.clone(),

@@ -8,7 +8,6 @@ use agent_inject::{Settings, inject};
 use agent_kubernetes::Client;
 use agent_kubernetes::pod_events::PodWithoutSidecar;
 use agent_kubernetes::webhook_ca::IstioValidator;
-
 use agent_translate::Translation;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;

@@ -1,9 +1,9 @@
 //! Reports errors in resources where their authors look: in an Event about the resource and in the
-//! [`conditions`] of its status. [`gateway_api_status`](super::gateway_api_status) writes the status
-//! of the Gateway API's objects, and the MCS controller that of ServiceExports.
+//! [`conditions`] of its status. [`gateway_api_status`](super::gateway_api_status) writes the
+//! status of the Gateway API's objects, and the MCS controller that of ServiceExports.
 //!
-//! Each resource of Isthmus gets conditions. Of Istio's resources, only those with an error do. That
-//! condition becomes true when the last error is corrected, also if no agent was running then.
+//! Each resource of Isthmus gets conditions. Of Istio's resources, only those with an error do.
+//! That condition becomes true when the last error is corrected, also if no agent was running then.
 
 mod conditions;
 

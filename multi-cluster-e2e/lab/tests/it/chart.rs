@@ -248,7 +248,8 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
             "isthmus-agent",
             "isthmus-coredns",
             "isthmus-dns",
-            "isthmus-replicas"
+            "isthmus-replicas",
+            "isthmus-validation"
         ])
     );
 

@@ -1,7 +1,8 @@
 //! The files of the last valid state in a gzip stream: for each of [`FILES`], its length (8 bytes,
 //! big-endian) and its content. A missing file is empty.
 //!
-//! Release 0.3 reads only the first gzip member, so the files that it does not know are in a second.
+//! Release 0.3 reads only the first gzip member, so the files that it does not know are in a
+//! second.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 

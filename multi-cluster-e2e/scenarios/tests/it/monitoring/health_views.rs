@@ -98,7 +98,8 @@ const FAULTS: [Fault; 7] = [
         name: "link from west to east",
         stopped: Component::Link(["west", "east"]),
         problems: &["link_down"],
-        alert: "IsthmusDegraded",
+        // East gets no responses either, and both directions are one problem.
+        alert: "IsthmusOutage",
         calls: ("west", "demo/whoami", "degraded"),
     },
     Fault {
