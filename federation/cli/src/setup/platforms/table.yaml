@@ -73,7 +73,7 @@ platforms:
       - &no-plugin
         feature: ambient
         cause: ambient mode runs without its CNI plugin on this platform
-        next: replace running pods after their namespace has joined; see docs/tasks/ambient.md
+        next: replace running pods after their namespace has joined; see docs/reference/ambient.md
     sources:
       - "awsdocs/amazon-eks-user-guide: automode/auto-configure-nlb.adoc, automode/auto-networking.adoc"
       - "Third-party listings, for the CRD"
