@@ -7,6 +7,7 @@ from typing import Any
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 LINK = re.compile(r"\[([^\]]+)\]\(([^)#]+)(#[^)]*)?\)")
+TABLE_CELL = re.compile(r"<td>.*?</td>")
 # These pages have no entry in the navigation, and none in the search index.
 FOR_CONTRIBUTORS = ("internals/", "ARCHITECTURE.md", "SPECIFICATION.md", "STYLE.md")
 # The files of the repository on the web, such as https://HOST/OWNER/isthmus/blob/main.
@@ -39,3 +40,8 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
         return f"[{link[1]}]({SOURCES}/{path}{link[3] or ''})" if SOURCES else f"{link[1]} (`{path}`)"
 
     return LINK.sub(rewrite, markdown)
+
+
+def on_page_content(html: str, **_: Any) -> str:
+    """A table cell must escape its pipes. Unlike GitHub, MkDocs keeps the backslash in a code span."""
+    return TABLE_CELL.sub(lambda cell: cell[0].replace("\\|", "|"), html)

@@ -8,6 +8,9 @@ theme:
   name: material
   font: false
   features: [content.code.copy, search.highlight]
+plugins:
+  # Punctuation also ends a word, so that `acmeZone` finds `globalDns.acmeZone`. Versions and addresses stay whole.
+  - search: {separator: '[\s\-,:;=/()\[\]{}"]+|\.(?!\d)'}
 validation:
   anchors: warn
   nav: {omitted_files: ignore}
