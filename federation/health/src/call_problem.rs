@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use federation_model::cluster::Cluster;
 use federation_model::export::Export;
@@ -10,16 +11,23 @@ use federation_model::shared_map::SharedMap;
 use serde::Serialize;
 
 use super::calls::{CallHealth, CallerView, Cause, HealthState};
+use crate::interner::Interner;
 use crate::measurements::ClusterSignals;
 
 /// Maximum number of services that a problem names.
 pub const MAX_NAMED: usize = 20;
 
+/// The unhealthy calls to one service, by calling cluster.
+pub type HealthByCaller = BTreeMap<ClusterId, Arc<CallHealth>>;
+
 /// The unhealthy calls of a clusterset.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClustersetCalls {
     /// By service and calling cluster. Healthy calls are missing.
-    pub unhealthy: BTreeMap<ServiceId, BTreeMap<ClusterId, CallHealth>>,
+    ///
+    /// Equal values are shared. While all agents are disconnected, each pair of a service and a
+    /// cluster has an entry, and separate values would exhaust the memory of a server.
+    pub unhealthy: BTreeMap<ServiceId, Arc<HealthByCaller>>,
     /// The worst known state of each service that is not healthy for all callers.
     worst: BTreeMap<ServiceId, HealthState>,
     /// Number of calling clusters and services, including healthy ones.
@@ -94,6 +102,8 @@ impl ClustersetCalls {
             .map(|caller| caller.is_untroubled(&exporters))
             .collect();
 
+        let mut shared_health = Interner::new();
+        let mut shared_maps = Interner::new();
         for exports in exports.chunk_by(|a, b| a.service == b.service) {
             let Some(service) = exports.first().map(|export| &export.service) else {
                 continue;
@@ -104,6 +114,7 @@ impl ClustersetCalls {
                 .first()
                 .is_some_and(|any| exports.iter().all(|export| any.is_sound(export)));
 
+            let mut unhealthy = Vec::new();
             let mut worst = None::<HealthState>;
             for (caller, is_untroubled) in callers.iter().zip(&is_untroubled) {
                 let visible = exports
@@ -128,13 +139,19 @@ impl ClustersetCalls {
                 worst = known.into_iter().chain(worst).min();
 
                 if health.state != HealthState::Healthy {
-                    let unhealthy = calls.unhealthy.entry(service.clone()).or_default();
-                    unhealthy.insert(caller.cluster.clone(), health);
+                    unhealthy.push((caller.cluster.clone(), shared_health.intern(health)));
                 }
             }
 
+            if unhealthy.is_empty() {
+                continue;
+            }
+
+            let by_caller = shared_maps.intern(HealthByCaller::from_iter(unhealthy));
+            calls.unhealthy.insert(service.clone(), by_caller);
+
             let worst = worst.unwrap_or(HealthState::Unknown);
-            if worst != HealthState::Healthy && calls.unhealthy.contains_key(service) {
+            if worst != HealthState::Healthy {
                 calls.worst.insert(service.clone(), worst);
             }
         }
@@ -144,7 +161,15 @@ impl ClustersetCalls {
 
     /// The health of calls to an exported service.
     pub fn of(&self, service: &ServiceId, caller: &ClusterId) -> Option<&CallHealth> {
-        self.unhealthy.get(service)?.get(caller)
+        self.unhealthy.get(service)?.get(caller).map(Arc::as_ref)
+    }
+
+    /// The unhealthy calls to all services, each with its calling cluster.
+    pub fn all_unhealthy(&self) -> impl Iterator<Item = (&ClusterId, &CallHealth)> {
+        self.unhealthy
+            .values()
+            .flat_map(Arc::as_ref)
+            .map(|(caller, health)| (caller, health.as_ref()))
     }
 
     /// The worst state of a service for any caller. Unknown only if it is unknown for all callers.
@@ -166,7 +191,7 @@ impl ClustersetCalls {
     ) -> Vec<(CallProblemKey, CallProblem)> {
         let mut groups: BTreeMap<CallProblemKey, Group<'_>> = BTreeMap::new();
         for (service, callers) in &self.unhealthy {
-            for (caller, health) in callers {
+            for (caller, health) in callers.as_ref() {
                 let Some(cause) = health.cause else { continue };
                 if matches!(
                     cause,

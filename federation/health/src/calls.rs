@@ -153,7 +153,7 @@ impl Cause {
 }
 
 /// Health of the calls from one cluster to one service.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct CallHealth {
     pub state: HealthState,
     /// The cause; absent if healthy.

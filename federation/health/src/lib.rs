@@ -16,6 +16,7 @@ pub mod diagnostics;
 pub mod federation;
 pub mod history;
 pub mod ignored;
+mod interner;
 mod links;
 pub mod local_failure;
 pub mod measurements;

@@ -25,7 +25,7 @@ fn calls(unhealthy: &[(&str, &str, CallHealth)]) -> ClustersetCalls {
     let mut calls = ClustersetCalls::default();
     for (service, caller, health) in unhealthy {
         let callers = calls.unhealthy.entry(testing::parse(service)).or_default();
-        callers.insert(testing::parse(caller), health.clone());
+        Arc::make_mut(callers).insert(testing::parse(caller), Arc::new(health.clone()));
     }
     calls
 }
@@ -210,4 +210,35 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
             }
         }
     }
+}
+
+#[test]
+fn services_share_the_health_of_disconnected_clusters() {
+    let names = ["east", "south", "west"];
+    let clusters = names.map(|name| (testing::parse(name), testing::cluster(name)));
+    let signals = names.map(|name| {
+        let mut signals = ClusterSignals::default();
+        if name != "east" {
+            signals.disconnected_since = Some(UnixMillis(1));
+        }
+        (testing::parse(name), signals)
+    });
+    let exports = [
+        testing::export("west", "demo/a"),
+        testing::export("west", "demo/b"),
+        testing::export("south", "demo/c"),
+    ];
+
+    let clusters = clusters.into_iter().collect();
+    let calls = ClustersetCalls::evaluate(&exports, &clusters, &signals.into(), UnixMillis(2));
+    assert_eq!(calls.all_unhealthy().count(), 9);
+
+    let maps = BTreeSet::from_iter(calls.unhealthy.values().map(Arc::as_ptr));
+    assert_eq!(maps.len(), 2, "one for each exporter");
+
+    let values: BTreeSet<_> = calls
+        .all_unhealthy()
+        .map(|(_, health)| std::ptr::from_ref(health))
+        .collect();
+    assert_eq!(values.len(), 4, "south and west, as caller and as exporter");
 }

@@ -54,12 +54,7 @@ impl Collector for HealthCollector {
             ConstGauge::new(*count).encode(family.encode_family(&labels)?)?;
         }
 
-        let states = report
-            .calls
-            .unhealthy
-            .values()
-            .flat_map(BTreeMap::values)
-            .map(|health| health.state);
+        let states = report.calls.all_unhealthy().map(|(_, health)| health.state);
 
         let mut calls: BTreeMap<HealthState, usize> = BTreeMap::new();
         states.for_each(|state| *calls.entry(state).or_default() += 1);

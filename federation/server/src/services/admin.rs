@@ -373,8 +373,8 @@ impl Admin for AdminService {
 fn calls_health(context: &Context, caller: &ClusterId) -> wire::CallsHealth {
     let report = context.health.report();
     let unhealthy = report.calls.unhealthy.iter();
-    let of_caller =
-        unhealthy.filter_map(|(service, callers)| Some((service, callers.get(caller)?).into()));
+    let of_caller = unhealthy
+        .filter_map(|(service, callers)| Some((service, callers.get(caller)?.as_ref()).into()));
     wire::CallsHealth {
         unhealthy: of_caller.collect(),
     }

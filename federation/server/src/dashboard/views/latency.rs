@@ -229,7 +229,7 @@ pub(super) fn latency(
 /// Failed requests name no target cluster, so the health says on which link they fail.
 fn services_down(snapshot: &DashboardSnapshot) -> BTreeMap<(&ClusterId, &ClusterId), usize> {
     let mut counts = BTreeMap::new();
-    for (caller, health) in snapshot.health.calls.unhealthy.values().flatten() {
+    for (caller, health) in snapshot.health.calls.all_unhealthy() {
         if health.state == HealthState::Down {
             for exporter in &health.clusters {
                 *counts.entry((caller, exporter)).or_default() += 1;
