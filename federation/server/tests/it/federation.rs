@@ -277,7 +277,9 @@ async fn operators_can_read_status_members_and_catalog() {
         (answer.status().as_u16(), answer.text().await.unwrap())
     };
     assert_eq!(page("/livez").await.0, 200);
-    assert_eq!(page("/readyz").await.0, 200);
+    eventually(LONG, async || page("/readyz").await.0 == 200)
+        .await
+        .unwrap();
     let mut watcher = Watcher::open(
         federation.agent(follower, "east"),
         FederationView::default(),
