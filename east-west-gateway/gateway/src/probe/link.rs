@@ -54,7 +54,7 @@ impl Link {
         self.total
     }
 
-    /// Percentage of the last 32 probes that failed.
+    /// Percentage of the last 32 probes that failed. The first success discards earlier failures.
     pub fn loss_percent(&self) -> u32 {
         (self.failed.count_ones() * 100)
             .checked_div(self.probes)
@@ -78,6 +78,13 @@ impl Link {
     pub fn record(&mut self, answer: Result<ProbeResult, String>, now: Instant) {
         if self.is_reachable() != Some(answer.is_ok()) {
             self.since = Some(now);
+        }
+
+        // A new cluster publishes its address before its gateways listen. That is no loss.
+        let is_first_success = answer.is_ok() && self.round_trip.is_none();
+        if is_first_success {
+            self.failed = 0;
+            self.probes = 0;
         }
 
         self.probes = (self.probes + 1).min(WINDOW);
@@ -164,6 +171,24 @@ mod tests {
 
         link.record(Err("refused".to_owned()), now);
         assert!(link.is_down());
+    }
+
+    #[test]
+    fn link_forgets_failures_before_the_first_success() {
+        let mut link = Link::default();
+        let now = Instant::now();
+        for _ in 0..4 {
+            link.record(Err("refused".to_owned()), now);
+        }
+        assert_eq!(link.loss_percent(), 100);
+
+        link.record(answer(5), now);
+        assert_eq!(link.loss_percent(), 0);
+        assert_eq!(link.total(), [5, 4]);
+
+        link.record(Err("refused".to_owned()), now);
+        link.record(answer(5), now);
+        assert_eq!(link.loss_percent(), 33);
     }
 
     #[test]
