@@ -4,7 +4,7 @@ CARGO ?= cargo
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # Additional arguments, for example: make lab ARGS="--servers 5", make bench ARGS="propagation -o json".
 ARGS ?=
-# Number of seeds for `make sim`.
+# Number of seeds for `make sim` and `make traffic-sim`.
 SEEDS ?= 1000
 # Duration of each target of `make fuzz`.
 FUZZ_SECONDS ?= 300
@@ -42,7 +42,7 @@ SYSTEM_TESTS := $(foreach crate,$(SYSTEM_CRATES),package($(crate)) |) \
 
 .DEFAULT_GOAL := help
 .PHONY: help lab test lint test-system check e2e soak lab-programs programs optimized next rust-tests system-tests docs docs-check site chart-check \
-	lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan $(POD_PARTS) torture bench sim fuzz setup envoy \
+	lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan $(POD_PARTS) torture bench sim traffic-sim fuzz setup envoy \
 	acme istio-crds kubernetes prometheus chromium luacheck namespace-tools network-tools build dist fmt deny clean kind kind-down images conformance \
 	gateway-conformance interop upgrade
 
@@ -151,6 +151,10 @@ bench: envoy ## Run a benchmark with release builds: make bench ARGS=failover
 sim: ## Simulate the federation with many seeds: make sim SEEDS=10000; or with one: make sim ARGS="--seed 17 --verbose"
 	$(BUILD) --profile optimized --bin isthmus-sim
 	$(TARGET)/optimized/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
+
+traffic-sim: ## Simulate rollouts, promotions and faults, and check where requests go: make traffic-sim SEEDS=2000; or ARGS="--seed 17"
+	$(BUILD) --profile optimized --bin isthmus-traffic-sim
+	$(TARGET)/optimized/isthmus-traffic-sim $(or $(ARGS),--seeds $(SEEDS))
 
 fuzz: ## Fuzz the parsers that run before authentication, 5 minutes for each target: make fuzz FUZZ_SECONDS=60 ARGS=dns
 	@CARGO="$(CARGO)" multi-cluster-e2e/fuzz/run.sh $(FUZZ_SECONDS) $(ARGS)

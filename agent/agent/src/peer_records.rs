@@ -78,7 +78,14 @@ impl PeerRecords {
     pub fn set_wanted(&self, clusters: BTreeSet<ClusterId>, now: Instant) {
         let before = self.wanted.borrow().clone();
         self.received.send_if_modified(|received| {
-            received.retain(|cluster, it| before.contains(cluster) || it.is_recent(now));
+            received.retain(|cluster, it| {
+                if before.contains(cluster) {
+                    clusters.contains(cluster)
+                } else {
+                    // Another replica can need a record first.
+                    it.is_recent(now)
+                }
+            });
             false
         });
 
@@ -169,7 +176,7 @@ impl ReceivedRecord {
         })
     }
 
-    fn is_recent(&self, now: Instant) -> bool {
+    pub fn is_recent(&self, now: Instant) -> bool {
         now < self.answered_at + ANSWER_LIFETIME
     }
 }

@@ -11,7 +11,9 @@ mod paths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use agent_data_plane::{EgressListener, ExportedPort, GatewayConfig, ServicePortId, Trust};
+use agent_data_plane::{
+    ActiveExports, EgressListener, ExportedPort, GatewayConfig, ServicePortId, Trust,
+};
 use federation_api::convert::{ConvertError, Problem, bundle, field};
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{Bundle, ClusterId, ServiceId, TrustDomain};
@@ -44,6 +46,10 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
                 .into(),
             drains: drains::from_wire(from.drains)?,
             withheld_endpoints: drains::addresses("withheld_endpoints", from.withheld_endpoints)?,
+            active_exports: ActiveExports {
+                services: field::texts("active_exports", from.active_exports, usize::MAX)?,
+                awaits_peers: from.awaits_peers,
+            },
         })
     }
 }
@@ -64,6 +70,13 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
             peers: peers_to_wire(&from.peers),
             paths: paths::to_wire(&from.paths),
             drains: drains::to_wire(&from.drains),
+            active_exports: from
+                .active_exports
+                .services
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            awaits_peers: from.active_exports.awaits_peers,
             withheld_endpoints: from
                 .withheld_endpoints
                 .iter()

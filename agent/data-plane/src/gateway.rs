@@ -13,6 +13,7 @@ use federation_model::export::ExportScope;
 use federation_model::ids::ClusterId;
 use serde::{Deserialize, Serialize};
 
+use crate::ActiveExports;
 use crate::client_rules::ClientRules;
 use crate::endpoint_selector::TraitsByAddress;
 use crate::{
@@ -48,6 +49,8 @@ pub struct GatewayConfig {
     /// reaches 0 %. Their flows continue.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub withheld_endpoints: BTreeSet<IpAddr>,
+    #[serde(default, skip_serializing_if = "ActiveExports::is_empty")]
+    pub active_exports: ActiveExports,
 }
 
 /// A port of a local service that other clusters may call through the gateway.

@@ -4,6 +4,7 @@
 //! [`endpoint_selector`] → [`Target`] → [`GatewayPaths`] with [`ClusterTag`] → [`CompletedDrain`] →
 //! [`sidecars`] → [`workload_info`] → [`machine`].
 
+mod active_exports;
 pub mod client_rules;
 mod cluster_tag;
 mod drain;
@@ -20,6 +21,7 @@ pub mod testing;
 mod trust;
 pub mod workload_info;
 
+pub use active_exports::ActiveExports;
 pub use cluster_tag::ClusterTag;
 pub use drain::CompletedDrain;
 pub use gateway::{ExportedPort, GatewayConfig};

@@ -20,5 +20,6 @@ pub fn gateway_config(cluster: &str) -> GatewayConfig {
         udp_egress: SharedMap::new(),
         drains: BTreeMap::new(),
         withheld_endpoints: BTreeSet::new(),
+        active_exports: Default::default(),
     }
 }

@@ -7,6 +7,7 @@ mod behavior;
 mod builder;
 pub(crate) mod capacity;
 mod endpoints;
+mod pod_counts;
 mod pod_exports;
 mod ports;
 mod saved;
@@ -27,6 +28,7 @@ use k8s_openapi::api::core::v1::ServiceSpec;
 use self::annotations::{Context, ExportOptions};
 use self::builder::ExportObjects;
 use self::endpoints::{Exclusions, ServiceEndpoints, Usable};
+use self::pod_counts::{PodCounter, PodState};
 use self::pod_exports::PodExports;
 use self::saved::LastValid;
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
@@ -76,6 +78,8 @@ fn derive_export(
     objects: &ExportObjects,
     facts: &ClusterFacts,
     last_valid: LastValid<'_>,
+    counter: &mut PodCounter,
+    now: UnixMillis,
 ) -> Result<DerivedExport, InvalidExport> {
     let ExportObjects {
         export: service_export,
@@ -135,7 +139,8 @@ fn derive_export(
         annotations: service_export.exported_annotations.clone(),
         scope: options.scope.clone(),
         mtls: options.mtls.clone(),
-        localities: tcp.localities,
+        localities: counter.count(&tcp.pods, now),
+        is_terminating: tcp.pods.values().any(|state| *state == PodState::Serving),
         endpoints: match kind {
             ExportKind::Headless => tcp.endpoints,
             ExportKind::ClusterSetIp => Vec::new(),

@@ -3,7 +3,6 @@
 //! Reading order: [`local`] (the result) → [`derive`] (which ServiceExports are valid) →
 //! [`listing`] (endpoints and their mTLS modes) → [`findings`] (what has no effect).
 
-pub mod active_clusters;
 pub mod derive;
 pub mod findings;
 pub mod listing;

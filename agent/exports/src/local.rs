@@ -10,8 +10,8 @@ use agent_objects::Finding;
 use federation_model::endpoint_list::{EndpointId, EndpointState};
 use federation_model::spelling::{nearest, suggestion};
 use federation_model::{
-    ClusterId, Export, ExportScope, FederationView, PortName, Revision, ServiceId, SharedMap,
-    SpiffeId, Zone,
+    ActiveCluster, ClusterId, Export, ExportScope, FederationView, PortName, Revision, ServiceId,
+    SharedMap, SpiffeId, Zone,
 };
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +29,8 @@ pub struct LocalView {
     pub invalid: BTreeMap<ServiceId, InvalidExport>,
     /// What does not work as the objects of valid exports say.
     pub warnings: BTreeMap<ServiceId, String>,
+    /// The standbys whose annotation has the term of this other, active cluster.
+    pub term_conflicts: BTreeMap<ServiceId, ActiveCluster>,
 }
 
 impl LocalView {
@@ -108,6 +110,7 @@ pub struct LocalExport {
     pub proxy_protocol: bool,
     /// The check of its endpoints.
     pub health_check: Option<EndpointCheck>,
+    pub role: ExportRole,
 }
 
 impl LocalExport {
@@ -127,8 +130,19 @@ impl LocalExport {
             clients: BTreeMap::new(),
             proxy_protocol: false,
             health_check: None,
+            role: ExportRole::Automatic,
         }
     }
+}
+
+/// The part of an export in manual failover. An export without the annotation has one too, if another
+/// export of its service is annotated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExportRole {
+    /// The service fails over automatically.
+    Automatic,
+    Active,
+    Standby,
 }
 
 /// The HTTP health check of an export.

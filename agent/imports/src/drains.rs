@@ -5,8 +5,9 @@ use std::net::IpAddr;
 
 use agent_data_plane::CompletedDrain;
 use agent_exports::LocalView;
+use agent_exports::local::ExportRole;
 use federation_model::drain::MAX_PARTIAL_DRAINS;
-use federation_model::{Cluster, DrainScope, Traffic, Zone};
+use federation_model::{Cluster, DrainScope, ServiceId, Traffic, Zone};
 
 /// The drains of `own` that have reached 0 %. A standby counts as drained, so that a promotion
 /// closes the connections of the cluster that was active.
@@ -29,13 +30,7 @@ pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope
     let scopes = [&DrainScope::Cluster]
         .into_iter()
         .chain(own.partial_traffic.keys());
-    let standbys = local.exports.iter().filter(|(_, it)| {
-        it.export
-            .active
-            .as_ref()
-            .is_some_and(|active| active.cluster != own.id)
-    });
-    let standbys = standbys.map(|(service, _)| {
+    let standbys = with_role(local, ExportRole::Standby).map(|service| {
         (
             DrainScope::Service(service.clone()),
             CompletedDrain {
@@ -55,14 +50,26 @@ pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope
         .collect()
 }
 
-/// The endpoints whose UDP flows continue, although a drain has made them not ready.
-pub(crate) fn withheld_endpoints(local: &LocalView) -> BTreeSet<IpAddr> {
+pub(crate) fn with_role(local: &LocalView, role: ExportRole) -> impl Iterator<Item = &ServiceId> {
     local
         .exports
-        .values()
-        .flat_map(|own| &own.withheld_udp_backends)
-        .copied()
-        .collect()
+        .iter()
+        .filter(move |(_, own)| own.role == role)
+        .map(|(service, _)| service)
+}
+
+/// The endpoints whose UDP flows continue, although a drain keeps new clients from them.
+pub(crate) fn withheld_endpoints(cluster: Option<&Cluster>, local: &LocalView) -> BTreeSet<IpAddr> {
+    let mut withheld = BTreeSet::new();
+    for (service, own) in &local.exports {
+        withheld.extend(&own.withheld_udp_backends);
+
+        if !own.udp_backends.is_empty() && cluster.is_some_and(|it| it.is_fenced(service)) {
+            let ready = own.udp_backends.iter().filter(|it| it.ready);
+            withheld.extend(ready.map(|it| it.address.ip()));
+        }
+    }
+    withheld
 }
 
 fn addresses_in(zone: &Zone, local: &LocalView) -> BTreeSet<IpAddr> {

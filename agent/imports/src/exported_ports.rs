@@ -70,20 +70,23 @@ pub(crate) fn routes(
             let endpoints = Arc::new(endpoints);
             let proxy_protocol = own.proxy_protocol;
 
-            (
-                id,
-                ExportedPort {
-                    scope,
-                    end_to_end,
-                    endpoints,
-                    traits,
-                    sticky,
-                    affinity_seconds: export.session_affinity.timeout_seconds(),
-                    subsets,
-                    clients,
-                    proxy_protocol,
-                },
-            )
+            let mut route = ExportedPort {
+                scope,
+                end_to_end,
+                endpoints,
+                traits,
+                sticky,
+                affinity_seconds: export.session_affinity.timeout_seconds(),
+                subsets,
+                clients,
+                proxy_protocol,
+            };
+
+            // A client may have missed the promotion or the fence.
+            if service.is_passive(context) {
+                route.remove_endpoints();
+            }
+            (id, route)
         })
         .collect()
 }

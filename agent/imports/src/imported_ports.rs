@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::{ServicePortId, proxy_timing};
-use agent_ir::{Endpoint, ImportedPort, PortEndpoints, Priority};
+use agent_ir::{Endpoint, ImportedPort, LocalRank, PortEndpoints, Priority};
 use federation_model::export::Protocol;
-use federation_model::failover::{RankedExporter, Ranking};
+use federation_model::failover::{RankReason, RankedExporter, Ranking};
 use federation_model::{ServicePort, Traffic, UnixMillis};
 
 use super::context::PlanContext;
@@ -100,6 +100,7 @@ impl RankedPort<'_> {
             port,
             by_gateway: self.priorities(Client::Gateway),
             is_direct: service.access.local_path == LocalPath::Direct,
+            local_rank: self.local_rank(),
             has_failover_policy: ranking.policy.is_some(),
             spills_over: ranking.spills_over(),
             prefers_zone: service
@@ -113,6 +114,23 @@ impl RankedPort<'_> {
                 .filter(is_impaired)
                 .map(|it| it.cluster.clone())
                 .collect(),
+        }
+    }
+
+    fn local_rank(&self) -> LocalRank {
+        if self.service.is_passive(self.context) {
+            return LocalRank::Excluded;
+        }
+
+        let local = self
+            .ranking
+            .exporters
+            .iter()
+            .find(|it| it.cluster == self.context.cluster);
+        match local.map(|it| (&it.reason, it.share)) {
+            Some((RankReason::Drained, _)) => LocalRank::Excluded,
+            Some((RankReason::Terminating { .. }, 0)) => LocalRank::Last,
+            _ => LocalRank::First,
         }
     }
 

@@ -96,6 +96,8 @@ pub struct FailoverContext {
     pub unreachable: UnreachableGateways,
     /// Whether no server has confirmed the view for some seconds.
     pub is_disconnected: bool,
+    /// See [`agent_data_plane::ActiveExports::awaits_peers`].
+    pub awaits_peers: bool,
     /// The demand of this cluster's clients, and its room in the exporters.
     pub loads: Arc<ClientLoads>,
     /// The clusterset's time.

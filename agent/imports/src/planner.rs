@@ -8,8 +8,8 @@ use std::mem::replace;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use agent_data_plane::{CompletedDrain, Trust};
-use agent_exports::local::{LocalExports, LocalView};
+use agent_data_plane::{ActiveExports, CompletedDrain, Trust};
+use agent_exports::local::{ExportRole, LocalExports, LocalView};
 use agent_ir::Clusterset;
 use agent_ir::memo::{self, Derived, Memo};
 use federation_model::capacity::ClientLoads;
@@ -43,6 +43,7 @@ pub struct ImportPlanner {
 struct Drained {
     drains: BTreeMap<DrainScope, CompletedDrain>,
     withheld_endpoints: BTreeSet<IpAddr>,
+    active_exports: BTreeSet<ServiceId>,
 }
 
 /// The inputs of the last plan that have an entry for each service.
@@ -97,7 +98,10 @@ impl ImportPlanner {
                 drains: own
                     .map(|own| drains::completed(own, local))
                     .unwrap_or_default(),
-                withheld_endpoints: drains::withheld_endpoints(local),
+                withheld_endpoints: drains::withheld_endpoints(own, local),
+                active_exports: drains::with_role(local, ExportRole::Active)
+                    .cloned()
+                    .collect(),
             });
 
         let clusterset = Clusterset {
@@ -112,6 +116,10 @@ impl ImportPlanner {
             listen_ports: config.listen_ports.clone().unwrap_or_default(),
             drains: drained.drains.clone(),
             withheld_endpoints: drained.withheld_endpoints.clone(),
+            active_exports: ActiveExports {
+                services: drained.active_exports.clone(),
+                awaits_peers: failover.awaits_peers,
+            },
         };
 
         DesiredState {

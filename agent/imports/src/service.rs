@@ -4,11 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_exports::local::{LocalExport, LocalView};
+use agent_exports::local::{ExportRole, LocalExport, LocalView};
 use federation_model::{
     ClusterId, Export, ExportKind, Exporters, FederationView, Import, ServiceId, ServiceName, Vip,
 };
 
+use crate::context::PlanContext;
 use crate::pod_access::{PodAccess, ServiceAccess};
 
 /// Everything that the plan of one service is computed from, apart from the context. Comparison is
@@ -133,6 +134,20 @@ impl<'a> VisibleService<'a> {
             pod_vips,
             vip: vip.as_ref(),
         })
+    }
+
+    /// Whether the local export serves no client, because it is a standby or fenced. The clients of a
+    /// single pod apply a fence themselves.
+    pub(crate) fn is_passive(&self, context: &PlanContext) -> bool {
+        let Some(own) = self.own else {
+            return false;
+        };
+        let is_fenced = context
+            .clusters
+            .get(&context.cluster)
+            .is_some_and(|cluster| cluster.is_fenced(self.id));
+
+        own.role == ExportRole::Standby || (is_fenced && own.source == *self.id)
     }
 
     pub(crate) fn export_of(&self, cluster: &ClusterId) -> Option<&Export> {

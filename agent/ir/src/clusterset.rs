@@ -6,7 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::{CompletedDrain, ExportedPort, GatewayPaths, ServicePortId, Trust};
+use agent_data_plane::{
+    ActiveExports, CompletedDrain, ExportedPort, GatewayPaths, ServicePortId, Trust,
+};
 use agent_policy::{ClusterDomain, Domain, TrafficPolicy};
 use federation_model::{ClusterId, DrainScope, SharedMap};
 
@@ -43,8 +45,9 @@ pub struct Clusterset {
     pub listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
     /// The drains of the local cluster that have reached 0 %.
     pub drains: BTreeMap<DrainScope, CompletedDrain>,
-    /// The ready endpoints that the drain of a zone has removed from the exported UDP ports.
+    /// The ready endpoints that a drain has removed from the exported UDP ports.
     pub withheld_endpoints: BTreeSet<IpAddr>,
+    pub active_exports: ActiveExports,
 }
 
 /// A port of an imported service, with its exporters in the order of failover.
@@ -66,6 +69,17 @@ pub struct ImportedPort {
     /// Whether local clients reach the local endpoints only directly. Through an east-west gateway,
     /// they would bypass NetworkPolicies.
     pub is_direct: bool,
+    pub local_rank: LocalRank,
+}
+
+/// The rank of the local pods under a `cluster.local` name that fails over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LocalRank {
+    First,
+    /// All of them terminate, and another cluster has ready pods.
+    Last,
+    /// The cluster is a standby, or it is drained.
+    Excluded,
 }
 
 impl Clusterset {
@@ -83,6 +97,7 @@ impl Clusterset {
             listen_ports: Arc::default(),
             drains: BTreeMap::new(),
             withheld_endpoints: BTreeSet::new(),
+            active_exports: ActiveExports::default(),
         }
     }
 }
@@ -98,6 +113,7 @@ impl ImportedPort {
             prefers_zone: false,
             impaired: BTreeSet::new(),
             is_direct: false,
+            local_rank: LocalRank::First,
         }
     }
 

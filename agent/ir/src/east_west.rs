@@ -60,6 +60,7 @@ impl GatewayEncoder {
             ),
             drains: clusterset.drains.clone(),
             withheld_endpoints: clusterset.withheld_endpoints.clone(),
+            active_exports: clusterset.active_exports.clone(),
         }
     }
 }

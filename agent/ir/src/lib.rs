@@ -38,7 +38,7 @@ pub use ambient::{AmbientNode, AmbientNodes, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError};
 pub use catalog::{Catalog, CatalogEntry, ImportServices, Origin, Unresolved};
 pub use client::{BackendLayers, ClientBackends, ClientView, Scoped, ScopedTables};
-pub use clusterset::{Clusterset, Exports, ImportedPort, Imports};
+pub use clusterset::{Clusterset, Exports, ImportedPort, Imports, LocalRank};
 pub use east_west::GatewayEncoder;
 pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint, RevokedIds};
 pub use external::{EgressScope, ExternalPort, StreamRoute, declarations, preferred};

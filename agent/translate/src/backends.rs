@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use agent_data_plane::{ClusterTag, ServicePortId, Via};
 use agent_ir::{
-    Backend, BackendId, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority, TopologyHints,
+    Backend, BackendId, Endpoint, LocalRank, LocalityOrder, Origin, PortEndpoints, Priority,
+    TopologyHints,
 };
 use agent_policy::{
     Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy,
@@ -206,8 +207,7 @@ impl Context<'_> {
         Some(port)
     }
 
-    /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters
-    /// after the local ones.
+    /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters.
     fn complete_local(
         &self,
         Backend {
@@ -252,9 +252,20 @@ impl Context<'_> {
                 .get(id.domain, &id.port.service)
                 .is_some_and(|entry| entry.spans_clusters)
             && let Some(mut import) = self.imported_port(&id.port)
+            && let Some(rank) = self
+                .clusterset
+                .imports
+                .get(&id.port)
+                .map(|it| it.local_rank)
         {
             import.filter_map(|endpoint| (endpoint.cluster != *local).then_some(endpoint));
-            Arc::make_mut(&mut port.priorities).extend(import.priorities.iter().cloned());
+            let local_pods = port.priorities.as_slice();
+            let remote_pods = import.priorities.as_slice();
+            port.priorities = Arc::new(match rank {
+                LocalRank::First => [local_pods, remote_pods].concat(),
+                LocalRank::Last => [remote_pods, local_pods].concat(),
+                LocalRank::Excluded => remote_pods.to_vec(),
+            });
             port.connect_timeout = import.connect_timeout;
             *spans_clusters = true;
         }

@@ -31,6 +31,7 @@ mod certificate;
 mod local_addresses;
 mod peer_records;
 mod probe_reporter;
+mod startup_hold;
 pub mod store;
 pub mod validate;
 
@@ -38,6 +39,7 @@ pub use agent_status::AgentStatus;
 use agent_status::SessionError;
 pub use east_west_gateway_data_path::agent::AgentEndpoint;
 use probe_reporter::ProbeReporter;
+use startup_hold::StartupHold;
 pub use store::Store;
 
 use crate::egress::EgressState;
@@ -71,6 +73,7 @@ pub struct ConfigSource {
     links: PeerLinks,
     agent_status: watch::Sender<AgentStatus>,
     gates: ReadinessGates,
+    hold: Arc<StartupHold>,
     schedule: RenewalSchedule,
     last_result: Option<ApplyResult>,
     /// Counted with each traffic report, and when a drain appears or ends.
@@ -115,10 +118,11 @@ impl ConfigSource {
             store,
             egress,
             links,
-            gates,
+            mut gates,
         } = parts;
 
         let mut source = Self {
+            hold: StartupHold::new(Arc::clone(&proxy), gates.configuration.take()).into(),
             name,
             agent,
             proxy,
@@ -145,6 +149,9 @@ impl ConfigSource {
 
     /// Watches the agent until the drain begins. The configuration stays active during the drain.
     pub async fn run(mut self, drain: DrainWatcher) {
+        let hold = Arc::clone(&self.hold);
+        let _deadline = AbortOnDropHandle::new(tokio::spawn(hold.release_at_deadline()));
+
         let mut backoff = Backoff::new(RECONNECT_DELAY.0, RECONNECT_DELAY.1);
         loop {
             let Err(error) = tokio::select! {

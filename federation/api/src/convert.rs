@@ -10,6 +10,7 @@
 
 pub mod bundle;
 pub mod capacity;
+mod claim;
 pub mod cluster;
 pub mod cluster_grant;
 pub mod cluster_record;

@@ -19,6 +19,13 @@ pub const REASON: &str = "isthmus-reason";
 /// milliseconds.
 pub const CATALOG_AGE: &str = "isthmus-catalog-age-millis";
 
+/// Metadata key in the responses of a server that has lost the catalog of the agents.
+pub const DATA_LOST: &str = "isthmus-data-lost";
+
+/// Metadata key in the errors of a replaced server: the addresses of the new servers, separated by
+/// commas.
+pub const SUCCESSORS: &str = "isthmus-successors";
+
 /// The reason with which a server refuses a watch that it can only accept with the agent's saved
 /// state.
 pub const NEEDS_SAVED_STATE: &str = "needs_saved_state";

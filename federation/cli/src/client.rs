@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use federation_client::admin_streams::StreamError;
-use federation_client::{AdminClient, ClientError, Servers, Timing};
+use federation_client::{AdminClient, ClientError, OutdatedCatalog, Servers, Timing};
 use federation_model::ClusterId;
 use federation_trust::authorize::FederationServers;
 use federation_trust::bundle_set::bundle_from_pem;
@@ -230,13 +230,21 @@ impl Client {
     }
 
     fn warn_if_outdated(&self) {
-        if let Some(age) = self.admin.outdated_catalog_age()
-            && !self.has_warned.swap(true, Ordering::Relaxed)
-        {
-            let age = format_age(age.as_millis().try_into().unwrap_or(u64::MAX));
-            note(format_args!(
-                "warning: the server has no quorum, and its catalog is {age} old"
-            ));
+        let Some(outdated) = self.admin.outdated_catalog() else {
+            return;
+        };
+        if self.has_warned.swap(true, Ordering::Relaxed) {
+            return;
+        }
+
+        match outdated {
+            OutdatedCatalog::NoQuorum { age_ms } => note(format_args!(
+                "warning: the server has no quorum, and its catalog is {} old",
+                format_age(age_ms)
+            )),
+            OutdatedCatalog::DataLost => note(
+                "warning: the server has lost its data; run isthmus recover, or restore a backup",
+            ),
         }
     }
 

@@ -15,6 +15,7 @@
 pub mod arguments;
 pub mod catalog;
 pub mod client;
+mod confirmation;
 mod diagnose;
 pub mod failure;
 mod home;

@@ -8,10 +8,11 @@ use std::time::Duration;
 use federation_model::ClusterId;
 use federation_model::view::AgentView;
 use futures::future::join_all;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::arguments::ConnectionArgs;
 use crate::client::Client;
+use crate::confirmation::{CONFIRMATION_TIMEOUT, POLL_INTERVAL};
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
 use crate::kubectl::Cluster;
@@ -30,8 +31,17 @@ pub struct Survivors {
 #[derive(Debug, Clone)]
 pub(crate) struct Survivor {
     pub(crate) page: AgentView,
-    /// Absent for an agent that was named by its address.
-    pub(crate) access: Option<Cluster>,
+    pub(crate) source: AgentSource,
+}
+
+impl Survivor {
+    /// `None` for an agent that was named by its address.
+    pub(crate) fn access(&self) -> Option<&Cluster> {
+        match &self.source {
+            AgentSource::Address(_) => None,
+            AgentSource::Cluster(cluster) => Some(cluster),
+        }
+    }
 }
 
 /// How to reach an agent.
@@ -107,12 +117,28 @@ impl AgentSource {
             }
         };
         let page = serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
-        let access = match self {
-            Self::Address(_) => None,
-            Self::Cluster(cluster) => Some(cluster.clone()),
-        };
+        Ok(Survivor {
+            page,
+            source: self.clone(),
+        })
+    }
 
-        Ok(Survivor { page, access })
+    /// Whether the agent's effective view meets `condition` in time.
+    pub(crate) async fn confirms(&self, condition: impl Fn(&AgentView) -> bool) -> bool {
+        let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
+        loop {
+            if self
+                .read(Page::Effective)
+                .await
+                .is_ok_and(|it| condition(&it.page))
+            {
+                return true;
+            }
+            if Instant::now() >= deadline {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn get(&self, path: &str) -> Result<String, Failure> {
@@ -220,12 +246,12 @@ impl Survivors {
 #[derive(Debug)]
 pub(crate) enum Reading<T> {
     Servers(T),
-    /// With the failure, unless a server without a quorum has answered.
+    /// With the failure, unless a server with an outdated catalog has answered.
     Agents(Box<Survivors>, Option<Failure>),
 }
 
 impl<T> Reading<T> {
-    /// Asks the servers, and the agents if the servers are lost or have no quorum.
+    /// Asks the servers, and the agents if the servers are lost or their catalog is outdated.
     pub(crate) async fn of(
         connection: &ConnectionArgs,
         fetch: impl AsyncFnOnce(&Client) -> Result<T, Failure>,
@@ -233,7 +259,7 @@ impl<T> Reading<T> {
         let ask_servers = async {
             let client = Client::connect(connection).await?;
             let result = fetch(&client).await?;
-            Ok((result, client.admin.outdated_catalog_age().is_some()))
+            Ok((result, client.admin.outdated_catalog().is_some()))
         };
 
         let (survivors, failure) = match ask_servers.await {

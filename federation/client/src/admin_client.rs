@@ -5,10 +5,10 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use federation_api::CATALOG_AGE;
 use federation_api::convert::ConvertError;
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;
+use federation_api::{CATALOG_AGE, DATA_LOST};
 use federation_health::{CallHealth, Diagnostics};
 use federation_kit::grpc::ChannelActivity;
 use federation_model::{
@@ -37,8 +37,8 @@ pub struct AdminClient {
     timing: Timing,
     /// Addresses to connect to, by the address of the server that they lead to.
     tunnels: BTreeMap<String, String>,
-    /// The age of the catalog in the last response, if its server had no quorum.
-    catalog_age: Arc<Mutex<Option<Duration>>>,
+    /// As of the last response.
+    outdated: Arc<Mutex<Option<OutdatedCatalog>>>,
 }
 
 /// The server that has responded to a call.
@@ -106,7 +106,7 @@ impl AdminClient {
             tls,
             timing,
             tunnels: BTreeMap::new(),
-            catalog_age: Arc::default(),
+            outdated: Arc::default(),
         })
     }
 
@@ -124,23 +124,23 @@ impl AdminClient {
         self.servers.get()
     }
 
-    /// The age of the catalog behind the last response, if its server had no quorum.
-    pub fn outdated_catalog_age(&self) -> Option<Duration> {
-        *self
-            .catalog_age
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    /// Why the catalog behind the last response is outdated, if it is.
+    pub fn outdated_catalog(&self) -> Option<OutdatedCatalog> {
+        *self.outdated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn record_age<R>(&self, response: &Response<R>) {
-        let millis = response
-            .metadata()
-            .get(CATALOG_AGE)
-            .and_then(|it| it.to_str().ok()?.parse().ok());
-        *self
-            .catalog_age
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = millis.map(Duration::from_millis);
+    fn record_outdated<R>(&self, response: &Response<R>) {
+        let metadata = response.metadata();
+        let outdated = if metadata.contains_key(DATA_LOST) {
+            Some(OutdatedCatalog::DataLost)
+        } else {
+            let age_ms = metadata
+                .get(CATALOG_AGE)
+                .and_then(|it| it.to_str().ok()?.parse().ok());
+            age_ms.map(|age_ms| OutdatedCatalog::NoQuorum { age_ms })
+        };
+
+        *self.outdated.lock().unwrap_or_else(PoisonError::into_inner) = outdated;
     }
 
     fn stub(&self, server: &str) -> (AdminStub<Channel>, ChannelActivity) {
@@ -158,7 +158,7 @@ impl AdminClient {
     ) -> Result<(Responder, R), ClientError> {
         first_response(&self.servers(), |server| {
             let (stub, activity) = self.stub(&server);
-            let response = method(stub, request.clone()).inspect_ok(|it| self.record_age(it));
+            let response = method(stub, request.clone()).inspect_ok(|it| self.record_outdated(it));
             async move {
                 let response = call(&server, &activity, limit, response).await?;
                 Ok((
@@ -377,7 +377,8 @@ impl AdminClient {
                 &server,
                 &activity,
                 self.timing.response_timeout,
-                stub.catalog(request).inspect_ok(|it| self.record_age(it)),
+                stub.catalog(request)
+                    .inspect_ok(|it| self.record_outdated(it)),
             )
             .await?;
 
@@ -425,4 +426,11 @@ impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
             diagnostics,
         })
     }
+}
+
+/// Why the agents know more than a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OutdatedCatalog {
+    NoQuorum { age_ms: u64 },
+    DataLost,
 }

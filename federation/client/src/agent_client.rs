@@ -22,7 +22,7 @@ use crate::error::ClientError;
 use crate::last_known_good::Store;
 use crate::login::LoginClient;
 use crate::measure::{Measurer, ReceivedRooms};
-use crate::notices::NoticeFollower;
+use crate::notices::{NoticeFollower, StateVerifier};
 use crate::publish::{Publication, PublishStatus, Publisher};
 use crate::renew::{RenewedIdentity, Renewer};
 use crate::report::{LeaseStatus, Reporter};
@@ -95,6 +95,7 @@ pub struct AgentHandle {
     pub failing_exports: watch::Receiver<Vec<ServiceId>>,
     /// Takes the signed states of other clusters, which can name new servers. They are verified.
     pub notices: mpsc::Sender<Arc<SignedOperatorState>>,
+    pub verifier: StateVerifier,
     /// Requests the certificates of users.
     pub logins: LoginClient,
 }
@@ -176,6 +177,10 @@ impl AgentClient {
         let (notices, received_notices) = mpsc::channel(MAX_WAITING_NOTICES);
 
         let logins = LoginClient(connector.clone());
+        let verifier = StateVerifier {
+            bundles: bundles.clone(),
+            clusterset: clusterset.clone(),
+        };
         let client = Self {
             publisher: Publisher {
                 connector: connector.clone(),
@@ -207,8 +212,7 @@ impl AgentClient {
             },
             notices: NoticeFollower {
                 connector: connector.clone(),
-                bundles: bundles.clone(),
-                clusterset: clusterset.clone(),
+                verifier: verifier.clone(),
                 view: view.clone(),
                 notices: received_notices,
             },
@@ -239,6 +243,7 @@ impl AgentClient {
                 rooms,
                 failing_exports,
                 notices,
+                verifier,
                 logins,
             },
         )
@@ -393,16 +398,15 @@ impl Saver {
             let bytes = self.save().await;
             sleep_until(started + self.timing.save_interval).await;
 
-            // A restart must not forget a revocation or a new CA.
+            // A restart must not forget a new CA or the decision of an operator.
             let mut view = self.view.clone();
-            let has_new_trust = wait_until(&mut view, |view| view.bundles != saved.bundles);
+            let is_urgent = wait_until(&mut view, |view| {
+                view.bundles != saved.bundles || view.operator_state != saved.operator_state
+            });
             let intervals =
                 u32::try_from((bytes / BYTES_PER_INTERVAL).min(MAX_INTERVALS)).unwrap_or(1);
-            let _elapsed = timeout_at(
-                started + self.timing.save_interval * intervals,
-                has_new_trust,
-            )
-            .await;
+            let _elapsed =
+                timeout_at(started + self.timing.save_interval * intervals, is_urgent).await;
         }
     }
 

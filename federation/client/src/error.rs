@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use federation_api::convert::ConvertError;
-use federation_api::{NEEDS_SAVED_STATE, REASON};
+use federation_api::{NEEDS_SAVED_STATE, REASON, SUCCESSORS};
 use federation_trust::TrustError;
 use federation_trust::peer_error::explain_tls;
 use tonic::{Code, Status};
@@ -168,6 +168,15 @@ impl ClientError {
             .metadata()
             .get(REASON)
             .is_some_and(|reason| reason == NEEDS_SAVED_STATE)
+    }
+
+    /// The addresses of the servers that have replaced this server.
+    pub(crate) fn successors(&self) -> Option<Vec<String>> {
+        let Self::Unavailable { status, .. } = self else {
+            return None;
+        };
+        let addresses = status.metadata().get(SUCCESSORS)?.to_str().ok()?;
+        Some(addresses.split(',').map(str::to_owned).collect())
     }
 
     /// The server's reason code for a rejection.

@@ -32,6 +32,7 @@ pub mod servers;
 pub mod timing;
 pub mod watch;
 
+pub use admin_client::OutdatedCatalog;
 pub use admin_client::{AdminClient, TokenOptions};
 pub use agent_client::{AgentClient, AgentConfig, AgentHandle, AppliedRevisions};
 pub use connect::ChannelFactory;
@@ -40,6 +41,7 @@ pub use error::ClientError;
 pub use join::{JoinedCluster, join, join_as_owner};
 pub use login::LoginClient;
 pub use measure::ReceivedRooms;
+pub use notices::StateVerifier;
 pub use publish::{ItemState, Publication, PublishStatus};
 pub use renew::RenewedIdentity;
 pub use servers::Servers;

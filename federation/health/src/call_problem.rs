@@ -436,6 +436,10 @@ impl fmt::Display for CallProblem {
                     "{services} {have} no ready endpoints in {clusters}: {effect}"
                 )
             }
+            Cause::ActiveNotExported => write!(
+                f,
+                "the active cluster {clusters} does not export {services} to {callers}: {effect}"
+            ),
             Cause::Drained => write!(
                 f,
                 "all clusters that export {services} are drained: {effect}"

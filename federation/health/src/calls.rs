@@ -62,6 +62,8 @@ pub enum Cause {
     RequestsFail,
     /// The exporting cluster has no ready endpoint.
     NoReadyEndpoints,
+    /// The active cluster does not export the service to the calling one.
+    ActiveNotExported,
     /// All exporting clusters are drained.
     Drained,
     /// The failover policy of the calling cluster allows none of the exporting clusters.
@@ -95,7 +97,7 @@ impl HealthState {
 
 impl Cause {
     /// All causes.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::NoGateway,
         Self::GatewaysUnreachable,
         Self::LinkDown,
@@ -106,6 +108,7 @@ impl Cause {
         Self::ConnectionsFail,
         Self::RequestsFail,
         Self::NoReadyEndpoints,
+        Self::ActiveNotExported,
         Self::Drained,
         Self::NotAllowed,
         Self::FewReadyEndpoints,
@@ -128,6 +131,7 @@ impl Cause {
             Self::ConnectionsFail => "connections_fail",
             Self::RequestsFail => "requests_fail",
             Self::NoReadyEndpoints => "no_ready_endpoints",
+            Self::ActiveNotExported => "active_not_exported",
             Self::Drained => "drained",
             Self::NotAllowed => "not_allowed",
             Self::FewReadyEndpoints => "few_ready_endpoints",
@@ -223,6 +227,10 @@ impl fmt::Display for CallHealth {
             Some(Cause::ConnectionsFail) => write!(f, "connections to {clusters} fail"),
             Some(Cause::RequestsFail) => f.write_str("requests fail"),
             Some(Cause::NoReadyEndpoints) => write!(f, "no endpoint in {clusters} is ready"),
+            Some(Cause::ActiveNotExported) => write!(
+                f,
+                "the active cluster {clusters} does not export it to this cluster"
+            ),
             Some(Cause::Drained) => write!(f, "drained: {clusters}"),
             Some(Cause::NotAllowed) => write!(f, "the failover policy does not allow {clusters}"),
             Some(Cause::FewReadyEndpoints) => {
@@ -301,7 +309,7 @@ impl CallerView<'_> {
             exports.retain(|export| export.cluster == active.cluster);
             if exports.is_empty() {
                 unusable.push(Obstacle {
-                    cause: Cause::NoReadyEndpoints,
+                    cause: Cause::ActiveNotExported,
                     cluster: &active.cluster,
                     since: None,
                 });

@@ -43,11 +43,13 @@ pub enum FailureKind {
     JwksUnavailable,
     /// Proxies leave out a CA of a trust bundle, or cannot apply all revocations.
     TrustIncomplete,
+    /// An export of the cluster has the same term as the active cluster of its service.
+    TermConflict,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -62,6 +64,7 @@ impl FailureKind {
         Self::LinkLossy,
         Self::JwksUnavailable,
         Self::TrustIncomplete,
+        Self::TermConflict,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -81,6 +84,7 @@ impl FailureKind {
             Self::LinkLossy => "link_lossy",
             Self::JwksUnavailable => "jwks_unavailable",
             Self::TrustIncomplete => "trust_incomplete",
+            Self::TermConflict => "term_conflict",
         }
     }
 
@@ -116,6 +120,7 @@ impl FailureKind {
             Self::TrustIncomplete => {
                 format!("proxies reject valid certificates of {cluster} or of a partner")
             }
+            Self::TermConflict => format!("{cluster} and another cluster both claim to be active"),
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }
     }

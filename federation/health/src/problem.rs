@@ -9,7 +9,7 @@ use super::call_problem::CallProblem;
 use super::calls::HealthState;
 use super::federation::RefusedAgent;
 use super::ignored::IgnoredResource;
-use super::local_failure::LocalFailure;
+use super::local_failure::{FailureKind, LocalFailure};
 use super::time::StalledRotation;
 
 /// How urgent a problem is.
@@ -226,6 +226,7 @@ impl Problem {
             | Self::DiskFull { .. }
             | Self::TokenNeeded { .. }
             | Self::ClusterExpired { .. } => true,
+            Self::Local(failure) => failure.kind == FailureKind::TermConflict,
             Self::Calls(calls) => calls.state == HealthState::Down,
             Self::CertificateExpiring { seconds, .. } => *seconds < 0,
             Self::NoFaultTolerance { .. }
@@ -241,7 +242,6 @@ impl Problem {
             | Self::ConfigurationRejected { .. }
             | Self::ClockDiffers { .. }
             | Self::RotationStalled(_)
-            | Self::Local(_)
             | Self::MixedVersions { .. } => false,
         };
 

@@ -5,14 +5,18 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
+use crate::endpoint_list::stable_hash;
 use crate::export::Export;
-use crate::ids::ClusterId;
+use crate::ids::{ClusterId, ServiceId, UnixMillis};
 
-/// The active cluster of a service, as one exporter knows it. Standbys repeat the latest claim that
-/// they have seen, so that it outlives the export of the active cluster.
+/// Maximum number of claims in a registration or in the record of a cluster.
+pub const MAX_CLAIMS: usize = 4_096;
+
+/// The claim that a cluster is the active cluster of a service. The servers and each agent keep the
+/// latest claim, so that it outlives the exports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActiveCluster {
-    /// Each promotion has a higher term.
+    /// Each promotion has a higher term. Zero before the first promotion.
     pub term: u64,
     pub cluster: ClusterId,
 }
@@ -27,5 +31,63 @@ impl ActiveCluster {
         claims
             .min_by_key(|(claim, export)| (Reverse(claim.term), export.first_seen, &export.cluster))
             .map(|(claim, _)| claim)
+    }
+
+    /// The claim of a service that begins to fail over manually. The oldest export stays active, also
+    /// if it is annotated last.
+    pub fn initial<'a>(exports: impl IntoIterator<Item = &'a Export>) -> Option<Self> {
+        let oldest = exports
+            .into_iter()
+            .min_by_key(|export| (export.first_seen, &export.cluster))?;
+        Some(Self {
+            term: 0,
+            cluster: oldest.cluster.clone(),
+        })
+    }
+
+    /// The term of a promotion at the clusterset's time `now`. The time lets it win against an earlier
+    /// promotion that is not among the `known` claims.
+    pub fn next_term<'a>(known: impl IntoIterator<Item = &'a Self>, now: UnixMillis) -> u64 {
+        let above_known = known.into_iter().map(|claim| claim.term.saturating_add(1));
+        above_known.fold(now.0, u64::max)
+    }
+}
+
+/// A claim as an agent knows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    pub active: ActiveCluster,
+    /// Whether the servers have stored it.
+    pub is_confirmed: bool,
+}
+
+impl Claim {
+    pub fn unconfirmed(active: ActiveCluster) -> Self {
+        Self {
+            active,
+            is_confirmed: false,
+        }
+    }
+
+    /// The highest value wins. The order is total, so that all agents choose the same claim.
+    pub fn precedence(&self) -> impl Ord + '_ {
+        (
+            self.active.term,
+            self.is_confirmed,
+            Reverse(&self.active.cluster),
+        )
+    }
+}
+
+/// Identifies a service for the clusters that know its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServiceHash(pub u64);
+
+impl ServiceHash {
+    pub fn of(service: &ServiceId) -> Self {
+        Self(stable_hash(&[
+            service.namespace.as_str(),
+            service.name.as_str(),
+        ]))
     }
 }

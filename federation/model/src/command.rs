@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::active_cluster::ActiveCluster;
 use crate::audit::{Access, Actor, Operation, Operator};
 use crate::bundle::Bundle;
 use crate::cluster::Gateway;
@@ -81,7 +82,7 @@ pub enum Command {
         /// The session of the agent.
         #[serde(default)]
         session: SessionNumber,
-        /// The export. `apply` replaces `first_seen` and `recovery`.
+        /// The export. `apply` replaces `first_seen`, `recovery` and an outdated `active`.
         export: Box<Export>,
     },
     /// Updates an export without repeating its unchanged endpoints. Since [`COMMAND_SET`] 2.
@@ -385,7 +386,7 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all
 /// members know it, because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 10;
+pub const COMMAND_SET: u32 = 11;
 
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
 /// catalog.
@@ -417,6 +418,10 @@ pub const TARGET_PORTS_COMMAND_SET: u32 = 9;
 /// The first set whose servers store grants, excluded clusters and intermediate CAs, and audit
 /// sources, values, logins and denied calls.
 pub const ROLES_COMMAND_SET: u32 = 10;
+
+/// The first set whose servers keep claims and provisional VIPs, tell a rollout from a failure, and
+/// drop the join tokens after a rollback.
+pub const CLAIMS_COMMAND_SET: u32 = 11;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a
@@ -474,6 +479,12 @@ pub struct Registration {
     /// The global hosts of its ingress gateways. Since [`GEO_FAILOVER_COMMAND_SET`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ingress_hosts: IngressHosts,
+    /// The claims that the agent knows and the catalog may lack. Since [`CLAIMS_COMMAND_SET`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub claims: BTreeMap<ServiceId, ActiveCluster>,
+    /// The exports that have got a VIP without the servers. Since [`CLAIMS_COMMAND_SET`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub provisional_vips: BTreeSet<ServiceId>,
 }
 
 impl Registration {

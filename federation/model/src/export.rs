@@ -97,6 +97,10 @@ pub struct Export {
     /// [`RECOVERY_COMMAND_SET`](crate::command::RECOVERY_COMMAND_SET).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active: Option<ActiveCluster>,
+    /// Whether no pod is ready, and the endpoints that count as ready are terminating. Since
+    /// [`CLAIMS_COMMAND_SET`](crate::command::CLAIMS_COMMAND_SET).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_terminating: bool,
 }
 
 /// An AuthorizationPolicy that holds in all clusters, for the pods of an exported service.
@@ -204,7 +208,7 @@ pub struct Locality {
     pub zone: Option<Zone>,
     /// Ready endpoints.
     pub ready: u32,
-    /// All endpoints.
+    /// Ready and failed endpoints. Pods that start or terminate have not failed.
     pub total: u32,
 }
 
@@ -279,11 +283,22 @@ impl Export {
         Some(self.capacity?.scale(self.ready(), 1))
     }
 
-    /// All endpoints in all zones.
+    /// Ready and failed endpoints in all zones.
     pub fn total(&self) -> u32 {
         self.localities
             .iter()
             .fold(0, |sum, l| sum.saturating_add(l.total))
+    }
+
+    /// The [`Recovery`] of its `next` version. An export without failed endpoints was stopped on
+    /// purpose, so its traffic returns without a ramp-up.
+    pub fn recovery_of(&self, next: &Self, now: UnixMillis) -> Recovery {
+        if self.total() == 0 && next.ready() > 0 {
+            return Recovery::Stable;
+        }
+
+        self.recovery
+            .observe_endpoints(self.ready(), next.ready(), now)
     }
 
     /// Approximate size in memory, in bytes.
@@ -357,6 +372,7 @@ impl Export {
     pub fn same_content(&self, other: &Self) -> bool {
         self.same_spec(other)
             && self.localities == other.localities
+            && self.is_terminating == other.is_terminating
             && self.endpoints == other.endpoints
             && self.endpoint_list == other.endpoint_list
     }
@@ -383,6 +399,7 @@ impl Export {
             endpoints: _,
             endpoint_list: _,
             recovery: _,
+            is_terminating: _,
             policies,
             capacity,
             active,

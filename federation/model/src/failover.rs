@@ -244,15 +244,23 @@ impl Caller<'_> {
             .count();
         let panic_mode = healthy < usize::from(evaluator.policy().min_clusters);
 
-        let offer = |(tier, candidate): &(u8, Candidate<'_>)| {
-            if panic_mode {
+        let has_ready_pods = candidates.iter().any(|(_, it)| it.has_ready_pods());
+
+        let mut offers = Vec::with_capacity(candidates.len());
+        for (tier, candidate) in &candidates {
+            let mut offer = if panic_mode {
                 candidate.offer_in_panic_mode()
             } else {
                 candidate.offer(*tier)
-            }
-        };
+            };
 
-        let offers = candidates.iter().map(offer).collect();
+            // Other last resorts also get a share in panic mode, and beside a ramp-up or a drain.
+            if has_ready_pods && candidate.export.is_terminating {
+                offer.traffic = Traffic::NONE;
+            }
+            offers.push(offer);
+        }
+
         Evaluation {
             candidates,
             offers,

@@ -63,6 +63,8 @@ pub enum Conflict {
     /// Headless exports have different IP families, so that a client of one family reaches only
     /// some endpoints. Behind a VIP, gateways translate between families.
     IPFamilyConflict,
+    /// Only some exports fail over manually. KEP-1645 has no such reason.
+    FailoverConflict,
 }
 
 impl Conflict {
@@ -78,6 +80,7 @@ impl Conflict {
             Self::InternalTrafficPolicyConflict => "InternalTrafficPolicyConflict",
             Self::TrafficDistributionConflict => "TrafficDistributionConflict",
             Self::IPFamilyConflict => "IPFamilyConflict",
+            Self::FailoverConflict => "FailoverConflict",
         }
     }
 }
@@ -155,6 +158,10 @@ fn conflicts_of(oldest: &Export, other: &Export) -> impl Iterator<Item = Conflic
         (
             headless && families_known && other.ip_families != oldest.ip_families,
             Conflict::IPFamilyConflict,
+        ),
+        (
+            other.active.is_some() != oldest.active.is_some(),
+            Conflict::FailoverConflict,
         ),
     ]
     .into_iter()

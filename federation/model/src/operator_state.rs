@@ -3,7 +3,7 @@
 //! Agents cannot publish these facts again. So the servers sign them, each agent stores a copy, and
 //! restored servers merge the copies. For each subject, the latest decision wins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -197,6 +197,57 @@ impl Decisions {
         later
     }
 
+    /// The decisions that an agent with the copy `own` has missed.
+    ///
+    /// The servers forget decisions that have no effect any more. So an unknown subject counts only
+    /// if it is not older than `own`; otherwise, an old copy could bring an ended fence back.
+    #[must_use]
+    pub fn missed_by(&self, own: &Self) -> Self {
+        let latest = own.iter().map(|dated| dated.at).max().unwrap_or_default();
+
+        let mut missed = self.later_than(own);
+        missed
+            .0
+            .retain(|subject, dated| dated.at >= latest || own.get(subject).is_some());
+
+        // A cluster that was removed and has joined again may have another CA, which only the servers
+        // can send. Until then, it stays removed.
+        for (subject, dated) in &mut missed.0 {
+            if let Decision::Member(Member {
+                removal: Some(removal),
+                ..
+            }) = &mut dated.decision
+                && own.get(subject).is_none_or(|known| known.at < removal.at)
+            {
+                removal.rejoined = false;
+            }
+        }
+        missed
+    }
+
+    /// Takes the later decisions of `other`.
+    pub fn merge(&mut self, other: &Self) {
+        self.0.extend(other.later_than(self).0);
+    }
+
+    /// The clusters whose agents are revoked by their SPIFFE IDs.
+    pub fn revoked_agents(&self, clusterset: &TrustDomain) -> BTreeSet<ClusterId> {
+        let mut clusters = BTreeSet::new();
+        for dated in self.iter() {
+            if let Decision::Revocation {
+                what: Revoked::Identity(id),
+                is_lifted: false,
+                ..
+            } = &dated.decision
+                && id.trust_domain() == clusterset
+                && let Some(cluster) = id.path().strip_prefix("/isthmus/agent/")
+            {
+                clusters.extend(cluster.parse::<ClusterId>());
+            }
+        }
+        clusters
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &DatedDecision> {
         self.0.values()
     }
@@ -285,5 +336,33 @@ impl From<DecisionList> for Decisions {
 impl From<Decisions> for DecisionList {
     fn from(decisions: Decisions) -> Self {
         Self(decisions.0.into_values().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::drain::Traffic;
+    use crate::testing::parse;
+
+    fn fences(decided: &[(&str, u64)]) -> Decisions {
+        let mut decisions = Decisions::default();
+        for (cluster, at) in decided {
+            let fence = Decision::Drain {
+                cluster: parse(cluster),
+                scope: DrainScope::Cluster,
+                drain: Drain::constant(Traffic::NONE),
+            };
+            decisions.record(fence, UnixMillis(*at));
+        }
+        decisions
+    }
+
+    #[test]
+    fn old_copy_brings_no_forgotten_decision_back() {
+        let own = fences(&[("east", 5)]);
+        let of_peer = fences(&[("east", 4), ("south", 3), ("west", 6)]);
+
+        assert_eq!(of_peer.missed_by(&own), fences(&[("west", 6)]));
     }
 }

@@ -6,6 +6,7 @@ mod audit_record;
 mod audit_values;
 mod bundles;
 pub mod changes;
+mod claims;
 mod clock;
 mod cluster_grants;
 mod decisions;
@@ -37,6 +38,7 @@ pub use rebuild::Remains;
 pub use removed_clusters::MAX_REMOVED_CLUSTERS;
 pub use trust::RemovedCluster;
 
+use crate::active_cluster::ActiveCluster;
 use crate::audit::Audit;
 use crate::bundle::Bundle;
 use crate::cluster::Cluster;
@@ -76,6 +78,9 @@ pub struct State {
     command_set: u32,
     vip_ranges: VipRanges,
     next_vip: u32,
+    /// The indexes of the assigned VIPs from `next_vip` on. They were provisional.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    adopted_vips: BTreeSet<u32>,
     clusters: BTreeMap<ClusterId, Cluster>,
     /// The owners of clusters, from the join on. A cluster is in `clusters` only after its agent
     /// has registered it.
@@ -117,6 +122,9 @@ pub struct State {
     #[serde(rename = "outlooks")]
     failover_inputs: BTreeMap<ClusterId, Arc<FailoverInputs>>,
     vips: SharedMap<ServiceId, Vip>,
+    /// The latest claim of each service that fails over manually. It lasts as long as the VIP.
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    claims: SharedMap<ServiceId, ActiveCluster>,
     /// Services with a VIP that no cluster exports, and since when.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unused_vips: BTreeMap<ServiceId, UnixMillis>,

@@ -75,6 +75,8 @@ pub fn registration(cluster: &str, agent: u8) -> Registration {
         named_gateways: Vec::new(),
         connectivity: None,
         ingress_hosts: BTreeMap::new(),
+        claims: BTreeMap::new(),
+        provisional_vips: BTreeSet::new(),
     }
 }
 
@@ -141,6 +143,7 @@ pub fn export(cluster: &str, service: &str) -> Export {
         policies: Vec::new(),
         capacity: None,
         active: None,
+        is_terminating: false,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The catalog as visible to one cluster. Agents build it from a watch and store it as last known
 //! good.
 
+mod admission;
 mod unpublished;
 mod without_servers;
 
@@ -9,6 +10,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::active_cluster::ActiveCluster;
 use crate::bundle::Bundle;
 use crate::cluster::Cluster;
 use crate::endpoint_list::ExportPatch;
@@ -16,11 +18,12 @@ use crate::export::Export;
 use crate::history::HistoryPosition;
 use crate::ids::{ClusterId, Incarnation, Revision, ServiceId, TimelineId};
 use crate::item::{Item, ItemKey};
-use crate::operator_state::SignedOperatorState;
+use crate::operator_state::{OperatorState, SignedOperatorState};
 use crate::shared_map::SharedMap;
 use crate::trust_domain::TrustDomain;
 use crate::vip::Vip;
 
+pub use self::admission::{Admission, Source};
 pub use self::without_servers::{AgentView, ClusterRecord};
 
 /// All items that one cluster may see at one revision. Consecutive views share unchanged items.
@@ -40,8 +43,11 @@ pub struct FederationView {
     /// Whether an earlier release has saved the view, without fields that it did not know. The
     /// stored key names the newest field of the catalog, so that the views of all earlier releases
     /// lack the key.
-    #[serde(rename = "lacks_active_clusters", default = "lacks_fields")]
+    #[serde(rename = "lacks_terminating", default = "lacks_fields")]
     pub lacks_fields: bool,
+    /// The addresses of servers that a recovery has replaced, until all agents have followed it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced_servers: Vec<String>,
     pub clusters: SharedMap<ClusterId, Cluster>,
     /// Bundles by trust domain.
     pub bundles: SharedMap<TrustDomain, Bundle>,
@@ -64,6 +70,25 @@ impl FederationView {
             timeline: self.timeline,
             revision: self.revision,
         }
+    }
+
+    /// The content of the operator state. It is not verified.
+    pub fn decode_operator_state(&self) -> Option<OperatorState> {
+        OperatorState::from_bytes(&self.operator_state.as_ref()?.payload)
+    }
+
+    /// The exports of one service, by exporter.
+    pub fn exports_of<'a>(
+        &'a self,
+        service: &ServiceId,
+    ) -> impl Iterator<Item = &'a Export> + use<'a> {
+        let exporters = self.exports.get(service).into_iter();
+        exporters.flat_map(|all| all.values().map(AsRef::as_ref))
+    }
+
+    /// `None` if the service fails over automatically.
+    pub fn active_cluster(&self, service: &ServiceId) -> Option<&ActiveCluster> {
+        ActiveCluster::among(self.exports_of(service))
     }
 
     /// All exports, by service and exporter.

@@ -6,6 +6,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 
+use crate::endpoint_list::stable_hash;
+use crate::ids::ServiceId;
+
+/// Maximum number of provisional VIPs in a registration.
+pub const MAX_PROVISIONAL_VIPS: usize = 1_024;
+
+/// Provisional VIPs are in the last sixteenth of the ranges, which the servers assign last.
+const PROVISIONAL_DIVISOR: u32 = 16;
+
 /// The virtual IPs of one service. Both have the same offset in their range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vip {
@@ -65,6 +74,24 @@ impl VipRanges {
         offset
             .checked_sub(1)
             .filter(|index| self.nth(*index) == Some(vip))
+    }
+
+    /// The index of the first provisional VIP.
+    pub(crate) fn first_provisional(&self) -> u32 {
+        let count = (self.capacity() / PROVISIONAL_DIVISOR).max(1);
+        self.capacity().saturating_sub(count)
+    }
+
+    /// The VIPs that `service` can get without the servers, best first.
+    pub(crate) fn provisional(self, service: &ServiceId) -> impl Iterator<Item = Vip> + use<> {
+        let first = self.first_provisional();
+        let count = (self.capacity() - first).max(1);
+        let hash = stable_hash(&[service.namespace.as_str(), service.name.as_str()]);
+        let start = u32::try_from(hash % u64::from(count)).unwrap_or(0);
+
+        (start..count)
+            .chain(0..start)
+            .filter_map(move |offset| self.nth(first + offset))
     }
 
     /// The VIP number `index`, from 0; `None` if the ranges are too small.

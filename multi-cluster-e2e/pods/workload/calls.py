@@ -184,6 +184,24 @@ def load(host: str, keeps_connection: bool, flag: str) -> dict[str, int]:
     return results
 
 
+def destination(host: str, path: str = "/") -> str:
+    """The first word in the name of the pod that answers, or else the error."""
+    try:
+        return str(received(request(host, path))["pod"].split("-")[0])
+    except (AssertionError, OSError, HTTPException) as error:
+        return repr(error)
+
+
+def destinations(host: str, flag: str) -> dict[str, int]:
+    """Counts the destinations of requests that overlap and take a second, so that a pod which ends with traffic fails some."""
+    with ThreadPoolExecutor(32) as pool:
+        requests = []
+        while is_running(flag):
+            requests.append(pool.submit(destination, host, "/pause/1"))
+            time.sleep(0.15)
+    return Counter(one.result() for one in requests)
+
+
 def repeat(calls: list[list[Any]], flag: str) -> None:
     """Runs functions of this module side by side, at most once a second, and ignores their results."""
     while is_running(flag):

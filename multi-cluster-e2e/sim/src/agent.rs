@@ -273,6 +273,8 @@ pub fn registration(cluster: &ClusterId, instance: InstanceId) -> Option<Registr
         named_gateways: Vec::new(),
         connectivity: None,
         ingress_hosts: Default::default(),
+        claims: Default::default(),
+        provisional_vips: Default::default(),
     })
 }
 

@@ -40,7 +40,8 @@ pub(super) async fn run(
                 .map(|(_, target)| target.clone())
                 .collect(),
         );
-        send_if_changed(&results, Arc::new(summarize(&targets, prober.verdicts())));
+        let next = summarize(&targets, prober.verdicts(), &results.borrow().failing);
+        send_if_changed(&results, Arc::new(next));
 
         tokio::select! {
             Ok(()) = local.changed() => {}
@@ -76,12 +77,25 @@ fn targets(local: &LocalView) -> Vec<(ServiceId, CheckTarget)> {
 fn summarize(
     targets: &[(ServiceId, CheckTarget)],
     verdicts: &BTreeMap<CheckTarget, Verdict>,
+    failed_before: &FailingEndpoints,
 ) -> HealthCheckResults {
     let mut results = HealthCheckResults::default();
 
     for (service, target) in targets {
         let address = target.address;
+        let has_failed = failed_before
+            .get(service)
+            .is_some_and(|failed| failed.contains(&address.ip()));
         let problem = match verdicts.get(target) {
+            // After a restart, the last result holds until there is a new one.
+            Some(Verdict::Pending) if has_failed => {
+                results
+                    .failing
+                    .entry(service.clone())
+                    .or_default()
+                    .insert(address.ip());
+                continue;
+            }
             Some(Verdict::Pending | Verdict::Passing) => continue,
             Some(verdict) => {
                 if verdict.is_failure() {

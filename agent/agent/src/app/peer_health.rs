@@ -7,7 +7,7 @@
 mod links;
 mod returning;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -19,11 +19,12 @@ use federation_client::AgentHandle;
 use federation_kit::channel::wait_until;
 use federation_model::capacity::ClientLoads;
 use federation_model::failover_inputs::{MAX_SUBSETS, RoutedSubset};
-use federation_model::{FailoverInputs, FederationView, UnixMillis};
+use federation_model::{ClusterId, FailoverInputs, FederationView, Link, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::links::LinkDebouncer;
+pub(super) use self::links::rank_alike;
 use self::returning::ReturningAgents;
 use crate::control::probes::{
     ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways,
@@ -33,7 +34,7 @@ use crate::load::{LoadState, Loads};
 /// Time without a message from a server after which the view counts as outdated. Servers send one
 /// each second, and an election is shorter.
 pub(crate) const DISCONNECTED_AFTER: Duration = Duration::from_secs(5);
-/// The same after a start. The stored view lacks what other clusters have sent directly.
+/// The same after a start.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a disconnected agent checks whether it is connected again.
 const RECONNECT_CHECK: Duration = Duration::from_secs(1);
@@ -66,6 +67,7 @@ pub(super) struct PeerHealthTracker {
     loads: Arc<ClientLoads>,
     started: Instant,
     is_disconnected: bool,
+    has_measurements: bool,
 }
 
 impl PeerHealthTracker {
@@ -88,7 +90,21 @@ impl PeerHealthTracker {
             loads: Arc::default(),
             started: Instant::now(),
             is_disconnected: false,
+            has_measurements: false,
         }
+    }
+
+    /// Starts with the links of the last run.
+    pub(super) fn with_links(mut self, links: BTreeMap<ClusterId, Link>) -> Self {
+        self.links = LinkDebouncer::restore(&links);
+        Arc::make_mut(&mut self.inputs).links = links;
+        self.reported.send_replace(Arc::clone(&self.inputs));
+        self
+    }
+
+    /// Whether the gateways have reported the result of any probe.
+    pub(super) fn has_measurements(&self) -> bool {
+        self.has_measurements
     }
 
     pub(super) fn now(&self) -> UnixMillis {
@@ -105,6 +121,7 @@ impl PeerHealthTracker {
         let policies = &objects.policies;
         let now = self.clock.now();
         let measurements = best_measurements(&self.reports.borrow_and_update(), Instant::now());
+        self.has_measurements = !measurements.is_empty();
         let last = Arc::clone(&self.inputs);
         let mut links = self
             .links
@@ -146,6 +163,7 @@ impl PeerHealthTracker {
             loads: Arc::clone(&self.loads),
             unreachable,
             is_disconnected: self.is_disconnected,
+            awaits_peers: false,
             now,
         }
     }

@@ -19,6 +19,7 @@ use agent_dns::SharedTable;
 use agent_exports::LocalView;
 use agent_imports::{DesiredState, FailoverContext, PlanConfig};
 use agent_ir::memo::Memo;
+use agent_view::Handover;
 use agent_xds::ConfigSender;
 use federation_client::Publication;
 use federation_kit::channel::send_if_changed;
@@ -33,12 +34,11 @@ use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
-use self::effective_view::Conditions;
 use super::gateway_hosts::{GatewayHosts, resolve_view};
 use super::health_checks::HealthCheckResults;
 use super::import_budget::ImportBudget;
 use super::leadership::Leadership;
-use super::peer_health::PeerHealthTracker;
+use super::peer_health::{PeerHealthTracker, rank_alike};
 use super::trust_rollout::{TrustRolloutTracker, is_rotation_in_progress};
 use crate::ca::ClusterTrust;
 use crate::config::Config;
@@ -46,8 +46,9 @@ use crate::federation::publication::{self, GatewaySupport};
 use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::source::SourceState;
+use crate::storage::export_settings::SavedExports;
 
-pub(super) use effective_view::EffectiveView;
+pub(super) use effective_view::ViewTracker;
 pub(super) use kubernetes::{ImportedPorts, KubernetesOutputs, KubernetesPlanner};
 pub(super) use local_paths::saved_local_paths;
 pub(super) use local_view::LocalViewCache;
@@ -64,7 +65,7 @@ pub(super) struct Planner {
     pub(super) planner: agent_imports::ImportPlanner,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) view: watch::Receiver<Arc<FederationView>>,
-    pub(super) effective_view: EffectiveView,
+    pub(super) effective_view: ViewTracker,
     pub(super) budget: ImportBudget,
     pub(super) health_checks: watch::Receiver<Arc<HealthCheckResults>>,
     pub(super) local_views: LocalViewCache,
@@ -89,6 +90,8 @@ pub(super) struct Planner {
     pub(super) publications: Memo<PublicationInput, Publication>,
     /// To the federation.
     pub(super) publication: watch::Sender<Arc<Publication>>,
+    /// To the disk.
+    pub(super) saved: watch::Sender<Option<SavedExports>>,
     /// To the status page.
     pub(super) local: watch::Sender<Arc<LocalView>>,
     /// To the measurement of the demand.
@@ -113,6 +116,7 @@ type PublicationInput = (
     Arc<IngressHosts>,
     Arc<LocalView>,
     GatewaySupport,
+    Handover,
 );
 
 /// The inputs of a plan. Unchanged inputs keep their pointers.
@@ -125,6 +129,7 @@ struct PlanInputs {
     hosts: Arc<HostAddresses>,
     unreachable: agent_imports::UnreachableGateways,
     is_disconnected: bool,
+    awaits_peers: bool,
 }
 
 impl PlanInputs {
@@ -137,6 +142,7 @@ impl PlanInputs {
             && Arc::ptr_eq(&self.hosts, &other.hosts)
             && self.unreachable == other.unreachable
             && self.is_disconnected == other.is_disconnected
+            && self.awaits_peers == other.awaits_peers
     }
 }
 
@@ -185,8 +191,14 @@ impl Planner {
                 .as_mut()
                 .is_some_and(KubernetesPlanner::is_view_confirmed);
             let catalog = Arc::clone(&self.view.borrow_and_update());
-            let failover = self.peer_health.update(&source.objects, &catalog);
-            let view = self.view_with_peers(&catalog, &source, &failover);
+            let mut failover = self.peer_health.update(&source.objects, &catalog);
+            if self.peer_health.has_measurements() {
+                self.effective_view.start_timeout();
+            }
+            let view =
+                self.effective_view
+                    .with_peers(&catalog, &source.objects.overrides(), &failover);
+            failover.awaits_peers = self.effective_view.awaits_peers();
             let local = self.local_view(&source, &view);
 
             // After the shared policies are read: they also apply if their export is left out.
@@ -203,7 +215,8 @@ impl Planner {
             let publication = Arc::clone(&self.publication.borrow());
             let view = self
                 .effective_view
-                .with_own(&view, &publication, failover.now);
+                .with_own(&view, publication, failover.now);
+            self.save_exports(&failover.inputs);
 
             self.metrics.source_changed(&source);
 
@@ -220,6 +233,7 @@ impl Planner {
                 hosts: self.gateway_hosts.answers(),
                 unreachable: failover.unreachable.clone(),
                 is_disconnected: failover.is_disconnected,
+                awaits_peers: failover.awaits_peers,
             };
             if view.revision != Revision(0) && !last.is_current(&inputs, failover.now) {
                 self.restore_ports(&drain).await;
@@ -233,6 +247,7 @@ impl Planner {
 
             if let Some(mesh) = &mut self.mesh
                 && let Some(config) = self.data_plane.current()
+                && !self.effective_view.delays_mesh()
             {
                 mesh.publish(&source, &config, started);
                 yield_now().await;
@@ -259,7 +274,8 @@ impl Planner {
     async fn input_changed(&mut self, replan_at: Option<UnixMillis>) {
         let deadline = replan_at
             .into_iter()
-            .chain(self.effective_view.next_change_at)
+            .chain(self.effective_view.effective.next_change_at())
+            .chain(self.local_views.next_change_at())
             .min();
 
         tokio::select! {
@@ -280,19 +296,22 @@ impl Planner {
         }
     }
 
-    fn view_with_peers(
-        &mut self,
-        catalog: &Arc<FederationView>,
-        source: &SourceState,
-        failover: &FailoverContext,
-    ) -> Arc<FederationView> {
-        let conditions = Conditions {
-            overrides: &source.objects.overrides(),
-            is_disconnected: failover.is_disconnected,
-            now: failover.now,
-        };
+    fn save_exports(&mut self, failover: &FailoverInputs) {
+        let settings = self.local_views.take_new_settings();
+        let learned = self.effective_view.effective.learned();
 
-        self.effective_view.with_peers(catalog, &conditions)
+        self.saved.send_if_modified(|saved| {
+            let saved = saved.get_or_insert_default();
+            let has_changed = settings.is_some()
+                || saved.learned != learned
+                || !rank_alike(&saved.links, &failover.links);
+            saved.links.clone_from(&failover.links);
+            saved.learned = learned;
+            if let Some(settings) = settings {
+                saved.settings = settings;
+            }
+            has_changed
+        });
     }
 
     fn local_view(&mut self, source: &Arc<SourceState>, view: &FederationView) -> Arc<LocalView> {
@@ -300,8 +319,10 @@ impl Planner {
             .set_failing(&self.health_checks.borrow_and_update().failing);
         self.local_views
             .set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
-        self.local_views
-            .get(source, view, self.mesh.as_mut(), self.peer_health.now())
+
+        let now = self.peer_health.now();
+        let local = self.local_views.get(source, view, self.mesh.as_mut(), now);
+        self.effective_view.effective.with_claims(&local, now)
     }
 
     /// Updates the ports, namespaces and paths of the plan. Returns whether one of them changed.
@@ -390,20 +411,31 @@ impl Planner {
         };
         let hosts = Arc::clone(&self.ingress_hosts.borrow_and_update());
 
-        let input = (bundle, gateways, hosts, Arc::clone(local), support);
-        let publication =
-            self.publications
-                .get(input, |(bundle, gateways, hosts, local, support)| {
-                    publication::build(
-                        &self.config,
-                        &self.instance,
-                        bundle.clone(),
-                        gateways.clone(),
-                        hosts,
-                        local,
-                        *support,
-                    )
-                });
+        let handover = self.effective_view.effective.handover(local);
+        let input = (
+            bundle,
+            gateways,
+            hosts,
+            Arc::clone(local),
+            support,
+            handover,
+        );
+        let publication = self.publications.get(
+            input,
+            |(bundle, gateways, hosts, local, support, handover)| {
+                let mut publication = publication::build(
+                    &self.config,
+                    &self.instance,
+                    bundle.clone(),
+                    gateways.clone(),
+                    hosts,
+                    local,
+                    *support,
+                );
+                handover.add_to(&mut publication.registration);
+                publication
+            },
+        );
 
         self.local.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, local);

@@ -82,6 +82,8 @@ impl ContentHash {
             paths: message.paths.clone(),
             drains: message.drains.clone(),
             withheld_endpoints: message.withheld_endpoints.clone(),
+            active_exports: message.active_exports.clone(),
+            awaits_peers: message.awaits_peers,
             ..wire::GatewayConfig::default()
         };
 

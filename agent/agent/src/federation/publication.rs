@@ -56,6 +56,8 @@ pub fn build(
                 .knows_paths
                 .then(|| config.connectivity.published.clone()),
             ingress_hosts: ingress_hosts.clone(),
+            claims: Default::default(),
+            provisional_vips: Default::default(),
         },
         bundle,
         exports: local

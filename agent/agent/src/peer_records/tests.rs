@@ -16,6 +16,7 @@ fn record_for(viewer: &str) -> Bytes {
 
     let own = OwnRecord {
         record: ClusterRecord {
+            claims: Default::default(),
             registration,
             exports: exports.into(),
         }

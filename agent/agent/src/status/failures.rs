@@ -78,6 +78,7 @@ impl StatusPage {
                     .collect(),
             ),
             (FailureKind::LinkLossy, self.lossy_links()),
+            (FailureKind::TermConflict, self.term_conflicts()),
             (FailureKind::TrustIncomplete, self.incomplete_bundles()),
             (
                 FailureKind::JwksUnavailable,
@@ -123,6 +124,20 @@ impl StatusPage {
             .values()
             .filter(|it| it.federated || it.trust_domain == self.plan.trust_domain);
         bundles.flat_map(bundle_problems).collect()
+    }
+
+    fn term_conflicts(&self) -> Vec<String> {
+        let local = self.local.borrow();
+        local
+            .term_conflicts
+            .iter()
+            .map(|(service, active)| {
+                format!(
+                    "{service} has the term {} here and in {}, which stays active",
+                    active.term, active.cluster
+                )
+            })
+            .collect()
     }
 
     fn lossy_links(&self) -> Vec<String> {

@@ -27,10 +27,12 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         udp_egress,
         drains,
         withheld_endpoints,
+        active_exports,
     } = base;
 
     (trust, peers, paths) == (&next.trust, &next.peers, &next.paths)
         && (drains, withheld_endpoints) == (&next.drains, &next.withheld_endpoints)
+        && *active_exports == next.active_exports
         && keeps_all(ingress, &next.ingress)
         && keeps_all(egress, &next.egress)
         && keeps_all(udp_ingress, &next.udp_ingress)

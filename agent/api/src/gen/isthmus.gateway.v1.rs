@@ -121,6 +121,12 @@ pub struct GatewayConfig {
     /// IP addresses of ready endpoints that the drain of a zone has removed from the UDP ports. Their flows continue.
     #[prost(string, repeated, tag = "14")]
     pub withheld_endpoints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The services (namespace/name) that fail over manually, and whose active cluster is this one.
+    #[prost(string, repeated, tag = "15")]
+    pub active_exports: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The agent has just started, and has not yet asked the other exporters of these services for a later promotion.
+    #[prost(bool, tag = "16")]
+    pub awaits_peers: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompletedDrain {

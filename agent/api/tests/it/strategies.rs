@@ -212,6 +212,7 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
                 udp_egress: udp_egress.into(),
                 drains: BTreeMap::new(),
                 withheld_endpoints: BTreeSet::new(),
+                active_exports: Default::default(),
             },
         )
 }

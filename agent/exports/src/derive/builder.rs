@@ -9,8 +9,9 @@ use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ObjectKey, ServiceExport, S
 use federation_model::{ExportScope, FederationView, ServiceId, UnixMillis};
 use k8s_openapi::api::core::v1::Service;
 
+use super::pod_counts::PodCounter;
 use super::pod_exports::PodExports;
-use super::saved::{LastValid, SavedSettings};
+use super::saved::{EndpointHistory, LastValid, SavedSettings};
 use super::{ClusterFacts, DerivedExport, DrainedZones, derive_export};
 use crate::local::{FailingEndpoints, InvalidExport, LocalExport, LocalView};
 
@@ -26,9 +27,10 @@ pub struct LocalViewBuilder {
     pub has_other_networks: bool,
     facts: ClusterFacts,
     derived: BTreeMap<ServiceId, CachedExport>,
-    /// The last valid settings of each ServiceExport.
+
     settings: SavedSettings,
     has_new_settings: bool,
+    next_change_at: Option<UnixMillis>,
     /// Only until the first view is built.
     published_scopes: BTreeMap<ServiceId, ExportScope>,
 }
@@ -36,6 +38,7 @@ pub struct LocalViewBuilder {
 #[derive(Debug)]
 struct CachedExport {
     objects: ExportObjects,
+    counter: PodCounter,
     result: Result<Arc<LocalExport>, InvalidExport>,
     /// The exports of its single pods.
     pods: PodExports,
@@ -69,12 +72,14 @@ impl LocalViewBuilder {
             derived: BTreeMap::new(),
             settings: SavedSettings::default(),
             has_new_settings: false,
+            next_change_at: None,
             published_scopes: BTreeMap::new(),
         }
     }
 
     /// Continues an earlier run, which has saved `settings` and published its exports to `view`.
     pub fn restore(&mut self, settings: SavedSettings, view: &FederationView) {
+        self.failing = settings.failing();
         self.settings = settings;
         for (id, exporters) in view.exports.iter() {
             if let Some(own) = exporters.get(&self.facts.cluster) {
@@ -88,6 +93,11 @@ impl LocalViewBuilder {
         std::mem::take(&mut self.has_new_settings).then(|| self.settings.clone())
     }
 
+    /// When the last view changes without new objects, because a pod has not started in time.
+    pub fn next_change_at(&self) -> Option<UnixMillis> {
+        self.next_change_at
+    }
+
     /// Derives the view from `objects`. `now` is the clusterset's time.
     pub fn build(&mut self, objects: &LocalObjects, now: UnixMillis) -> LocalView {
         let mut view = LocalView::default();
@@ -97,7 +107,7 @@ impl LocalViewBuilder {
         for (id, export) in &objects.exports {
             let export_objects = ExportObjects::new(id, export, objects, self);
             let derived = match before.remove(id) {
-                Some(derived) if derived.objects.same_pointers(&export_objects) => derived,
+                Some(derived) if derived.is_current(&export_objects, now) => derived,
                 other => self.derive(id, export_objects, other, now),
             };
 
@@ -127,6 +137,11 @@ impl LocalViewBuilder {
             self.derived.insert(id.clone(), derived);
         }
 
+        self.next_change_at = self
+            .derived
+            .values()
+            .filter_map(|it| it.counter.next_change_at())
+            .min();
         self.published_scopes.clear();
         if !before.is_empty() || is_first {
             self.forget_deleted();
@@ -142,6 +157,9 @@ impl LocalViewBuilder {
         };
         let count = self.settings.exports.len();
         self.settings.exports.retain(|key, _| exists(key));
+        self.settings
+            .histories
+            .retain(|id, _| self.derived.contains_key(id));
         self.has_new_settings |= self.settings.exports.len() < count;
     }
 
@@ -152,6 +170,15 @@ impl LocalViewBuilder {
         before: Option<CachedExport>,
         now: UnixMillis,
     ) -> CachedExport {
+        let history = self.settings.histories.get(id).cloned().unwrap_or_default();
+        let (before, mut counter) = match before {
+            Some(before) => (before.result.ok(), before.counter),
+            None => (
+                None,
+                PodCounter::restore(history.starting.into_iter().collect()),
+            ),
+        };
+
         let key = ObjectKey::from(id);
         let last_valid = LastValid {
             options: self.settings.exports.get(&key),
@@ -159,7 +186,7 @@ impl LocalViewBuilder {
         };
 
         let (mut result, pods, error, warning) =
-            match derive_export(id, &objects, &self.facts, last_valid) {
+            match derive_export(id, &objects, &self.facts, last_valid, &mut counter, now) {
                 Ok(DerivedExport {
                     export,
                     pods,
@@ -176,35 +203,57 @@ impl LocalViewBuilder {
                 Err(reason) => (Err(reason), PodExports::default(), None, None),
             };
 
-        if let (
-            Ok(LocalExport { export, .. }),
-            Some(CachedExport {
-                result: Ok(before), ..
-            }),
-        ) = (&mut result, &before)
-        {
-            let before = &before.export;
-            let ready = export.ready();
-            Arc::make_mut(export).recovery =
-                before
-                    .recovery
-                    .observe_endpoints(before.ready(), ready, now);
+        match &mut result {
+            Ok(LocalExport { export, .. }) => {
+                Arc::make_mut(export).recovery = match &before {
+                    Some(before) => before.export.recovery_of(export, now),
+                    None => history.recovery.observe_endpoints(0, export.ready(), now),
+                };
+            }
+            // An invalid export counts no pods, so their deadlines would never end.
+            Err(_) => counter = PodCounter::default(),
         }
 
-        let result = result.map(Arc::new);
+        let history = EndpointHistory {
+            starting: counter.starting.clone().into_iter().collect(),
+            failing: objects.failing.clone(),
+            recovery: result
+                .as_ref()
+                .map(|own| own.export.recovery)
+                .unwrap_or_default(),
+        };
+        self.save_history(id, history);
 
         // An irrelevant change of an object keeps the old pointer.
-        let unchanged = before
-            .map(|derived| derived.result)
-            .filter(|before| *before == result);
-
+        let result = result.map(|new| {
+            before
+                .filter(|old| **old == new)
+                .unwrap_or_else(|| new.into())
+        });
         CachedExport {
             objects,
-            result: unchanged.unwrap_or(result),
+            counter,
+            result,
             pods,
             error,
             warning,
         }
+    }
+
+    fn save_history(&mut self, id: &ServiceId, history: EndpointHistory) {
+        let saved = self.settings.histories.remove(id).unwrap_or_default();
+        self.has_new_settings |= saved != history;
+
+        if history != EndpointHistory::default() {
+            self.settings.histories.insert(id.clone(), history);
+        }
+    }
+}
+
+impl CachedExport {
+    fn is_current(&self, objects: &ExportObjects, now: UnixMillis) -> bool {
+        self.objects.same_pointers(objects)
+            && self.counter.next_change_at().is_none_or(|at| now < at)
     }
 }
 

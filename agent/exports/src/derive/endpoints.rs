@@ -1,4 +1,4 @@
-//! The endpoints of a Service from its EndpointSlices, with counts by zone.
+//! The endpoints of a Service from its EndpointSlices.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -7,10 +7,11 @@ use std::num::NonZeroU16;
 use agent_objects::Slices;
 use federation_model::endpoint::{MAX_ENDPOINTS, TargetPort};
 use federation_model::endpoint_list::{EndpointId, EndpointState};
-use federation_model::export::{Locality, MAX_LOCALITIES, Protocol};
+use federation_model::export::{MAX_LOCALITIES, Protocol};
 use federation_model::{Endpoint, PortName, ServicePort, Zone};
 use k8s_openapi::api::discovery::v1::{Endpoint as KubeEndpoint, EndpointSlice};
 
+use super::pod_counts::{PodState, Pods};
 use super::{DrainedZones, invalid_field, ports, shorten};
 use crate::local::{InvalidExport, LocalEndpoint};
 
@@ -18,7 +19,7 @@ use crate::local::{InvalidExport, LocalEndpoint};
 #[derive(Debug, Default)]
 pub(super) struct ServiceEndpoints {
     pub(super) backends: Vec<LocalEndpoint>,
-    pub(super) localities: Vec<Locality>,
+    pub(super) pods: Pods,
     pub(super) endpoints: Vec<Endpoint>,
     /// The addresses that are not ready only because their zone is drained.
     pub(super) withheld: BTreeSet<IpAddr>,
@@ -35,6 +36,8 @@ struct Found {
     endpoint: Endpoint,
     pod: String,
     state: EndpointState,
+    /// How the pod counts if it gets no traffic.
+    unused_state: PodState,
 }
 
 /// Which endpoints may receive traffic.
@@ -105,6 +108,7 @@ pub(super) fn parse(
             let key = (endpoint.address, matched.clone());
             let found = endpoints.entry(key).or_insert_with(|| Found {
                 pod: pod_of(given),
+                unused_state: unused_state(given, &endpoint),
                 endpoint,
                 state,
             });
@@ -178,8 +182,7 @@ fn summarize(
 ) -> Result<ServiceEndpoints, InvalidExport> {
     let mut backends = BTreeMap::new();
 
-    // A dual-stack pod has an endpoint for each IP family, and counts once.
-    let mut pods: BTreeMap<(Option<Zone>, String), bool> = BTreeMap::new();
+    let mut pods = Pods::new();
     let mut endpoints = BTreeSet::new();
 
     for (
@@ -188,11 +191,18 @@ fn summarize(
             mut endpoint,
             pod,
             state,
+            unused_state,
         },
     ) in by_key
     {
         let id = EndpointId::of(&pod);
-        *pods.entry((endpoint.zone.clone(), pod)).or_default() |= endpoint.ready;
+        let pod_state = match state {
+            EndpointState::Ready => PodState::Ready,
+            EndpointState::Terminating if endpoint.ready => PodState::Serving,
+            EndpointState::Terminating | EndpointState::NotReady => unused_state,
+        };
+        let best = pods.entry((endpoint.zone.clone(), id)).or_insert(pod_state);
+        *best = pod_state.min(*best);
 
         for TargetPort { port, target, .. } in
             ports.iter().copied().filter(|m| m.protocol == protocol)
@@ -224,14 +234,8 @@ fn summarize(
         endpoints.insert(endpoint);
     }
 
-    let mut localities: BTreeMap<Option<Zone>, (u32, u32)> = BTreeMap::new();
-    for ((zone, _), is_ready) in pods {
-        let (ready, total) = localities.entry(zone).or_default();
-        *ready += u32::from(is_ready);
-        *total += 1;
-    }
-
-    if localities.len() > MAX_LOCALITIES {
+    let zones = BTreeSet::from_iter(pods.keys().map(|(zone, _)| zone));
+    if zones.len() > MAX_LOCALITIES {
         return Err(invalid_field(
             "EndpointSlices",
             format!("more than {MAX_LOCALITIES} zones"),
@@ -240,10 +244,7 @@ fn summarize(
 
     Ok(ServiceEndpoints {
         backends: backends.into_values().collect(),
-        localities: localities
-            .into_iter()
-            .map(|(zone, (ready, total))| Locality { zone, ready, total })
-            .collect(),
+        pods,
         endpoints: endpoints.into_iter().collect(),
         ..ServiceEndpoints::default()
     })
@@ -288,6 +289,20 @@ fn matched_ports(
     }
 
     Ok(matched.into_iter().collect())
+}
+
+fn unused_state(given: &KubeEndpoint, parsed: &Endpoint) -> PodState {
+    if given
+        .conditions
+        .as_ref()
+        .is_some_and(|it| it.terminating == Some(true))
+    {
+        PodState::Terminating
+    } else if parsed.ready {
+        PodState::Excluded
+    } else {
+        PodState::NotReady
+    }
 }
 
 /// A name that is the same for all endpoints of a pod; without a reference to the pod, the address.

@@ -1,18 +1,45 @@
-//! The last valid settings of exports, so that an invalid annotation has the same effect before
-//! and after a restart.
+//! What the agent stores about its exports, so that they are the same before and after a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use agent_objects::{ObjectKey, ServiceExport};
-use federation_model::ExportScope;
+use federation_model::{EndpointId, ExportScope, Recovery, ServiceId};
 use serde::{Deserialize, Serialize};
 
 use super::annotations::{self, Context, ExportOptions};
+use super::pod_counts::Startup;
+use crate::local::FailingEndpoints;
 
-/// The settings of all exports, as the agent stores them.
+/// What the objects of the cluster do not say about its exports.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSettings {
+    /// The last valid settings.
     pub(super) exports: BTreeMap<ObjectKey, ExportOptions>,
+    /// Only for the exports with a rollout or a failure.
+    #[serde(default)]
+    pub(super) histories: BTreeMap<ServiceId, EndpointHistory>,
+}
+
+impl SavedSettings {
+    /// The endpoints that have last failed their health checks.
+    pub fn failing(&self) -> FailingEndpoints {
+        let failing = self
+            .histories
+            .iter()
+            .filter(|(_, it)| !it.failing.is_empty());
+        failing
+            .map(|(id, it)| (id.clone(), it.failing.clone()))
+            .collect()
+    }
+}
+
+/// What has happened to the endpoints of one export.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct EndpointHistory {
+    pub(super) starting: Vec<(EndpointId, Startup)>,
+    pub(super) failing: BTreeSet<IpAddr>,
+    pub(super) recovery: Recovery,
 }
 
 /// What is known about the settings of one export before they became invalid.

@@ -16,7 +16,7 @@ pub(super) fn message(import: &Import, own: &ClusterId) -> String {
     for (conflict, disagree) in &import.conflicts {
         let (what, using) = describe(*conflict, import);
         let from = match conflict {
-            Conflict::IPFamilyConflict => using,
+            Conflict::IPFamilyConflict | Conflict::FailoverConflict => using,
             _ => format!("{using} from oldest service export in \"{oldest}\""),
         };
         let separator = if message.is_empty() { "" } else { " " };
@@ -76,6 +76,10 @@ fn describe(conflict: Conflict, import: &Import) -> (&'static str, String) {
                 value.map_or_else(|| "none".to_owned(), quoted),
             )
         }
+        Conflict::FailoverConflict => (
+            "failover",
+            "\"Manual\"; set isthmus.dev/failover on all exports".to_owned(),
+        ),
         Conflict::IPFamilyConflict => (
             "IP families",
             "all of them; clients with one IP family reach only some endpoints".to_owned(),

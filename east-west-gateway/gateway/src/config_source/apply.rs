@@ -7,6 +7,7 @@ use federation_kit::exit::chain;
 use federation_kit::files::FileError;
 
 use super::agent_status::SessionError;
+use super::startup_hold::Origin;
 use super::validate::{InvalidConfig, ValidConfig, validate};
 use super::{ApplyResult, ConfigSource};
 use crate::applied_config::AppliedConfig;
@@ -26,7 +27,7 @@ impl ConfigSource {
         };
 
         match restored {
-            Ok(Some(valid)) => self.apply(valid),
+            Ok(Some(valid)) => self.apply(valid, Origin::Disk),
             Ok(None) => {}
             Err(error) => tracing::warn!(error, "ignoring invalid configuration on disk"),
         }
@@ -45,7 +46,7 @@ impl ConfigSource {
             Some(message.clone())
         };
 
-        match validate(message, self.proxy.current().as_deref()) {
+        match validate(message, self.hold.complete_config().as_deref()) {
             Ok(mut valid) => {
                 if let Err(error) = self
                     .store_configuration(Arc::clone(&valid.applied), patch)
@@ -58,7 +59,7 @@ impl ConfigSource {
                     tracing::error!(error = %chain(&error), "cannot write the configuration to disk");
                 }
 
-                self.apply(valid);
+                self.apply(valid, Origin::Agent);
             }
             Err(InvalidConfig::Base) => return Err(SessionError::UnknownBase),
             Err(error) => {
@@ -96,7 +97,7 @@ impl ConfigSource {
         written
     }
 
-    fn apply(&mut self, valid: ValidConfig) {
+    fn apply(&mut self, valid: ValidConfig, origin: Origin) {
         let ValidConfig {
             applied,
             bundles,
@@ -119,12 +120,11 @@ impl ConfigSource {
             .keys()
             .eq(self.drained_connections.keys());
 
-        self.proxy.apply(applied, bundles);
+        self.hold.apply(applied, bundles, origin);
         if !has_same_drains {
             self.count_drained_connections();
         }
 
         self.proxy.metrics.record_configuration(true);
-        self.gates.configuration = None;
     }
 }

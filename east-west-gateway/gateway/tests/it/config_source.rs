@@ -254,3 +254,51 @@ async fn certificate_is_renewed_before_expiry() {
     renewed.await.unwrap();
     assert_serves(&pki, &gateway).await;
 }
+
+#[tokio::test]
+async fn starting_gateway_serves_an_active_export_only_after_a_confirmation() {
+    let pki = TestPki::new();
+    let backend = backends::after_end("west").await;
+    let echo = port("demo/echo", 80);
+    let mut config = pki.config("west");
+    config
+        .ingress
+        .insert(echo.clone(), route(&["*"], false, &[backend.address]));
+    config.active_exports.services.insert(echo.service.clone());
+    config.active_exports.awaits_peers = true;
+
+    let is_held = |gateway: &TestGateway| {
+        gateway.proxy.current().unwrap().config.ingress[&echo]
+            .endpoints
+            .is_empty()
+    };
+    let data = tempfile::tempdir().unwrap();
+    let agent = FakeAgent::start(&pki, "asking", &config).await;
+    let gateway = TestGateway::start(&agent.address, data.path()).await;
+    gateway.wait_applied("asking").await;
+    assert!(is_held(&gateway));
+
+    // A later restart of the agent changes nothing.
+    for (version, awaits_peers) in [
+        ("confirmed", false),
+        ("restarted", true),
+        ("confirmed", false),
+    ] {
+        config.active_exports.awaits_peers = awaits_peers;
+        agent.send_config(version, &config);
+        gateway.wait_applied(version).await;
+        gateway.ready().await;
+        assert_serves(&pki, &gateway).await;
+    }
+
+    // A stored confirmation does not count, and the hold ends without an agent.
+    let address = agent.address.clone();
+    agent.kill().await;
+    gateway.stop(Duration::from_secs(5)).await;
+    let gateway = TestGateway::start(&address, data.path()).await;
+    assert!(is_held(&gateway));
+    eventually(3 * DEADLINE, async || !is_held(&gateway))
+        .await
+        .unwrap();
+    assert_serves(&pki, &gateway).await;
+}

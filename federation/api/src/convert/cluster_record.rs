@@ -5,7 +5,7 @@ use std::sync::Arc;
 use federation_model::view::ClusterRecord;
 use federation_model::{ClusterId, Export};
 
-use super::{ConvertError, export, registration};
+use super::{ConvertError, claim, export, registration};
 use crate::federation as wire;
 
 /// Converts the record of `cluster`, the cluster in the certificate of the sender. Exports that the
@@ -27,6 +27,7 @@ pub fn from_wire(
 
     Ok(ClusterRecord {
         registration,
+        claims: claim::by_hash(from.claims)?,
         exports: exports
             .filter(|(_, export)| export.cluster == *cluster)
             .collect(),
@@ -41,7 +42,13 @@ pub fn to_wire(record: &ClusterRecord, viewer: &ClusterId) -> wire::ClusterRecor
         .filter(|export| export.visible_to(viewer));
 
     wire::ClusterRecord {
-        registration: Some((&record.registration).into()),
+        registration: Some(wire::Registration {
+            // They name services that the viewer may not see.
+            claims: Vec::new(),
+            provisional_vips: Vec::new(),
+            ..(&record.registration).into()
+        }),
+        claims: record.claims.iter().map(Into::into).collect(),
         exports: visible.map(|export| export.as_ref().into()).collect(),
         operator_state: None,
     }

@@ -11,7 +11,7 @@ use federation_model::export::{
     SessionAffinity, SharedPolicy,
 };
 use federation_model::ids::{Generation, UnixMillis};
-use federation_model::{ActiveCluster, IpFamily, Rate};
+use federation_model::{IpFamily, Rate};
 use prost::Message;
 
 use super::{ConvertError, Problem, field, recovery};
@@ -101,7 +101,11 @@ impl TryFrom<wire::Export> for Export {
             recovery: recovery::from_wire(from.recovery),
             policies: field::list("policies", from.policies, MAX_POLICIES, policy)?,
             capacity: (from.capacity_millis > 0).then(|| Rate::from_millis(from.capacity_millis)),
-            active: from.active.map(active_cluster).transpose()?,
+            active: from
+                .active
+                .map(|active| field::nested("active", Some(active)))
+                .transpose()?,
+            is_terminating: from.terminating,
         })
     }
 }
@@ -233,13 +237,6 @@ fn endpoint(from: wire::Endpoint) -> Result<Endpoint, ConvertError> {
     })
 }
 
-fn active_cluster(from: wire::ActiveCluster) -> Result<ActiveCluster, ConvertError> {
-    Ok(ActiveCluster {
-        term: from.term,
-        cluster: field::parse("active.cluster", &from.cluster)?,
-    })
-}
-
 impl From<&Export> for wire::Export {
     fn from(from: &Export) -> Self {
         let kind = match from.kind {
@@ -282,10 +279,8 @@ impl From<&Export> for wire::Export {
             endpoint_list: from.endpoint_list.as_ref().map(Into::into),
             recovery: recovery::to_wire(from.recovery),
             capacity_millis: from.capacity.map_or(0, Rate::millis),
-            active: from.active.as_ref().map(|active| wire::ActiveCluster {
-                term: active.term,
-                cluster: active.cluster.to_string(),
-            }),
+            active: from.active.as_ref().map(Into::into),
+            terminating: from.is_terminating,
             policies: from
                 .policies
                 .iter()

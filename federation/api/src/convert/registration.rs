@@ -3,8 +3,9 @@
 
 use federation_model::ClusterId;
 use federation_model::command::Registration;
+use federation_model::vip::MAX_PROVISIONAL_VIPS;
 
-use super::{ConvertError, connectivity, field, gateway, global_host};
+use super::{ConvertError, claim, connectivity, field, gateway, global_host};
 use crate::federation as wire;
 
 /// Maximum length of an agent's version in bytes.
@@ -28,6 +29,13 @@ pub fn registration(
         named_gateways: gateway::named_gateways(from.named_gateways)?,
         connectivity: connectivity::from_wire(from.connectivity)?,
         ingress_hosts: global_host::hosts_from_wire(from.ingress_hosts)?,
+        claims: claim::by_service(from.claims)?,
+        provisional_vips: field::list(
+            "provisional_vips",
+            from.provisional_vips,
+            MAX_PROVISIONAL_VIPS,
+            TryInto::try_into,
+        )?,
     })
 }
 
@@ -44,6 +52,8 @@ impl From<&Registration> for wire::Registration {
             named_gateways: from.named_gateways.iter().map(Into::into).collect(),
             connectivity: from.connectivity.as_ref().map(Into::into),
             ingress_hosts: global_host::hosts_to_wire(&from.ingress_hosts),
+            claims: from.claims.iter().map(Into::into).collect(),
+            provisional_vips: from.provisional_vips.iter().map(Into::into).collect(),
             version: String::new(),
             position: None,
         }

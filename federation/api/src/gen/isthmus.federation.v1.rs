@@ -387,9 +387,13 @@ pub struct Export {
     /// can store it.
     #[prost(uint64, tag = "23")]
     pub capacity_millis: u64,
-    /// Set if only an operator moves the service's traffic. The export is rejected until all servers can store it.
+    /// Set if only an operator moves the service's traffic. The export is rejected until all servers can store it. The servers replace it with the
+    /// claim that they keep for the service.
     #[prost(message, optional, tag = "24")]
     pub active: ::core::option::Option<ActiveCluster>,
+    /// No pod is ready, and the endpoints that count as ready are terminating. Ignored until all servers can store it.
+    #[prost(bool, tag = "25")]
+    pub terminating: bool,
     #[prost(oneof = "export::Scope", tags = "10, 11")]
     pub scope: ::core::option::Option<export::Scope>,
     #[prost(oneof = "export::Mtls", tags = "12, 13")]
@@ -1444,6 +1448,20 @@ pub struct Registration {
     /// The position of the agent's view. The servers reject a hello until that view belongs to their history.
     #[prost(message, optional, tag = "11")]
     pub position: ::core::option::Option<HistoryPosition>,
+    /// The claims that the agent knows and the catalog may lack. Ignored until all servers can store them.
+    #[prost(message, repeated, tag = "12")]
+    pub claims: ::prost::alloc::vec::Vec<ServiceClaim>,
+    /// The exports that have got a VIP without the servers. They keep it if it is free.
+    #[prost(message, repeated, tag = "13")]
+    pub provisional_vips: ::prost::alloc::vec::Vec<ServiceId>,
+}
+/// The active cluster of one service.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceClaim {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(message, optional, tag = "2")]
+    pub active: ::core::option::Option<ActiveCluster>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryPosition {
@@ -1476,6 +1494,20 @@ pub struct ClusterRecord {
     pub exports: ::prost::alloc::vec::Vec<Export>,
     #[prost(message, optional, tag = "3")]
     pub operator_state: ::core::option::Option<SignedOperatorState>,
+    #[prost(message, repeated, tag = "4")]
+    pub claims: ::prost::alloc::vec::Vec<PeerClaim>,
+}
+/// The active cluster of a service, also for a cluster outside the scope of the sender's export.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PeerClaim {
+    /// A hash, so that the record names no service that the other cluster may not see.
+    #[prost(fixed64, tag = "1")]
+    pub service_hash: u64,
+    #[prost(message, optional, tag = "2")]
+    pub active: ::core::option::Option<ActiveCluster>,
+    /// The servers have stored the claim.
+    #[prost(bool, tag = "3")]
+    pub confirmed: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishRequest {
@@ -2753,6 +2785,15 @@ pub struct StatusResponse {
     /// The intermediate CA that each server last had, while the key of the clusterset CA is offline.
     #[prost(message, repeated, tag = "38")]
     pub intermediates: ::prost::alloc::vec::Vec<ServerIntermediate>,
+    /// The revision that each agent has applied, if it reports to this server.
+    #[prost(btree_map = "string, uint64", tag = "39")]
+    pub applied_revisions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// The revoked users, agents and certificates of the clusterset's own trust domain.
+    #[prost(string, repeated, tag = "40")]
+    pub revoked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServerIntermediate {

@@ -72,7 +72,7 @@ pub struct PromoteArgs {
     /// Its context in the kubeconfig. Default: the one in --home or --agents.
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// Continue although it has no ready endpoint.
+    /// Continue although it has no ready endpoint, or is fenced.
     #[arg(long)]
     pub force: bool,
     /// Maximum time to wait until its agent has applied the change.

@@ -69,7 +69,7 @@ impl Survivors {
 
     /// Not verified.
     pub(crate) fn operator_state(&self) -> Option<OperatorState> {
-        OperatorState::from_bytes(&self.newest().view.operator_state.as_ref()?.payload)
+        self.newest().view.decode_operator_state()
     }
 
     pub(crate) fn newest(&self) -> &AgentView {

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_health::{Finding, Severity};
-use federation_model::{Endpoint, Export, FederationView, ServiceId};
+use federation_model::{Endpoint, Export, FederationView, ServiceId, UserRole};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::connectivity::{self, Experiment, Outcome, Path, Results};
 use super::risks::{self, Risk};
 use super::status;
+use crate::saved_login::user_of;
 
 use crate::catalog::CatalogView;
 use crate::client::Client;
@@ -78,14 +79,12 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
         check.unreachable_headless = unreachable_headless(&view);
         check.risks = risks::of_each_region(&view, &risks::locate_servers(client, &view).await?);
 
-        // Servers of earlier releases do not list tokens.
-        let tokens = client
-            .admin
-            .tokens()
-            .await
-            .map(|listed| listed.tokens)
-            .unwrap_or_default();
-
+        // The call of a lower role would appear as a denial in the audit log.
+        let mut tokens = Vec::new();
+        if user_of(&client.certificate.identity).is_none_or(|user| user.role == UserRole::Admin) {
+            // Servers of earlier releases do not list tokens.
+            tokens = client.admin.tokens().await.unwrap_or_default().tokens;
+        }
         let has_joined = |cluster: &String| view.clusters.keys().any(|id| id.as_str() == cluster);
         check.not_joined = tokens
             .into_iter()

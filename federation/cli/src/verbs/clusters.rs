@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::arguments::ConnectionArgs;
 use crate::catalog::CatalogView;
 use crate::client::Client;
+use crate::confirmation::Confirmation;
 use crate::failure::Failure;
 use crate::home::Home;
 use crate::output::{Report, Table, format_age};
@@ -100,7 +101,7 @@ pub(super) async fn remove_and_forget(
     connection: &ConnectionArgs,
     cluster: &ClusterId,
     force: bool,
-) -> Result<Removed, Failure> {
+) -> Result<Confirmation<Removed>, Failure> {
     let client = Client::connect(connection).await?;
     if !force && !is_unconnected(&client, cluster).await? {
         let drains = client.drains().await?;
@@ -126,7 +127,8 @@ pub(super) async fn remove_and_forget(
         home.update(|saved| saved.clusters.remove(cluster)).await?;
     }
 
-    Ok(removed)
+    let revision = removed.revision;
+    Confirmation::wait(&client, removed, revision).await
 }
 
 /// Whether the agent has just stopped. Its lease lasts for some more seconds.
@@ -358,7 +360,7 @@ impl Report for Removed {
     fn to_text(&self) -> String {
         let Self { cluster, .. } = self;
         format!(
-            "cluster {cluster} removed; its certificates are no longer trusted and its connections are being closed\n\
+            "cluster {cluster} removed; each cluster that applies this rejects its certificates and closes its connections\n\
              To add it again, create a join token: isthmus token create --cluster {cluster}\n"
         )
     }

@@ -28,6 +28,7 @@ pub use self::status::{DrainStatus, Drained};
 use super::{audit, simulate};
 use crate::arguments::{ConnectionArgs, DrainArgs, DrainTarget, Format, UndrainArgs};
 use crate::client::{Client, outdated_servers};
+use crate::confirmation::{Confirmation, unconfirmed_clusters};
 use crate::failure::{Failure, Kind};
 use crate::output::{note, print};
 use crate::setup::abbreviate;
@@ -132,7 +133,29 @@ async fn run(
         Wait::Settled
     };
 
-    print(&wait(&client, request, revision, until).await?, format)
+    let status = wait(&client, request, revision, until).await?;
+    if detach || request.gateway.is_some() || request.traffic != Traffic::NONE {
+        return print(&status, format);
+    }
+
+    let view = client.catalog(None).await?.view;
+    let drain = view
+        .clusters
+        .get(&request.cluster)
+        .and_then(|cluster| cluster.drains.get(&request.scope));
+    if drain.is_none_or(|drain| drain.options.is_last_resort) {
+        return print(&status, format);
+    }
+
+    // A fence holds from its last step on, which is later than the request.
+    let unconfirmed = unconfirmed_clusters(&client, &view, view.revision.0).await;
+    print(
+        &Confirmation {
+            change: status,
+            unconfirmed,
+        },
+        format,
+    )
 }
 
 /// Fails if `action` would leave clients without a target.

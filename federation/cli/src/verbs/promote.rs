@@ -1,17 +1,20 @@
 //! `promote`: selects the active cluster of a service that fails over manually.
 
+mod witnesses;
+
+use federation_model::ClusterId;
 use federation_model::active_cluster::ActiveCluster;
-use federation_model::{ClusterId, FederationView, ServiceId};
 use serde::Serialize;
 
+use self::witnesses::Witnesses;
 use crate::arguments::{ConnectionArgs, PromoteArgs};
-use crate::client::Client;
+use crate::confirmation::Confirmation;
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
 use crate::kubectl::Cluster;
-use crate::output::Report;
+use crate::output::{Report, note};
 use crate::setup::{Progress, problem};
-use crate::survivors::{AgentSource, Page, Reading};
+use crate::survivors::{AgentSource, Page};
 
 /// A completed promotion.
 #[derive(Debug, Serialize)]
@@ -26,42 +29,68 @@ pub(super) struct Promoted {
 pub(super) async fn run(
     connection: &ConnectionArgs,
     arguments: &PromoteArgs,
-) -> Result<Promoted, Failure> {
+) -> Result<Confirmation<Promoted>, Failure> {
     let PromoteArgs {
         service, cluster, ..
     } = arguments;
-    let fetch = async |client: &Client| client.catalog(None).await;
-
-    let (view, found) = match Reading::of(connection, fetch).await? {
-        Reading::Servers(catalog) => (catalog.view, None),
-        Reading::Agents(survivors, _) => (
-            survivors.catalog().view,
-            survivors.find(cluster).and_then(|it| it.access.clone()),
-        ),
-    };
-    let previous = check(&view, arguments)?;
-    let promoted = |term| Promoted {
-        service: service.to_string(),
-        cluster: cluster.clone(),
-        term,
-        previous: previous.cluster.clone(),
-    };
-    if previous.cluster == *cluster {
-        return Ok(promoted(previous.term));
+    let witnesses = Witnesses::read(connection).await?;
+    let previous = check(&witnesses, arguments)?;
+    let silent = witnesses.silent_exporters(service);
+    for exporter in &silent {
+        note(format_args!(
+            "warning: cannot read the agent of {exporter}, which exports {service}"
+        ));
     }
 
-    let term = previous.term.saturating_add(1);
-    let annotation = format!("isthmus.dev/term={term}");
-    let access = access(connection, arguments, found).await?.ok_or_else(|| {
-        let next = format!(
-            "name it with --context, or set the annotation {annotation} on its ServiceExport"
-        );
-        Failure::new(
-            Kind::Usage,
-            format!("the context of {cluster} is not known"),
-        )
-        .hint(next)
-    })?;
+    // Also for the active cluster, because another exporter can have a term that is unknown here.
+    let mut claim = ActiveCluster {
+        term: ActiveCluster::next_term(witnesses.claims(service), witnesses.now()),
+        cluster: cluster.clone(),
+    };
+    let is_undisputed =
+        silent.is_empty() && witnesses.claims(service).all(|it| it.cluster == *cluster);
+
+    let found = witnesses.agent(cluster).and_then(|it| it.access().cloned());
+    match access(connection, arguments, found).await? {
+        Some(access) => annotate(&access, arguments, &claim).await?,
+        None if is_undisputed => claim.term = previous.term,
+        None => {
+            let next = format!(
+                "name it with --context, or set the annotation {} on its ServiceExport",
+                annotation(&claim)
+            );
+            return Err(Failure::new(
+                Kind::Usage,
+                format!("the context of {cluster} is not known"),
+            )
+            .hint(next));
+        }
+    }
+
+    Ok(Confirmation {
+        unconfirmed: witnesses.unconfirmed(service, &claim).await,
+        change: Promoted {
+            service: service.to_string(),
+            cluster: claim.cluster,
+            term: claim.term,
+            previous: previous.cluster,
+        },
+    })
+}
+
+fn annotation(claim: &ActiveCluster) -> String {
+    format!("isthmus.dev/term={}", claim.term)
+}
+
+/// Sets the term on the ServiceExport, and waits until its agent has read it.
+async fn annotate(
+    access: &Cluster,
+    arguments: &PromoteArgs,
+    claim: &ActiveCluster,
+) -> Result<(), Failure> {
+    let PromoteArgs {
+        service, cluster, ..
+    } = arguments;
 
     // A wrong context would promote another cluster.
     let agent = AgentSource::Cluster(access.clone());
@@ -81,7 +110,7 @@ pub(super) async fn run(
         "--overwrite",
         "serviceexport",
         service.name.as_str(),
-        &annotation,
+        &annotation(claim),
     ];
     access
         .in_namespace(service.namespace.as_str())
@@ -90,21 +119,19 @@ pub(super) async fn run(
 
     let applied = async || {
         let view = agent.read(Page::Effective).await?.page.view;
-        match active(&view, service) {
-            Some(active) if active.cluster == *cluster => Ok(()),
+        match view.active_cluster(service) {
+            Some(active) if active == claim => Ok(()),
             _ => Err(problem(
                 format!("{cluster} has not become active"),
                 format!("isthmus explain {service} --from {cluster}"),
             )),
         }
     };
-    Progress::new(arguments.timeout).retry(applied).await?;
-
-    Ok(promoted(term))
+    Progress::new(arguments.timeout).retry(applied).await
 }
 
 /// Returns the present active cluster, if the other one can replace it.
-fn check(view: &FederationView, arguments: &PromoteArgs) -> Result<ActiveCluster, Failure> {
+fn check(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<ActiveCluster, Failure> {
     let PromoteArgs {
         service,
         cluster,
@@ -112,6 +139,7 @@ fn check(view: &FederationView, arguments: &PromoteArgs) -> Result<ActiveCluster
         ..
     } = arguments;
 
+    let view = witnesses.view_of(cluster);
     let export = view.export(service, cluster).ok_or_else(|| {
         Failure::new(
             Kind::NotFound,
@@ -119,7 +147,8 @@ fn check(view: &FederationView, arguments: &PromoteArgs) -> Result<ActiveCluster
         )
         .hint("list services: isthmus services")
     })?;
-    let (Some(_), Some(previous)) = (&export.active, active(view, service)) else {
+    let latest = witnesses.claims(service).max_by_key(|claim| claim.term);
+    let (Some(_), Some(previous)) = (&export.active, latest) else {
         let next = "set the annotation isthmus.dev/failover: Manual on all its ServiceExports";
         return Err(problem(
             format!("the export of {service} in {cluster} fails over automatically"),
@@ -133,11 +162,20 @@ fn check(view: &FederationView, arguments: &PromoteArgs) -> Result<ActiveCluster
         ));
     }
 
-    Ok(previous.clone())
-}
+    // Clients follow the catalog, and the cluster refuses them according to its own view.
+    let is_fenced = [view, &witnesses.catalog.view].iter().any(|view| {
+        view.clusters
+            .get(cluster)
+            .is_some_and(|it| it.is_fenced(service))
+    });
+    if is_fenced && !force {
+        return Err(problem(
+            format!("{service} is fenced in {cluster}, so all requests would fail"),
+            "end the fence with isthmus undrain, or use --force",
+        ));
+    }
 
-fn active<'a>(view: &'a FederationView, service: &ServiceId) -> Option<&'a ActiveCluster> {
-    ActiveCluster::among(view.exports.get(service)?.values().map(AsRef::as_ref))
+    Ok(previous.clone())
 }
 
 /// `found` is the context through which the cluster's agent has answered.
@@ -176,8 +214,7 @@ impl Report for Promoted {
         }
 
         format!(
-            "{cluster} is the active cluster of {service} (term {term})\n\
-             Clients that are cut off together with {previous} still reach it there.\n"
+            "{cluster} is the active cluster of {service} (term {term}), instead of {previous}\n"
         )
     }
 }

@@ -10,6 +10,7 @@ pub mod status;
 
 use crate::arguments::{ConnectionArgs, Format, TrustCommand};
 use crate::client::Client;
+use crate::confirmation::Confirmation;
 use crate::failure::Failure;
 use crate::output::print;
 
@@ -70,9 +71,14 @@ pub async fn run(
             what,
             trust_domain,
             lift,
-        } => print(
-            &revoke::revoke(&connect().await?, &what, trust_domain.as_ref(), lift).await?,
-            output,
-        ),
+        } => {
+            let client = connect().await?;
+            let revocation = revoke::revoke(&client, &what, trust_domain.as_ref(), lift).await?;
+            let revision = revocation.revision;
+            print(
+                &Confirmation::wait(&client, revocation, revision).await?,
+                output,
+            )
+        }
     }
 }

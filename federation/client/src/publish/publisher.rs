@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::{PublishRequest, PublishResponse};
@@ -25,6 +25,9 @@ const MAX_IN_FLIGHT: usize = 64;
 /// Before a server responds, an item travels to it, to the leader and to the followers. Between
 /// servers, it is about twice as large.
 const TRANSFERS: usize = 5;
+
+/// How often the exports are compared with the catalog.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) struct Publisher {
@@ -125,6 +128,7 @@ impl Publisher {
         let (min, max) = timing.rejected_backoff;
         let mut backoff = Backoff::new(min, max);
         let mut retry_at = None;
+        let mut repair_at = Instant::now() + REPAIR_INTERVAL;
 
         // Start of the response timeout, while there are unanswered messages.
         let mut waiting_since = Instant::now();
@@ -180,6 +184,10 @@ impl Publisher {
                 () = sleep_until(retry_at.unwrap_or(waiting_since)), if retry_at.is_some() => {
                     retry_at = None;
                     tracker.retry_rejected();
+                }
+                () = sleep_until(repair_at) => {
+                    repair_at = Instant::now() + REPAIR_INTERVAL;
+                    tracker.repair(&self.view.borrow());
                 }
             }
         }

@@ -1,5 +1,6 @@
 //! Tracks the state of each published item and decides which message to send next. Does no I/O.
 
+mod repair;
 mod responses;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -224,6 +224,7 @@ impl Assembler {
 
             let mut complete = self.next.clone();
             complete.keep_unpublished(&self.published);
+            complete.keep_replaced_servers(&self.published);
             self.published = Arc::new(complete);
             view = Some(Arc::clone(&self.published));
         }

@@ -44,6 +44,12 @@ impl Watcher {
                 .await;
             let problem = error.chain();
 
+            if let Some(successors) = error.successors()
+                && let Err(error) = self.connector.servers.add_fallbacks(&successors)
+            {
+                tracing::warn!(%error, "cannot use the addresses of the new servers");
+            }
+
             // Warns when an established stream is lost, and once for each cause that prevents a new
             // one.
             if succeeded {

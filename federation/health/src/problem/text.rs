@@ -59,6 +59,10 @@ impl Problem {
                 kind: FailureKind::EnvoyUntested,
                 ..
             }) => "isthmus proxy status".to_owned(),
+            Self::Local(LocalFailure {
+                kind: FailureKind::TermConflict,
+                ..
+            }) => "isthmus promote SERVICE CLUSTER".to_owned(),
             Self::TokenNeeded { cluster } => format!("isthmus token create --cluster {cluster}"),
             Self::ClockDiffers { .. } => "timedatectl status".to_owned(),
             Self::SharedCa { .. }

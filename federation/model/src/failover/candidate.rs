@@ -110,7 +110,8 @@ impl<'a> Evaluator<'a> {
         );
         if traffic == Traffic::NONE && !has_no_endpoints {
             let is_fenced = cluster.is_some_and(|cluster| cluster.is_fenced(&export.service));
-            is_reserve = !is_fenced && reason.can_serve();
+            is_reserve = !is_fenced
+                && (reason.can_serve() || matches!(reason, RankReason::Terminating { .. }));
             reason = RankReason::Drained;
         }
 
@@ -227,11 +228,15 @@ impl<'a> Evaluator<'a> {
                 (Some(Recovery::Down { since }), _) => {
                     return RankReason::Unreachable { since, ready };
                 }
-                (None, Lease::Expired { at }) => {
+                (None, Lease::Expired { at }) if !export.is_terminating => {
                     return RankReason::LeaseExpired { at: *at, ready };
                 }
                 _ => {}
             }
+        }
+
+        if export.is_terminating {
+            return RankReason::Terminating { serving: ready };
         }
 
         if ramp_up == Traffic::NONE {
@@ -277,6 +282,11 @@ impl Candidate<'_> {
     /// Whether it is healthy and may get traffic.
     pub(super) fn is_healthy(&self) -> bool {
         self.reason.ready_endpoints().is_some() && !self.reason.is_last_resort()
+    }
+
+    /// Whether it has ready pods that clients may use.
+    pub(super) fn has_ready_pods(&self) -> bool {
+        self.reason.can_serve() || matches!(self.reason, RankReason::DrainedLastResort { .. })
     }
 
     /// The part of its declared capacity that drains leave.
@@ -333,8 +343,11 @@ pub(super) fn use_last_resort(candidates: &mut [Candidate<'_>]) {
     }
 
     for candidate in candidates.iter_mut().filter(|it| it.is_reserve) {
-        candidate.reason = RankReason::DrainedLastResort {
-            ready: candidate.export.ready(),
+        let ready = candidate.export.ready();
+        candidate.reason = if candidate.export.is_terminating {
+            RankReason::Terminating { serving: ready }
+        } else {
+            RankReason::DrainedLastResort { ready }
         };
         candidate.traffic = Traffic::ALL;
     }

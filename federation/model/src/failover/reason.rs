@@ -65,6 +65,11 @@ pub enum RankReason {
         /// Ready endpoints.
         ready: u32,
     },
+    /// It has only terminating pods. As in one Service, they serve while no pod is ready.
+    Terminating {
+        /// Terminating endpoints that still serve.
+        serving: u32,
+    },
     /// Its gateways are unreachable from the client cluster.
     Unreachable {
         /// Since when.
@@ -80,7 +85,7 @@ pub enum RankReason {
     },
     /// It has no ready endpoint.
     NotReady {
-        /// All endpoints.
+        /// Failed endpoints.
         total: u32,
     },
     /// An operator drained it. It gets no traffic.
@@ -110,6 +115,7 @@ impl RankReason {
             | Self::OtherRegion { ready, .. }
             | Self::Lossy { ready }
             | Self::DrainedLastResort { ready }
+            | Self::Terminating { serving: ready }
             | Self::Recovering { ready }
             | Self::LeaseExpired { ready, .. }
             | Self::Unreachable { ready, .. }
@@ -130,6 +136,7 @@ impl RankReason {
             Self::Recovering { .. }
                 | Self::LeaseExpired { .. }
                 | Self::DrainedLastResort { .. }
+                | Self::Terminating { .. }
                 | Self::Unreachable { .. }
                 | Self::NoPath { .. }
         )
@@ -154,13 +161,14 @@ impl RankReason {
             Self::Recovering { .. } => (7, 0),
             Self::LeaseExpired { .. } => (8, 0),
             Self::DrainedLastResort { .. } => (9, 0),
-            Self::Unreachable { .. } => (10, 0),
-            Self::NoPath { .. } => (11, 0),
-            Self::NotReady { .. } => (12, 0),
-            Self::Drained => (13, 0),
-            Self::Standby { .. } => (14, 0),
-            Self::NotAllowed { .. } | Self::Excluded => (15, 0),
-            Self::UnknownCluster => (16, 0),
+            Self::Terminating { .. } => (10, 0),
+            Self::Unreachable { .. } => (11, 0),
+            Self::NoPath { .. } => (12, 0),
+            Self::NotReady { .. } => (13, 0),
+            Self::Drained => (14, 0),
+            Self::Standby { .. } => (15, 0),
+            Self::NotAllowed { .. } | Self::Excluded => (16, 0),
+            Self::UnknownCluster => (17, 0),
         }
     }
 
@@ -198,6 +206,8 @@ impl RankReason {
                 )
             }
             Self::NoPath { ready } => format!("no direct path and no allowed relay, {ready} ready"),
+            Self::Terminating { serving } => format!("none ready, {serving} terminating"),
+            Self::NotReady { total: 0 } => "none ready".to_owned(),
             Self::NotReady { total } => format!("none of {total} ready"),
             Self::Drained => "drained".to_owned(),
             Self::DrainedLastResort { ready } => {

@@ -123,7 +123,7 @@ impl State {
 
         match command {
             Command::Configure { vips } => {
-                if self.next_vip == 0 {
+                if !self.has_assigned_vips() {
                     self.vip_ranges = *vips;
                 }
                 Ok(())

@@ -38,7 +38,9 @@ impl PendingRecord {
         };
 
         match command {
-            Command::Configure { vips } if state.vip_ranges == *vips || state.next_vip > 0 => {
+            Command::Configure { vips }
+                if state.vip_ranges == *vips || state.has_assigned_vips() =>
+            {
                 Self::None
             }
             Command::Configure { .. } => Self::IfAccepted(Actor::Servers, Change::VipsConfigured),

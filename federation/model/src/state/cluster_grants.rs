@@ -7,7 +7,7 @@ use super::State;
 use super::apply::Outcome;
 use crate::cluster_grant::{ClusterGrant, GrantUpdate, MAX_PATTERNS};
 use crate::export::Export;
-use crate::ids::ClusterId;
+use crate::ids::{ClusterId, UnixMillis};
 use crate::item::ItemKey;
 use crate::operator_state::{Decision, Subject};
 use crate::rejection::{Rejection, check_limits};
@@ -28,6 +28,15 @@ impl State {
             grant.logins = None;
         }
         grant
+    }
+
+    /// When the grant of `cluster` was last set. It also differs after a change that was undone.
+    pub fn granted_at(&self, cluster: &ClusterId) -> Option<UnixMillis> {
+        Some(
+            self.decisions
+                .get(&Subject::ClusterGrant(cluster.clone()))?
+                .at,
+        )
     }
 
     /// Whether the cluster through which `user` has logged in may still grant the user's role.

@@ -51,9 +51,14 @@ impl State {
 
     pub(super) fn raise_command_set(&mut self, to: u32) {
         let had_recovery = self.supports_recovery();
+        let had_claims = self.supports_claims();
         let age_ms = self.now.since(UnixMillis(self.incarnation.0));
         let is_new_installation = self.command_set == 0 && age_ms < NEW_INSTALLATION_MILLIS;
         self.command_set = self.command_set.max(to);
+
+        if self.supports_claims() && !had_claims {
+            self.adopt_claims();
+        }
 
         if self.supports_recovery() && !had_recovery {
             self.has_new_defaults = is_new_installation;

@@ -8,6 +8,7 @@ use crate::endpoint_list::{EndpointKey, ExportPatch};
 use crate::export::{Export, ExportKind};
 use crate::ids::{ClusterId, Generation, ServiceId, UnixMillis};
 use crate::item::ItemKey;
+use crate::recovery::Recovery;
 use crate::rejection::Rejection;
 
 impl State {
@@ -91,20 +92,25 @@ impl State {
             || self.first_seen_of_new_export(&new.service, at),
             |p| p.first_seen,
         );
-        let unchanged = present.is_some_and(|p| p.same_content(new));
-        let recovery = present
-            .map(|p| p.recovery.observe_endpoints(p.ready(), new.ready(), at))
-            .unwrap_or_default();
-        let exporters = self.exports.get_or_insert_with(&new.service, BTreeMap::new);
+        let recovery = match present {
+            None => Recovery::Stable,
+            Some(present) if self.supports_claims() => present.recovery_of(new, at),
+            // A server of release 0.4 must compute the same state.
+            Some(present) => present
+                .recovery
+                .observe_endpoints(present.ready(), new.ready(), at),
+        };
+        let stored = Export {
+            first_seen,
+            recovery,
+            active: self.resolve_claim(new, changed),
+            is_terminating: new.is_terminating && self.supports_claims(),
+            ..new.clone()
+        };
 
-        exporters.insert(
-            new.cluster.clone(),
-            Arc::new(Export {
-                first_seen,
-                recovery,
-                ..new.clone()
-            }),
-        );
+        let unchanged = present.is_some_and(|present| present.same_content(&stored));
+        let exporters = self.exports.get_or_insert_with(&new.service, BTreeMap::new);
+        exporters.insert(new.cluster.clone(), Arc::new(stored));
 
         if !unchanged {
             // List the VIP first, so that importers get the address before the service. Its

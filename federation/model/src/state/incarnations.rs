@@ -75,6 +75,8 @@ impl State {
         self.revision = revision;
         self.raise_command_set(RECOVERY_COMMAND_SET);
         self.history.is_restoring = true;
+        // A token may have been used or revoked after the backup.
+        self.tokens.clear();
 
         let change = Change::ServerOperation(Operation::Restored { taken_at });
         self.audit.record(revision, at, Actor::Servers, change);
@@ -108,6 +110,11 @@ impl State {
         // Several agents report the same rollback.
         if self.incarnation != from {
             return Ok(());
+        }
+
+        // A token may have been used or revoked in the lost entries.
+        if self.supports_claims() {
+            self.tokens.clear();
         }
 
         self.history.lineage = Some(self.lineage());

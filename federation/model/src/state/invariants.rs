@@ -61,10 +61,10 @@ impl State {
             violations.push("two services share a VIP".to_owned());
         }
 
-        if known != self.next_vip as usize {
+        let assigned = self.next_vip as usize + self.adopted_vips.len();
+        if known != assigned {
             violations.push(format!(
-                "{} VIPs were assigned, but there are {known}",
-                self.next_vip
+                "{assigned} VIPs were assigned, but there are {known}"
             ));
         }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::State;
 use super::merge::LaterDrains;
 use crate::bundle::Bundle;
-use crate::command::RECOVERY_COMMAND_SET;
+use crate::command::CLAIMS_COMMAND_SET;
 use crate::drain::{Drain, DrainScope};
 use crate::export::ExportKind;
 use crate::ids::{ClusterId, UnixMillis};
@@ -47,7 +47,7 @@ impl State {
         } = remains;
 
         let mut state = backup.unwrap_or_default();
-        state.raise_command_set(RECOVERY_COMMAND_SET);
+        state.raise_command_set(CLAIMS_COMMAND_SET);
         state.now = state.now.max(now);
         state.revision = state.revision.max(trusted_view.revision);
         state.incarnation = state.incarnation.max(newest.incarnation);
@@ -82,6 +82,7 @@ impl State {
             state.claim_vips(&Vec::from_iter(vips), changed);
         }
         state.fill_placeholders(trusted_view);
+        state.adopt_claims();
         state.advance_drains(state.now, changed);
         state
     }

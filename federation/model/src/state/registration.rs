@@ -59,6 +59,8 @@ impl State {
         if is_visible {
             changed.push(ItemKey::Cluster(new.cluster.clone()));
         }
+        self.merge_claims(new, changed);
+        self.adopt_provisional_vips(new, changed);
 
         Ok(())
     }

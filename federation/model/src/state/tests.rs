@@ -2,6 +2,7 @@
 
 mod assigned_domains;
 mod audit;
+mod claims;
 mod clock;
 mod cluster_grants;
 mod drains;

@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 
 use super::State;
 use super::apply::Outcome;
+use crate::command::Registration;
 use crate::ids::{ServiceId, UnixMillis};
 use crate::item::ItemKey;
 use crate::rejection::Rejection;
@@ -16,13 +17,22 @@ const RESERVE_DIVISOR: usize = 16;
 /// How far one claim can advance the next VIP. Limits the memory that a false claim takes.
 const MAX_CLAIMED_RANGE: u32 = 65_536;
 
+/// How many provisional VIPs are tried for one service. It then gets the next VIP of the range.
+const MAX_CANDIDATES: usize = 16;
+
 impl State {
     /// Assigns a VIP to a service that has none. Reuses one only when the range is exhausted,
     /// because clients may still know the address of its previous service.
     pub(super) fn assign_vip(&mut self, service: &ServiceId) -> Outcome {
-        let vip = match self.vip_ranges.nth(self.next_vip) {
+        let mut index = self.next_vip;
+        while self.adopted_vips.contains(&index) {
+            index += 1;
+        }
+
+        let vip = match self.vip_ranges.nth(index) {
             Some(vip) => {
-                self.next_vip += 1;
+                self.next_vip = index + 1;
+                self.adopted_vips.retain(|adopted| *adopted > index);
                 vip
             }
             None => self.free_vips.pop_front().ok_or(Rejection::VipsExhausted)?,
@@ -30,6 +40,41 @@ impl State {
 
         self.vips.insert(service.clone(), vip);
         Ok(())
+    }
+
+    /// Lets the services that were exported without servers keep the VIPs that their clients know.
+    pub(super) fn adopt_provisional_vips(
+        &mut self,
+        registration: &Registration,
+        changed: &mut Vec<ItemKey>,
+    ) {
+        let grant = self.grant_of(&registration.cluster);
+
+        for service in &registration.provisional_vips {
+            if self.vips.contains_key(service) || !grant.allows(&service.namespace) {
+                continue;
+            }
+
+            let mut candidates = self.vip_ranges.provisional(service).take(MAX_CANDIDATES);
+            if let Some(vip) = candidates.find(|vip| self.is_adoptable(*vip)) {
+                self.adopt_vip(service, vip, changed);
+            }
+        }
+    }
+
+    /// Whether a VIP is provisional, and was never assigned.
+    fn is_adoptable(&self, vip: Vip) -> bool {
+        let first = self.next_vip.max(self.vip_ranges.first_provisional());
+        let index = self.vip_ranges.index_of(vip);
+
+        self.supports_claims()
+            && index.is_some_and(|index| index >= first && !self.adopted_vips.contains(&index))
+    }
+
+    fn adopt_vip(&mut self, service: &ServiceId, vip: Vip, changed: &mut Vec<ItemKey>) {
+        self.adopted_vips.extend(self.vip_ranges.index_of(vip));
+        self.vips.insert(service.clone(), vip);
+        changed.push(ItemKey::Vip(service.clone()));
     }
 
     /// Gives services the VIPs that they had in an earlier incarnation, if these VIPs are free.
@@ -41,7 +86,14 @@ impl State {
             let Some(index) = self.vip_ranges.index_of(*vip) else {
                 continue;
             };
-            if index >= limit || self.vips.contains_key(service) {
+            if self.vips.contains_key(service) || self.adopted_vips.contains(&index) {
+                continue;
+            }
+            if self.is_adoptable(*vip) {
+                self.adopt_vip(service, *vip, changed);
+                continue;
+            }
+            if index >= limit {
                 continue;
             }
 
@@ -84,9 +136,18 @@ impl State {
 
         due.sort();
         for (_, service) in due {
-            self.free_vips.extend(self.vips.remove(&service));
+            if let Some(vip) = self.vips.remove(&service) {
+                let index = self.vip_ranges.index_of(vip);
+                let was_adopted = index.is_some_and(|index| self.adopted_vips.remove(&index));
+                if !was_adopted {
+                    self.free_vips.push_back(vip);
+                }
+            }
             changed.push(ItemKey::Vip(service));
         }
+
+        self.claims
+            .retain(|service, _| self.vips.contains_key(service));
     }
 
     /// The `keep_ms` of a `ReleaseUnusedVips` command that is due because VIPs are scarce, at most
@@ -124,7 +185,7 @@ impl State {
 
     /// Whether a VIP was ever assigned. The ranges are then fixed.
     pub fn has_assigned_vips(&self) -> bool {
-        self.next_vip > 0
+        self.next_vip > 0 || !self.adopted_vips.is_empty()
     }
 
     /// Whether a service has a VIP and no export.

@@ -75,9 +75,6 @@ fn view_saved_by_an_earlier_release_lacks_fields() {
         |saved: &serde_json::Value| FederationView::deserialize(saved).unwrap().lacks_fields;
     let mut saved = serde_json::to_value(FederationView::default()).unwrap();
     assert!(!lacks(&saved));
-    saved
-        .as_object_mut()
-        .unwrap()
-        .remove("lacks_active_clusters");
+    saved.as_object_mut().unwrap().remove("lacks_terminating");
     assert!(lacks(&saved));
 }

@@ -36,6 +36,27 @@ impl FederationView {
         }
     }
 
+    /// Remembers the servers of the `previous` view if a recovery has replaced them. A cluster that
+    /// has not published since may still follow them.
+    pub fn keep_replaced_servers(&mut self, previous: &Self) {
+        if !self.awaits_agents() {
+            self.replaced_servers.clear();
+            return;
+        }
+
+        self.replaced_servers.clone_from(&previous.replaced_servers);
+        if self.operator_state != previous.operator_state
+            && let Some(present) = self.decode_operator_state()
+            && let Some(before) = previous.decode_operator_state()
+        {
+            if present.lineage.replaces(&before.lineage) {
+                self.replaced_servers.extend(before.servers);
+            }
+            self.replaced_servers
+                .retain(|it| !present.servers.contains(it));
+        }
+    }
+
     fn keep_cluster(&mut self, before: &Cluster, previous: &Self) {
         if let Some(cluster) = self.clusters.get_mut(&before.id) {
             cluster.copy_registration(before);

@@ -6,24 +6,24 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::FederationView;
+use super::{Admission, FederationView, Source};
+use crate::active_cluster::{Claim, ServiceHash};
 use crate::command::Registration;
-use crate::endpoint_list::stable_hash;
+
 use crate::export::{Export, ExportKind};
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, Generation, ServiceId, UnixMillis};
 use crate::item::{Item, ItemKey};
 use crate::traffic_override::TrafficOverride;
-use crate::vip::{Vip, VipRanges};
-
-/// Provisional VIPs are in the last sixteenth of the ranges, which the servers assign last.
-const PROVISIONAL_DIVISOR: u32 = 16;
+use crate::vip::VipRanges;
 
 /// What a cluster says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterRecord {
     pub registration: Registration,
     pub exports: BTreeMap<ServiceId, Arc<Export>>,
+    /// The active clusters that its agent knows.
+    pub claims: BTreeMap<ServiceHash, Claim>,
 }
 
 /// A view with what is needed to explain it: the page `/view` of an agent.
@@ -87,13 +87,13 @@ impl FederationView {
         changes.into_iter().min()
     }
 
-    /// Replaces what the view has about the cluster of `record` with what `viewer` may see of the
-    /// record. A record admits no cluster, and changes no trust, drain or grant. `previous` is the
-    /// last result, from which exports keep their age.
+    /// Replaces what the view has about the cluster of `record` with the admitted part of the record.
+    /// A record adds no cluster, and changes no trust, drain or grant. `previous` is the last result,
+    /// from which exports keep their age.
     pub fn overlay(
         &mut self,
         record: &ClusterRecord,
-        viewer: &ClusterId,
+        admission: &Admission,
         previous: &Self,
         now: UnixMillis,
     ) {
@@ -101,11 +101,12 @@ impl FederationView {
         let Some(known) = self.clusters.get(&registration.cluster) else {
             return;
         };
-        if known.trust_domain != registration.trust_domain {
+        if known.trust_domain != registration.trust_domain
+            || !admission.trusts(&known.id, Source::Record)
+        {
             return;
         }
 
-        let grant = known.grant.clone();
         let mut cluster = known.clone();
         cluster.gateways.clone_from(&registration.gateways);
         cluster
@@ -129,7 +130,7 @@ impl FederationView {
             .values()
             .filter(|export| export.cluster == *owner)
         {
-            if !export.visible_to(viewer) || !grant.allows(&export.service.namespace) {
+            if !admission.admits(self, export, Source::Record) {
                 self.remove(&ItemKey::Export(export.service.clone(), owner.clone()));
                 continue;
             }
@@ -172,7 +173,10 @@ impl FederationView {
         });
 
         for service in missing {
-            if let Some(vip) = provisional_vips(&service, ranges).find(|vip| taken.insert(vip.v4)) {
+            if let Some(vip) = ranges
+                .provisional(&service)
+                .find(|vip| taken.insert(vip.v4))
+            {
                 self.vips.insert(service, vip);
             }
         }
@@ -186,9 +190,7 @@ fn continued(export: &Export, before: Option<&Arc<Export>>, now: UnixMillis) -> 
         Some(before) => Arc::new(Export {
             first_seen: before.first_seen,
             generation: before.generation,
-            recovery: before
-                .recovery
-                .observe_endpoints(before.ready(), export.ready(), now),
+            recovery: before.recovery_of(export, now),
             ..export.clone()
         }),
         None => Arc::new(Export {
@@ -198,20 +200,6 @@ fn continued(export: &Export, before: Option<&Arc<Export>>, now: UnixMillis) -> 
             ..export.clone()
         }),
     }
-}
-
-/// The candidates for `service`, best first.
-fn provisional_vips(service: &ServiceId, ranges: VipRanges) -> impl Iterator<Item = Vip> + use<> {
-    let count = (ranges.capacity() / PROVISIONAL_DIVISOR).max(1);
-    let first = ranges.capacity().saturating_sub(count);
-    let start = u32::try_from(
-        stable_hash(&[service.namespace.as_str(), service.name.as_str()]) % u64::from(count),
-    )
-    .unwrap_or(0);
-
-    (start..count)
-        .chain(0..start)
-        .filter_map(move |offset| ranges.nth(first + offset))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use federation_api::CATALOG_AGE;
+use federation_api::{CATALOG_AGE, DATA_LOST};
 use federation_kit::grpc::TlsPeer;
 use federation_trust::infra::{Role, role};
 use federation_trust::svid::Svid;
@@ -52,6 +52,9 @@ pub(super) async fn check_caller(
         response
             .headers_mut()
             .insert(CATALOG_AGE, context.catalog_age_millis().into());
+    }
+    if is_operator && context.has_lost_data() {
+        response.headers_mut().insert(DATA_LOST, 1.into());
     }
     response
 }

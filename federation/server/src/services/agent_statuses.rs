@@ -83,6 +83,15 @@ impl AgentStatuses {
         );
     }
 
+    /// The revision that each agent has applied, if it reports to this server.
+    pub(super) fn applied_revisions(&self) -> BTreeMap<String, u64> {
+        let agents = self.lock();
+        let recent = agents.reporting.iter().filter(|(_, it)| it.is_recent());
+        recent
+            .map(|(cluster, it)| (cluster.to_string(), it.status.applied_revision))
+            .collect()
+    }
+
     pub(super) fn record_foreign(&self, cluster: &ClusterId) {
         if self
             .lock()

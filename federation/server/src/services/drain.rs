@@ -110,6 +110,16 @@ async fn start_authorized_drain(
     let fence = request.options.and_then(|options| options.fence);
     let mut request = parse(context, request)?;
 
+    // After `Unavailable`, the CLI turns to the agents.
+    if context.has_lost_data() {
+        let message = "this server has lost its data; run isthmus recover, or restore a backup";
+        return Err(context.refuse(Code::Unavailable, "data_lost", message));
+    }
+    if !context.node.status().has_quorum() {
+        // Waits for an election, and fails before an outdated catalog can reject the request.
+        context.confirm_current().await?;
+    }
+
     if fence == Some(false) {
         context.check_all_upgraded(RECOVERY_COMMAND_SET).await?;
     }

@@ -57,6 +57,12 @@ impl Context {
         }
     }
 
+    /// Whether most clusters belong to a catalog that this server has lost. After that, an operator
+    /// has admitted enough of them again for this catalog to count.
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.reports.foreign().len() > self.node.read(|state, _| state.clusters().count())
+    }
+
     /// Refuses the report of an agent whose view has another incarnation.
     pub(super) fn admit_reporter(&self, incarnation: Incarnation) -> Result<(), Status> {
         let own = self.node.read(|state, _| state.incarnation());
@@ -241,7 +247,7 @@ impl Context {
     }
 
     /// Commits an entry without an effect, and waits until this server has applied it.
-    async fn confirm_current(&self) -> Result<(), Status> {
+    pub(super) async fn confirm_current(&self) -> Result<(), Status> {
         let revision = self.commit(Command::RaiseCommandSet { to: 0 }).await?;
         self.catch_up(revision).await
     }

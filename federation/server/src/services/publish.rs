@@ -26,8 +26,8 @@ use federation_model::command::{
 };
 use federation_model::state::Outcome;
 use federation_model::{
-    ClusterGrant, ClusterId, Command, Export, Incarnation, PatchSupport, Rejection, Revision,
-    ServiceId, StreamId,
+    ClusterId, Command, Export, Incarnation, PatchSupport, Rejection, Revision, ServiceId,
+    StreamId, UnixMillis,
 };
 use futures::{FutureExt, stream};
 use prost::Message as _;
@@ -73,8 +73,8 @@ struct Publish {
     /// The commands that all servers knew when the stream opened. The stream drops the fields that
     /// they do not store.
     command_set: u32,
-    /// The grant of the cluster when the stream opened.
-    grant: ClusterGrant,
+    /// When the grant was set that the cluster had at the start of the stream.
+    granted_at: Option<UnixMillis>,
     /// The incarnation in which the session opened.
     incarnation: Option<Incarnation>,
     /// Revision of the last commit of this stream.
@@ -95,7 +95,7 @@ pub(super) fn publish(
     requests: Streaming<wire::PublishRequest>,
 ) -> ResponseStream<wire::PublishResponse> {
     let publish = Publish {
-        grant: context.node.read(|state, _| state.grant_of(&cluster)),
+        granted_at: context.node.read(|state, _| state.granted_at(&cluster)),
         cluster,
         caller,
         requests,
@@ -138,11 +138,11 @@ impl Publish {
                 ));
             }
 
-            let grant = self
+            let granted_at = self
                 .context
                 .node
-                .read(|state, _| state.grant_of(&self.cluster));
-            if grant.namespaces != self.grant.namespaces || grant.region != self.grant.region {
+                .read(|state, _| state.granted_at(&self.cluster));
+            if granted_at != self.granted_at {
                 return Err(Status::unavailable(
                     "the grant of the cluster has changed; publish again",
                 ));

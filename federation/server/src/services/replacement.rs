@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use federation_api::SUCCESSORS;
 use federation_kit::exit::chain;
 use federation_kit::files::{read_bounded, write_atomic};
 use tonic::{Code, Status};
@@ -80,6 +81,10 @@ impl Context {
         let message = format!(
             "this server has stopped for good, because the clusterset was restored at {successors}; uninstall it"
         );
-        self.refuse(Code::Unavailable, "replaced", message)
+        let mut status = self.refuse(Code::Unavailable, "replaced", message);
+        if let Ok(addresses) = successors.parse() {
+            status.metadata_mut().insert(SUCCESSORS, addresses);
+        }
+        status
     }
 }

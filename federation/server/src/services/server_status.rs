@@ -113,6 +113,15 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             .into_iter()
             .map(|(cluster, scope)| wire::LostDrain { cluster, scope })
             .collect(),
+        applied_revisions: context.reports.applied_revisions(),
+        revoked: context.node.read(|state, _| {
+            let revoked = state.revoked().get(context.trust.clusterset());
+            revoked
+                .into_iter()
+                .flatten()
+                .map(ToString::to_string)
+                .collect()
+        }),
         drains_are_last_resort: context.drains_are_last_resort(),
         intermediates: context
             .node

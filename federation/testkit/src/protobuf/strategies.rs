@@ -262,6 +262,8 @@ pub fn registration() -> impl Strategy<Value = Registration> {
         named_gateways: cluster.named_gateways,
         connectivity: cluster.connectivity,
         ingress_hosts: cluster.ingress_hosts,
+        claims: Default::default(),
+        provisional_vips: Default::default(),
     })
 }
 

@@ -102,6 +102,8 @@ impl Member {
                 named_gateways: Vec::new(),
                 connectivity: None,
                 ingress_hosts: Default::default(),
+                claims: Default::default(),
+                provisional_vips: Default::default(),
             },
             bundle: None,
             exports: exports.collect::<anyhow::Result<_>>()?,

@@ -174,6 +174,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "agent-view",
+        &["agent-exports", "agent-ir", "federation-model"],
+    ),
+    (
         "agent-imports",
         &[
             "agent-data-plane",
@@ -255,6 +259,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-objects",
             "agent-policy",
             "agent-translate",
+            "agent-view",
             "agent-xds",
             // Only its tests.
             "east-west-gateway-route",

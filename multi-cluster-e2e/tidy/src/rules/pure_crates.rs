@@ -19,6 +19,7 @@ const PURE: [&str; 14] = [
     "agent-objects",
     "agent-data-plane",
     "agent-exports",
+    "agent-view",
     "agent-imports",
     "agent-mcs",
     "agent-translate",

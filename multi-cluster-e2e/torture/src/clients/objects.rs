@@ -43,6 +43,8 @@ impl Objects {
             named_gateways: Vec::new(),
             connectivity: None,
             ingress_hosts: Default::default(),
+            claims: Default::default(),
+            provisional_vips: Default::default(),
             cluster: cluster.clone(),
         };
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use agent_dns::SharedTable;
 use agent_exports::{ClusterFacts, LocalView};
-use agent_imports::PlanConfig;
+use agent_imports::{FailoverContext, PlanConfig};
 use agent_ir::memo::Memo;
+use agent_view::EffectiveView;
 use agent_xds::ConfigSender;
 use federation_kit::daemon::Process;
 use federation_kit::exit::{Exit, Failure, OrExit};
@@ -23,7 +24,7 @@ use crate::app::import_budget::ImportBudget;
 use crate::app::notices;
 use crate::app::peer_health::PeerHealthTracker;
 use crate::app::planner::{
-    EffectiveView, KubernetesPlanner, LocalViewCache, MeshPlanner, Planner, own_gateways,
+    KubernetesPlanner, LocalViewCache, MeshPlanner, Planner, ViewTracker, own_gateways,
 };
 use crate::app::trust_rollout::TrustRolloutTracker;
 use crate::config::Config;
@@ -83,15 +84,41 @@ impl PlannerParts {
         let keeps_connections = follow(Capability::KeepsConnections);
         let knows_paths = follow(Capability::KnowsPaths);
 
-        let mut local_views = LocalViewCache::new(cluster_facts(config));
-        let settings = local_views.restore(export_settings::load(&shared.data), &view);
+        let stored = export_settings::load(&shared.data);
+        let (saved, settings) = watch::channel(Some(stored.clone()));
         let saving =
             export_settings::save_changes(Arc::clone(&shared.data), settings, drain.clone());
         tasks.spawn("settings of exports", saving);
 
+        self.health_checks
+            .send_replace(Arc::new(HealthCheckResults {
+                failing: stored.settings.failing(),
+                ..HealthCheckResults::default()
+            }));
+
+        let mut local_views = LocalViewCache::new(cluster_facts(config));
+        local_views.restore(stored.settings, &view);
         local_views.set_gateways_keep_connections(*keeps_connections.borrow());
         let clock = shared.clock();
-        let local = local_views.get(&source, &view, mesh.as_mut(), clock.now());
+        let at_start = FailoverContext {
+            now: clock.now(),
+            ..FailoverContext::default()
+        };
+        let effective = EffectiveView::new(
+            config.cluster.clone(),
+            config.clusterset.clone(),
+            &view,
+            stored.learned,
+        );
+        let mut effective_view = ViewTracker::new(effective, status, self.effective_view);
+        let view = effective_view.with_peers(&view, &source.objects.overrides(), &at_start);
+
+        let local = local_views.get(&source, &view, mesh.as_mut(), at_start.now);
+        let local = effective_view.effective.with_claims(&local, at_start.now);
+        effective_view.begin_startup_check(&local, &view);
+        // Before the health checks start, which forget the endpoints that it lacks.
+        self.local.send_replace(Arc::clone(&local));
+
         let gateway_hosts = self.gateway_hosts;
         let gateways = own_gateways(config, kubernetes.as_mut(), &gateway_hosts, &view);
         // Only now, because the resolver forgets the saved answers of names that are not in use.
@@ -107,7 +134,7 @@ impl PlannerParts {
 
         let ingress_hosts = self.global_hosts.start(status, process);
         let hosts = Arc::clone(&ingress_hosts.borrow());
-        let publication = publication::build(
+        let mut publication = publication::build(
             config,
             shared.data.instance(),
             self.plan_config.bundle.clone(),
@@ -116,6 +143,8 @@ impl PlannerParts {
             &local,
             support,
         );
+        let handover = effective_view.effective.handover(&local);
+        handover.add_to(&mut publication.registration);
 
         Ok(Planner {
             config: Arc::clone(config),
@@ -126,15 +155,13 @@ impl PlannerParts {
             publications: Memo::default(),
             source: shared.source.clone(),
             view: status.stored_view.clone(),
-            effective_view: EffectiveView::new(
-                config.cluster.clone(),
-                status.records.clone(),
-                self.effective_view,
-            ),
+            effective_view,
+            saved,
             health_checks: status.health_checks.clone(),
             local_views,
             mesh,
-            peer_health: PeerHealthTracker::new(probes, &shared.loads, clock, self.failover_inputs),
+            peer_health: PeerHealthTracker::new(probes, &shared.loads, clock, self.failover_inputs)
+                .with_links(stored.links),
             trust: shared.trust.clone(),
             kubernetes,
             gateway_hosts,

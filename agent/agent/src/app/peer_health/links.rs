@@ -3,7 +3,7 @@
 //! A cluster that was down gets its traffic back only after a ramp-up, so a few lost packets must
 //! not mark it as down. Gateways and Envoys avoid a failed target on their own in the meantime.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use federation_model::link::LinkMeasurement;
@@ -26,6 +26,8 @@ type Links = BTreeMap<ClusterId, Link>;
 #[derive(Debug, Default)]
 pub(super) struct LinkDebouncer {
     held: BTreeMap<ClusterId, Hold>,
+    /// The links of the last run that have not been measured again.
+    restored: BTreeSet<ClusterId>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +37,14 @@ struct Hold {
 }
 
 impl LinkDebouncer {
+    /// Also holds the `links` that were down, until their first measurement.
+    pub(super) fn restore(links: &Links) -> Self {
+        Self {
+            restored: links.keys().cloned().collect(),
+            ..Self::default()
+        }
+    }
+
     /// The links after `measurements`. `now` and `time` are the present on the local clock and on
     /// that of the clusterset.
     pub(super) fn update(
@@ -56,7 +66,13 @@ impl LinkDebouncer {
 
         let held_before = std::mem::take(&mut self.held);
 
-        for (cluster, link) in last.iter().filter(|(_, link)| link.is_reachable()) {
+        self.restored
+            .retain(|cluster| !measurements.contains_key(cluster));
+        for (cluster, link) in last {
+            if !link.is_reachable() && !self.restored.contains(cluster) {
+                continue;
+            }
+
             let grace = match measurements.get(cluster) {
                 // A change to relays is confirmed too, because a policy can forbid them.
                 Some(measured)
@@ -83,6 +99,17 @@ impl LinkDebouncer {
     pub(super) fn next_change(&self) -> Option<Instant> {
         self.held.values().map(|hold| hold.since + hold.grace).min()
     }
+}
+
+/// Whether the links differ only in figures that failover does not use.
+pub(in crate::app) fn rank_alike(one: &Links, other: &Links) -> bool {
+    one.keys().eq(other.keys())
+        && one.values().zip(other.values()).all(|(one, other)| {
+            one.recovery == other.recovery
+                && one.is_lossy == other.is_lossy
+                && one.relays == other.relays
+                && one.round_trip.map(|it| it.p50) == other.round_trip.map(|it| it.p50)
+        })
 }
 
 fn confirmation_time(link: &Link) -> Duration {

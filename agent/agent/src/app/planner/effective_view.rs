@@ -1,184 +1,189 @@
-//! The view that the plan uses: the catalog, with overrides, and with what the agent knows better
-//! while the catalog is outdated. It is never stored.
+//! Connects the [`EffectiveView`] to the records of the gateways, the clock and the disk.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use federation_client::Publication;
-use federation_kit::channel::send_if_changed;
+use agent_exports::LocalView;
+use agent_imports::FailoverContext;
+use agent_ir::memo::{Memo, MemoTable};
+use agent_view::{Answer, Conditions, EffectiveView, ServerContact, StartupCheck};
+use federation_client::{AgentHandle, Publication};
+use federation_model::active_cluster::{Claim, ServiceHash};
 use federation_model::traffic_override::TrafficOverride;
 use federation_model::view::ClusterRecord;
-use federation_model::{ClusterId, FederationView, OperatorState, UnixMillis};
+use federation_model::{ClusterId, FederationView, OperatorState, SignedOperatorState, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::peer_records::{OwnRecord, PeerRecords, ReceivedRecords};
+use crate::status::StatusPage;
 
-/// How long the record of a cluster still counts after the servers are back. Its agent needs that
-/// time to publish.
-const GRACE: Duration = Duration::from_secs(10);
+/// How long after its start the agent may delay the mesh for the [`StartupCheck`]. Without a
+/// gateway, that check does not end.
+const MAX_MESH_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-pub(in crate::app) struct EffectiveView {
-    cluster: ClusterId,
+pub(in crate::app) struct ViewTracker {
+    pub(in crate::app) effective: EffectiveView,
+    startup: StartupCheck,
+    started: Instant,
+    client: Arc<OnceLock<AgentHandle>>,
     records: PeerRecords,
     received: watch::Receiver<ReceivedRecords>,
-    /// The clusters whose part of the catalog is outdated, or was so until some time.
-    outdated: BTreeMap<ClusterId, Option<Instant>>,
-    own: Option<(Arc<Publication>, Arc<ClusterRecord>)>,
-    /// The last result of [`Self::with_peers`], and of [`Self::with_own`].
-    with_peers: Arc<FederationView>,
+    verified: MemoTable<ClusterId, Arc<SignedOperatorState>, Option<Arc<OperatorState>>>,
+    own: Memo<(Arc<Publication>, BTreeMap<ServiceHash, Claim>), ClusterRecord>,
     result: watch::Sender<Arc<FederationView>>,
-    /// When a drain or an override changes next.
-    pub(super) next_change_at: Option<UnixMillis>,
 }
 
-/// What [`EffectiveView::with_peers`] depends on besides the records.
-pub(super) struct Conditions<'a> {
-    pub(super) overrides: &'a [TrafficOverride],
-    pub(super) is_disconnected: bool,
-    pub(super) now: UnixMillis,
-}
-
-impl EffectiveView {
+impl ViewTracker {
     /// `result` starts with the stored view.
     pub(in crate::app) fn new(
-        cluster: ClusterId,
-        records: PeerRecords,
+        effective: EffectiveView,
+        status: &StatusPage,
         result: watch::Sender<Arc<FederationView>>,
     ) -> Self {
         Self {
-            cluster,
-            received: records.received(),
-            records,
-            outdated: BTreeMap::new(),
-            own: None,
-            with_peers: Arc::default(),
+            effective,
+            startup: StartupCheck::default(),
+            started: Instant::now(),
+            client: Arc::clone(&status.client),
+            records: status.records.clone(),
+            received: status.records.received(),
+            verified: MemoTable::default(),
+            own: Memo::default(),
             result,
-            next_change_at: None,
         }
     }
 
-    /// Applies drains, overrides and the records of other clusters. The same result keeps its
-    /// pointer.
-    pub(super) fn with_peers(
+    /// Asks the other exporters of the services for which the first `local` view is active.
+    pub(in crate::app) fn begin_startup_check(&mut self, local: &LocalView, view: &FederationView) {
+        self.startup = StartupCheck::new(local, view);
+    }
+
+    /// See [`EffectiveView::with_peers`].
+    pub(in crate::app) fn with_peers(
         &mut self,
         catalog: &Arc<FederationView>,
-        conditions: &Conditions<'_>,
+        overrides: &[TrafficOverride],
+        failover: &FailoverContext,
     ) -> Arc<FederationView> {
-        self.update_outdated(catalog, conditions.is_disconnected);
-        let received = self.received.borrow_and_update().clone();
+        let uptime = self.started.elapsed();
+        let answers = self.recent_answers();
+        let conditions = Conditions {
+            overrides,
+            answers: &answers,
+            servers: self.server_contact(failover),
+            now: failover.now,
+            uptime,
+        };
+        let view = self.effective.with_peers(catalog, &conditions);
 
-        self.next_change_at = None;
-        if self.outdated.is_empty() && conditions.overrides.is_empty() {
-            self.with_peers = Arc::clone(catalog);
-            return Arc::clone(catalog);
-        }
+        self.startup
+            .update(|cluster| answers.contains_key(cluster), uptime);
 
-        let mut view = FederationView::clone(catalog);
-        self.next_change_at = view.steer(
-            conditions.overrides,
-            conditions.is_disconnected,
-            conditions.now,
-        );
-        for (_, peer) in received
-            .iter()
-            .filter(|(cluster, _)| self.outdated.contains_key(*cluster))
-        {
-            view.overlay(
-                &peer.record,
-                &self.cluster,
-                &self.with_peers,
-                conditions.now,
-            );
-        }
-
-        if view != *self.with_peers {
-            self.with_peers = Arc::new(view);
-        }
-        Arc::clone(&self.with_peers)
+        let wanted = &self.effective.wanted_records() | self.startup.awaited();
+        self.records.set_wanted(wanted, Instant::now());
+        view
     }
 
-    /// Adds this cluster's own `publication`, and VIPs for new services.
+    /// See [`EffectiveView::with_own`]. Also offers the `publication` to other clusters.
     pub(super) fn with_own(
         &mut self,
         view: &Arc<FederationView>,
-        publication: &Arc<Publication>,
+        publication: Arc<Publication>,
         now: UnixMillis,
     ) -> Arc<FederationView> {
-        let record = self.own_record(publication);
-        let previous = Arc::clone(&self.result.borrow());
-        self.records.set_own(OwnRecord {
-            record: Arc::clone(&record),
-            operator_state: view.operator_state.clone(),
+        let input = (publication, self.effective.claims_for_peers());
+        let record = self.own.get(input, |(publication, claims)| ClusterRecord {
+            registration: publication.registration.clone(),
+            exports: publication.exports.clone(),
+            claims: claims.clone(),
         });
 
-        let mut next = Arc::clone(view);
-        if self.outdated.contains_key(&self.cluster) {
-            Arc::make_mut(&mut next).overlay(&record, &self.cluster, &previous, now);
-        }
-        if !self.outdated.is_empty()
-            && !next.services_without_vip().is_empty()
-            && let Some(signed) = &view.operator_state
-            && let Some(state) = OperatorState::from_bytes(&signed.payload)
-        {
-            Arc::make_mut(&mut next).assign_provisional_vips(state.vip_ranges, &previous);
-        }
-
-        if Arc::ptr_eq(&next, view) {
-            self.result
-                .send_if_modified(|last| !Arc::ptr_eq(&std::mem::replace(last, next), view));
-        } else {
-            send_if_changed(&self.result, next);
-        }
-        Arc::clone(&self.result.borrow())
+        let view = self.effective.with_own(view, &record, now);
+        self.records.set_own(OwnRecord {
+            record,
+            operator_state: view.operator_state.clone(),
+        });
+        self.result.send_if_modified(|last| {
+            !Arc::ptr_eq(&std::mem::replace(last, Arc::clone(&view)), &view)
+        });
+        view
     }
 
-    /// Waits for a record, or for the end of a grace period.
+    /// See [`StartupCheck::start_timeout`].
+    pub(super) fn start_timeout(&mut self) {
+        self.startup.start_timeout(self.started.elapsed());
+    }
+
+    pub(super) fn awaits_peers(&self) -> bool {
+        self.startup.is_pending()
+    }
+
+    /// Whether sidecars and node proxies must wait for their first configuration. Running proxies
+    /// keep the configuration that they have.
+    pub(super) fn delays_mesh(&self) -> bool {
+        self.awaits_peers() && self.started.elapsed() < MAX_MESH_DELAY
+    }
+
+    /// Waits for a record, or for the end of a grace period or of the startup check.
     pub(super) async fn changed(&mut self) {
-        let grace_ends = self.outdated.values().flatten().min().copied();
+        let uptimes = [
+            self.effective.next_grace_end(),
+            self.startup.deadline(),
+            self.delays_mesh().then_some(MAX_MESH_DELAY),
+        ];
+        let next = uptimes.into_iter().flatten().min();
 
         tokio::select! {
             Ok(()) = self.received.changed() => {}
-            () = sleep_until(grace_ends.unwrap_or_else(Instant::now)), if grace_ends.is_some() => {}
+            () = sleep_until(self.started + next.unwrap_or_default()), if next.is_some() => {}
         }
     }
 
-    fn update_outdated(&mut self, catalog: &FederationView, is_disconnected: bool) {
-        let now = Instant::now();
-        let before = std::mem::take(&mut self.outdated);
+    fn server_contact(&self, failover: &FailoverContext) -> ServerContact {
+        if failover.is_disconnected {
+            ServerContact::Lost
+        } else if self
+            .client
+            .get()
+            .is_some_and(|client| client.watch.borrow().last_message_at.is_some())
+        {
+            ServerContact::Connected
+        } else {
+            ServerContact::Pending
+        }
+    }
 
-        for cluster in catalog.clusters.values() {
-            // While this agent reaches the servers, it publishes its own exports at once.
-            let is_silent = !cluster.lease.is_held() || cluster.awaits_agent;
-            if is_disconnected || (is_silent && cluster.id != self.cluster) {
-                self.outdated.insert(cluster.id.clone(), None);
-            } else if let Some(grace) = before.get(&cluster.id) {
-                let until = grace.unwrap_or(now + GRACE);
-                if now < until {
-                    self.outdated.insert(cluster.id.clone(), Some(until));
+    fn recent_answers(&mut self) -> BTreeMap<ClusterId, Answer> {
+        let mut received = self.received.borrow_and_update().clone();
+        received.retain(|_, record| record.is_recent(Instant::now()));
+
+        let mut answers = BTreeMap::new();
+        for (cluster, it) in &received {
+            answers.insert(
+                cluster.clone(),
+                Answer {
+                    record: Arc::clone(&it.record),
+                    operator_state: None,
+                },
+            );
+        }
+
+        if let Some(client) = self.client.get() {
+            let signed = received
+                .into_iter()
+                .filter_map(|(cluster, it)| Some((cluster, it.operator_state?)));
+            let verified = self.verified.update(signed, |_, signed| {
+                client.verifier.verify(signed).map(Arc::new)
+            });
+            for (cluster, state) in verified {
+                if let Some(answer) = answers.get_mut(cluster) {
+                    answer.operator_state.clone_from(state);
                 }
             }
         }
-
-        let peers = self.outdated.keys().filter(|id| **id != self.cluster);
-        self.records
-            .set_wanted(peers.cloned().collect::<BTreeSet<_>>(), now);
-    }
-
-    fn own_record(&mut self, publication: &Arc<Publication>) -> Arc<ClusterRecord> {
-        if let Some((last, record)) = &self.own
-            && Arc::ptr_eq(last, publication)
-        {
-            return Arc::clone(record);
-        }
-
-        let record = Arc::new(ClusterRecord {
-            registration: publication.registration.clone(),
-            exports: publication.exports.clone(),
-        });
-        self.own = Some((Arc::clone(publication), Arc::clone(&record)));
-        record
+        answers
     }
 }

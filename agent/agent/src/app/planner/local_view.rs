@@ -2,28 +2,25 @@
 
 use std::sync::Arc;
 
-use agent_exports::active_clusters::ActiveClusters;
 use agent_exports::listing::EndpointLister;
 use agent_exports::local::FailingEndpoints;
 use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder, SavedSettings};
 use agent_ir::Workloads;
 use federation_model::{ClusterId, FederationView, UnixMillis};
-use tokio::sync::watch;
 
 use super::MeshPlanner;
 use crate::source::SourceState;
 
-/// Keeps the [`LocalView`] until the objects, the drains of zones, the results of health checks or
-/// an active cluster change.
+/// Keeps the [`LocalView`] until the objects, the drains of zones or the results of health checks
+/// change, or a pod has not started in time.
 #[derive(Debug)]
 pub(in crate::app) struct LocalViewCache {
     facts: ClusterFacts,
     builder: LocalViewBuilder,
     lister: EndpointLister,
-    active_clusters: ActiveClusters,
+
     source: Option<Arc<SourceState>>,
     view: Arc<LocalView>,
-    settings: watch::Sender<Option<SavedSettings>>,
 }
 
 impl LocalViewCache {
@@ -31,22 +28,24 @@ impl LocalViewCache {
         Self {
             builder: LocalViewBuilder::new(facts.clone()),
             lister: EndpointLister::default(),
-            active_clusters: ActiveClusters::new(facts.cluster.clone()),
+
             facts,
             source: None,
             view: Arc::default(),
-            settings: watch::Sender::default(),
         }
     }
 
-    /// See [`LocalViewBuilder::restore`]. Returns the settings to save from now on.
-    pub(in crate::app) fn restore(
-        &mut self,
-        settings: SavedSettings,
-        view: &FederationView,
-    ) -> watch::Receiver<Option<SavedSettings>> {
+    /// See [`LocalViewBuilder::restore`].
+    pub(in crate::app) fn restore(&mut self, settings: SavedSettings, view: &FederationView) {
         self.builder.restore(settings, view);
-        self.settings.subscribe()
+    }
+
+    pub(super) fn take_new_settings(&mut self) -> Option<SavedSettings> {
+        self.builder.take_new_settings()
+    }
+
+    pub(super) fn next_change_at(&self) -> Option<UnixMillis> {
+        self.builder.next_change_at()
     }
 
     /// See [`EndpointLister::gateways_keep_connections`].
@@ -86,23 +85,19 @@ impl LocalViewCache {
             .map(DrainedZones::new)
             .unwrap_or_default();
 
-        let has_new_claim = self.active_clusters.is_outdated(federation);
+        let is_due = self.next_change_at().is_some_and(|at| at <= now);
 
         let has_other_networks = has_other_networks(federation, &self.facts.cluster);
         let has_new_settings = drained != self.builder.drained
             || has_other_networks != self.builder.has_other_networks;
 
-        if is_source_new || is_mesh_new || has_new_claim || has_new_settings {
+        if is_source_new || is_mesh_new || is_due || has_new_settings {
             self.builder.drained = drained;
             self.builder.has_other_networks = has_other_networks;
             let exportable = mesh.as_ref().map(|mesh| mesh.exportable(&source.objects));
             let mut view = self
                 .builder
                 .build(exportable.as_deref().unwrap_or(&source.objects), now);
-
-            if let Some(settings) = self.builder.take_new_settings() {
-                self.settings.send_replace(Some(settings));
-            }
 
             match mesh {
                 Some(mesh) => mesh.complete_exports(
@@ -117,8 +112,6 @@ impl LocalViewCache {
                         .apply(&mut view, &self.facts.trust_domain, &Workloads::default())
                 }
             }
-
-            self.active_clusters.apply(&mut view, federation);
 
             if view != *self.view {
                 self.view = Arc::new(view);

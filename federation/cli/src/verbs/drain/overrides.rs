@@ -50,21 +50,21 @@ pub(super) async fn write(
         return Err(failure);
     }
 
-    let manifest = manifest(&plan(&survivors, request)?);
-    if survivors.iter().all(|it| it.access.is_none()) {
-        output::write(format!("{manifest:#}\n").as_bytes())?;
+    let planned = plan(&survivors, request)?;
+    if survivors.iter().all(|it| it.access().is_none()) {
+        output::write(format!("{:#}\n", manifest(&planned)).as_bytes())?;
         return Err(failure.hint("add the TrafficOverride above to the manifests of each cluster"));
     }
 
     note(
         "warning: no federation server has a quorum, so the traffic moves at once, through TrafficOverrides",
     );
-    let written = join_all(survivors.iter().map(|survivor| apply(survivor, &manifest))).await;
+    let written = join_all(survivors.iter().map(|survivor| apply(survivor, &planned))).await;
     let overridden_in: Vec<ClusterId> = written.into_iter().flatten().collect();
     if overridden_in.is_empty() {
         return Err(Failure::new(
             Kind::Unreachable,
-            "no cluster has accepted the TrafficOverride",
+            "no cluster has applied the TrafficOverride",
         ));
     }
 
@@ -140,10 +140,10 @@ fn plan(survivors: &Survivors, request: &Request) -> Result<TrafficOverride, Fai
     })
 }
 
-/// Returns the cluster if it has accepted the manifest.
-async fn apply(survivor: &Survivor, manifest: &Value) -> Option<ClusterId> {
-    let cluster = survivor.access.as_ref()?;
-    let mut objects = vec![manifest.clone()];
+/// Returns the cluster if its agent has applied the override.
+async fn apply(survivor: &Survivor, planned: &TrafficOverride) -> Option<ClusterId> {
+    let cluster = survivor.access()?;
+    let mut objects = vec![manifest(planned)];
     if cluster.namespace != NAMESPACE {
         objects.insert(
             0,
@@ -152,12 +152,22 @@ async fn apply(survivor: &Survivor, manifest: &Value) -> Option<ClusterId> {
     }
 
     match cluster.in_namespace(NAMESPACE).apply(&objects).await {
-        Ok(()) => Some(survivor.page.cluster.clone()),
+        Ok(()) if is_applied(survivor, planned).await => Some(survivor.page.cluster.clone()),
+        Ok(()) => None,
         Err(failure) => {
             note(format_args!("warning: {}", failure.cause()));
             None
         }
     }
+}
+
+async fn is_applied(survivor: &Survivor, planned: &TrafficOverride) -> bool {
+    // A manifest rounds the time of expiry.
+    let expected = manifest(planned);
+    survivor
+        .source
+        .confirms(|page| page.overrides.iter().any(|it| manifest(it) == expected))
+        .await
 }
 
 /// Removes the overrides that would hide a request which the servers have accepted.
@@ -193,11 +203,12 @@ pub(super) async fn remove(connection: &ConnectionArgs, client: &Client, request
 
 /// Deletes the overrides that this command has written, if they match `condition`.
 pub(crate) async fn delete(survivors: &Survivors, condition: impl Fn(&TrafficOverride) -> bool) {
-    for Survivor { page, access } in survivors.iter() {
+    for survivor in survivors.iter() {
+        let page = &survivor.page;
         for found in page.overrides.iter().filter(|it| condition(it)) {
             let name = name(found);
             let command = ["delete", "trafficoverride", &name];
-            let deleted = match access {
+            let deleted = match survivor.access() {
                 Some(cluster) => cluster.in_namespace(NAMESPACE).run(&command).await.is_ok(),
                 None => false,
             };
@@ -268,6 +279,14 @@ impl Report for Overridden {
             text += &format!("Not changed in: {}\n", names(&self.missed));
         }
 
+        if self.percent > 0
+            && self
+                .missed
+                .iter()
+                .any(|it| it.as_str() == self.target.cluster)
+        {
+            text += "A fenced cluster refuses connections until it has the override too.\n";
+        }
         text + "When the servers are back, run this command again. `isthmus recover` keeps the change.\n"
     }
 }

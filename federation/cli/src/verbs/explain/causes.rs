@@ -167,6 +167,7 @@ fn step_for(cause: Cause, service: &ServiceId, from: &ClusterId) -> String {
         Cause::NoRelay | Cause::NoInternalPort => "check the chart value connectivity of both clusters".to_owned(),
         Cause::CallerOutdated => format!("upgrade {from}: isthmus upgrade"),
         Cause::Drained => "list the drains: isthmus drains".to_owned(),
+        Cause::ActiveNotExported => format!("export it from the active cluster with {from} in its scope, or run isthmus promote"),
         Cause::NotAllowed | Cause::RelayNotAllowed => format!("check allowedRegions and excludedClusters in {from}: kubectl get failoverpolicies -A"),
         Cause::ExporterDisconnected | Cause::CallerDisconnected => {
             "read the log of the disconnected agent: kubectl -n isthmus-system logs deployment/isthmus-agent".to_owned()

@@ -72,7 +72,7 @@ async fn move_other(
     survivor: &Survivor,
     own: &Member,
 ) -> Result<(), Failure> {
-    let Some(cluster) = &survivor.access else {
+    let Some(cluster) = survivor.access() else {
         return Ok(());
     };
 

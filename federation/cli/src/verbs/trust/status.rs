@@ -36,6 +36,9 @@ pub struct TrustStatus {
     /// One for each server, if the key of the clusterset CA is offline.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub intermediates: Vec<IntermediateRow>,
+    /// The revoked users, agents and certificates of the clusterset's own trust domain.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revoked: Vec<String>,
 }
 
 /// One trust domain.
@@ -97,6 +100,7 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
     let server = client.call(client.admin.status()).await?;
     status.certificates = certificates::rows(client, &server);
     status.intermediates = server.intermediates.iter().map(Into::into).collect();
+    status.revoked = server.revoked;
     Ok(status)
 }
 
@@ -158,6 +162,7 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
         federated: Vec::new(),
         certificates: Vec::new(),
         intermediates: Vec::new(),
+        revoked: Vec::new(),
     }
 }
 
@@ -227,7 +232,7 @@ fn is_expiry(warning: &CertificateWarning) -> bool {
 
 impl Report for TrustStatus {
     fn to_text(&self) -> String {
-        if self.domains.is_empty() && self.federated.is_empty() {
+        if self.domains.is_empty() && self.federated.is_empty() && self.revoked.is_empty() {
             return "No trust domains found. A cluster's trust domain appears when its agent publishes its CA.\n"
                 .to_owned();
         }
@@ -270,6 +275,7 @@ impl Report for TrustStatus {
             .domains
             .iter()
             .flat_map(|d| d.revoked.clone())
+            .chain(self.revoked.clone())
             .collect();
 
         let federated: Vec<String> = self

@@ -515,3 +515,25 @@ fn invalid_responses_are_ignored() {
         .unwrap();
     assert_eq!(*fixture.status.borrow(), before);
 }
+
+#[test]
+fn export_that_a_later_catalog_lacks_is_sent_again() {
+    let mut fixture = Fixture::new(&[("web", "a")]);
+    for request in fixture.send_all().iter().skip(1) {
+        fixture
+            .tracker
+            .handle_response(committed(request, 5))
+            .unwrap();
+    }
+
+    let mut view = federation_model::FederationView {
+        revision: Revision(4),
+        ..Default::default()
+    };
+    fixture.tracker.repair(&view);
+    assert_eq!(fixture.next(), None);
+
+    view.revision = Revision(6);
+    fixture.tracker.repair(&view);
+    assert!(matches!(fixture.next(), Some(Request::Put(put)) if put.generation == fixture.now));
+}

@@ -98,3 +98,28 @@ fn expired_tokens_are_removed_with_the_next_creation() {
     let left: Vec<_> = machine.state.tokens().map(|token| token.hash).collect();
     assert_eq!(left, [next]);
 }
+
+#[test]
+fn restore_and_rollback_drop_all_tokens() {
+    let mut machine = Machine::with_clusters(&["west"]);
+    machine.accept(Command::RaiseCommandSet {
+        to: crate::command::CLAIMS_COMMAND_SET,
+    });
+    machine.accept(create(HASH, 1_000));
+
+    let backup = crate::Backup::of(
+        machine.state.clone(),
+        domain("lab"),
+        UnixMillis(0),
+        String::new(),
+    );
+    assert_eq!(backup.into_restored().tokens().count(), 0);
+
+    let from = machine.state.incarnation();
+    machine.accept(Command::RecordRollback {
+        cluster: cluster("west"),
+        from,
+        seen: from,
+    });
+    assert_eq!(machine.reject(redeem("east", KEY)), Rejection::UnknownToken);
+}

@@ -104,3 +104,33 @@ fn state_without_released_vips_is_stored_as_before() {
     let stored = serde_json::to_value(&machine().state).unwrap();
     assert!(stored.get("unused_vips").is_none() && stored.get("free_vips").is_none());
 }
+
+#[test]
+fn provisional_vip_stays_and_is_not_assigned_again() {
+    let mut machine = Machine::default();
+    let vips = VipRanges {
+        v4: "10.0.0.0/30".parse().unwrap(),
+        ..VipRanges::DEFAULT
+    };
+    machine.accept(Command::Configure { vips });
+    machine.accept(Command::RaiseCommandSet {
+        to: crate::command::CLAIMS_COMMAND_SET,
+    });
+
+    let mut hello = registration("east", 1);
+    hello.provisional_vips.insert(service("a"));
+    machine.accept(Command::RegisterCluster(hello));
+    machine.put(export("east", "a", 1));
+    machine.put(export("east", "b", 1));
+
+    assert_eq!([vip(&machine, "a"), vip(&machine, "b")], [Some(2), Some(1)]);
+    assert_eq!(
+        machine.reject(put(1, export("east", "c", 1))),
+        Rejection::VipsExhausted
+    );
+
+    machine.accept(remove("east", "a", 1));
+    machine.accept(Command::ReleaseUnusedVips { keep_ms: 0 });
+    machine.put(export("east", "c", 1));
+    assert_eq!(vip(&machine, "c"), Some(2));
+}

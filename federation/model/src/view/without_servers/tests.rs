@@ -40,6 +40,14 @@ fn record(cluster: &str, exports: impl IntoIterator<Item = Export>) -> ClusterRe
     ClusterRecord {
         registration,
         exports: exports.collect(),
+        claims: BTreeMap::new(),
+    }
+}
+
+fn admission() -> Admission {
+    Admission {
+        viewer: parse("east"),
+        revoked_agents: BTreeSet::new(),
     }
 }
 
@@ -47,7 +55,7 @@ fn overlaid(record: &ClusterRecord) -> FederationView {
     let mut view = view();
     view.overlay(
         record,
-        &parse("east"),
+        &admission(),
         &FederationView::default(),
         UnixMillis(5),
     );

@@ -212,6 +212,7 @@ pub fn export() -> impl Strategy<Value = Export> {
                 let (internal_traffic_policy, traffic_distribution, ip_families) = behavior;
 
                 Export {
+                    is_terminating: generation % 3 == 0,
                     active: (generation % 2 == 0).then(|| ActiveCluster {
                         term: first_seen,
                         cluster: "south".parse().unwrap(),

@@ -1,6 +1,7 @@
 //! The day on which the servers or their data are lost. West exports `echo`, east and west export
 //! `whoami`, and south has the clients.
 
+mod decisions;
 mod histories;
 mod manual_failover;
 mod survivors;

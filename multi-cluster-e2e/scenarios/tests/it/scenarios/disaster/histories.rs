@@ -61,6 +61,17 @@ async fn empty_server_changes_nothing_and_recover_rebuilds_the_catalog() -> anyh
     std::fs::remove_dir_all(&data)?;
     lab.start("server-1").await?;
     wait_problem(&lab, "data_lost").await?;
+
+    // The operator steers through the agents, as without this server.
+    let south = agents(&lab, &["south"])?;
+    let undrain = run_isthmus(&lab, &["undrain", "west", "--service=demo/whoami", &south]).await?;
+    assert!(undrain.stdout.contains("TrafficOverride"), "{undrain}");
+    let services = succeed(&lab, &["services", &south]).await?;
+    assert!(
+        services.stdout.contains("whoami") && services.stderr.contains("lost its data"),
+        "{services}"
+    );
+
     wait_served(&lab, "south", "whoami", "east").await?;
 
     let file = lab.layout().root().join("recovered").display().to_string();
@@ -203,7 +214,8 @@ async fn returning_region_finds_the_new_server_and_stops_the_old_one() -> anyhow
     wait_moved("west").await?;
     wait_moved("south").await?;
 
-    for process in ["server-1", "east-agent", "east-gateway"] {
+    // Without its gateway, east hears nothing from the other clusters, as after their CA rotations.
+    for process in ["server-1", "east-agent"] {
         lab.start(process).await?;
     }
     wait_moved("east").await?;

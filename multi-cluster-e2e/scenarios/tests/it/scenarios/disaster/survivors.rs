@@ -129,6 +129,17 @@ async fn hanging_pods_fail_their_health_check() -> anyhow::Result<()> {
     wait_problem(&lab, "health_check_failing").await?;
     wait_served(&lab, "south", "whoami", "east").await?;
 
+    // The result survives a restart, although the first check takes seconds.
+    lab.stop("west-agent", false).await?;
+    lab.start("west-agent").await?;
+    retry("the agent of west", async || {
+        lab.dig("west", "whoami.demo.svc.clusterset.local", "A")
+            .await
+    })
+    .await?;
+    let explained = run_isthmus(&lab, &["explain", "demo/whoami", "--from=south"]).await?;
+    assert!(explained.stdout.contains("none of 1 ready"), "{explained}");
+
     lab.resume("west-whoami-1").await?;
     wait_served(&lab, "south", "whoami", "west").await?;
 
