@@ -19,6 +19,10 @@ pub struct Route {
     pub port: EgressListener,
     /// The route for HTTP connections, if a waypoint replaces the local targets.
     pub http: Option<Arc<Self>>,
+    /// Whether the local cluster is the active cluster of the service. A promotion of another
+    /// cluster then closes the connections. Since version 5; earlier node proxies ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_active: bool,
     /// The east-west gateways of remote endpoints, by the placeholder address of their target.
     pub(crate) gateways: BTreeMap<SocketAddr, Vec<SocketAddr>>,
 }
@@ -31,6 +35,7 @@ impl Route {
             service: None,
             port,
             http: None,
+            is_active: false,
             gateways: BTreeMap::new(),
         }
     }
@@ -50,6 +55,7 @@ impl Route {
             service: Some((backend.id.port.service.clone(), backend.id.host().into())),
             port: port.into(),
             http: None,
+            is_active: backend.policy.tcp_timeouts.while_active.is_some(),
             gateways: port.endpoints().filter_map(gateways).collect(),
         };
 

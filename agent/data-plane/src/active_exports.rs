@@ -13,7 +13,8 @@ use crate::{ExportedPort, GatewayConfig};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActiveExports {
     pub services: BTreeSet<ServiceId>,
-    /// Whether the agent has just started, and still asks the other exporters for a later promotion.
+    /// Whether the agent has just started, and still asks the other exporters for a later
+    /// promotion.
     pub awaits_peers: bool,
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::{ServicePortId, proxy_timing};
+use agent_exports::local::ExportRole;
 use agent_ir::{Endpoint, ImportedPort, LocalRank, PortEndpoints, Priority};
 use federation_model::export::Protocol;
 use federation_model::failover::{RankReason, RankedExporter, Ranking};
@@ -101,6 +102,9 @@ impl RankedPort<'_> {
             by_gateway: self.priorities(Client::Gateway),
             is_direct: service.access.local_path == LocalPath::Direct,
             local_rank: self.local_rank(),
+            is_active: service
+                .own
+                .is_some_and(|own| own.role == ExportRole::Active),
             has_failover_policy: ranking.policy.is_some(),
             spills_over: ranking.spills_over(),
             prefers_zone: service

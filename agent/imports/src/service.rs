@@ -136,8 +136,8 @@ impl<'a> VisibleService<'a> {
         })
     }
 
-    /// Whether the local export serves no client, because it is a standby or fenced. The clients of a
-    /// single pod apply a fence themselves.
+    /// Whether the local export serves no client, because it is a standby or fenced. The clients of
+    /// a single pod apply a fence themselves.
     pub(crate) fn is_passive(&self, context: &PlanContext) -> bool {
         let Some(own) = self.own else {
             return false;

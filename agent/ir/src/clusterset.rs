@@ -70,6 +70,8 @@ pub struct ImportedPort {
     /// they would bypass NetworkPolicies.
     pub is_direct: bool,
     pub local_rank: LocalRank,
+    /// Whether the service fails over manually, and the local cluster is its active cluster.
+    pub is_active: bool,
 }
 
 /// The rank of the local pods under a `cluster.local` name that fails over.
@@ -114,6 +116,7 @@ impl ImportedPort {
             impaired: BTreeSet::new(),
             is_direct: false,
             local_rank: LocalRank::First,
+            is_active: false,
         }
     }
 

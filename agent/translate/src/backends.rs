@@ -18,6 +18,7 @@ use agent_ir::{
 use agent_policy::{
     Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy,
 };
+use federation_model::active_cluster::ServiceHash;
 use federation_model::{AppProtocol, Namespace};
 
 use self::client_tls::Caller;
@@ -154,6 +155,7 @@ impl Context<'_> {
         if backend.id.domain == Domain::Cluster {
             self.complete_local(&mut backend, caller);
         }
+        self.end_with_demotion(&mut backend);
         if let Some((name, subset)) = backend.id.subset.as_ref().zip(subset) {
             backend
                 .port
@@ -188,6 +190,16 @@ impl Context<'_> {
             cluster,
             &self.settings.cluster_domain,
         ))
+    }
+
+    /// Local connections pass no east-west gateway, which would close them after a promotion.
+    fn end_with_demotion(&self, backend: &mut Backend) {
+        let id = &backend.id.port;
+        let import = self.clusterset.imports.get(id);
+
+        if backend.spans_clusters && import.is_some_and(|it| it.is_active) {
+            backend.policy.tcp_timeouts.while_active = Some(ServiceHash::of(&id.service));
+        }
     }
 
     /// An imported port whose local endpoints have their workloads.

@@ -1,5 +1,5 @@
-//! An agent that starts cannot know whether another cluster was promoted in its absence. Its servers
-//! may have been absent too, so it asks the other exporters.
+//! An agent that starts cannot know whether another cluster was promoted in its absence. Its
+//! servers may have been absent too, so it asks the other exporters.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

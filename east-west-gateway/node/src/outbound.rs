@@ -70,6 +70,7 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
         }
         Some(route) => {
             connection.service.clone_from(&route.service);
+            connection.is_to_active_export = route.is_active;
             let needs_detection = proxy.node.config.borrow().needs_detection(&route);
             let is_http = if needs_detection {
                 detect_http(&mut stream, &mut buffered).await

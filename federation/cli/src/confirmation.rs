@@ -1,4 +1,5 @@
-//! Finds the clusters that have not applied a change, so that a command claims no more than it knows.
+//! Finds the clusters that have not applied a change, so that a command claims no more than it
+//! knows.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,9 +30,9 @@ pub(crate) struct Confirmation<R> {
 impl<R> Confirmation<R> {
     /// Waits until the agents have applied `revision`.
     pub(crate) async fn wait(client: &Client, change: R, revision: u64) -> Result<Self, Failure> {
-        let catalog = client.catalog(None).await.map_err(|failure| {
-failure.hint("the servers have stored the change; to see which clusters follow them: isthmus check")
-})?;
+        let hint = "the servers have stored the change; to see which clusters follow them: \
+                    isthmus check";
+        let catalog = client.catalog(None).await.map_err(|it| it.hint(hint))?;
 
         let unconfirmed = unconfirmed_clusters(client, &catalog.view, revision).await;
         Ok(Self {

@@ -1,5 +1,5 @@
-//! Ends the old federation after a recovery. The signed state of the new servers stops an old server,
-//! which then sends its agents to the new ones.
+//! Ends the old federation after a recovery. The signed state of the new servers stops an old
+//! server, which then sends its agents to the new ones.
 //!
 //! An agent that has missed the recovery gets that state from another cluster. This fails if their
 //! gateways no longer trust each other, so the survivors also show it to the old servers.

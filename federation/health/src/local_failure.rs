@@ -146,7 +146,7 @@ pub struct LocalFailure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{FederationHealth, Finding, ProxyProblems};
+    use crate::{FederationHealth, Finding, Problem, ProxyProblems};
 
     #[test]
     fn each_kind_of_local_failure_is_a_problem_with_its_code() {
@@ -167,8 +167,9 @@ mod tests {
         .problems();
         assert_eq!(problems.len(), FailureKind::ALL.len());
 
-        for (problem, kind) in problems.into_iter().zip(FailureKind::ALL) {
-            assert_eq!(FailureKind::from_code(problem.code()), Some(kind));
+        for kind in FailureKind::ALL {
+            let has_kind = |it: &&Problem| FailureKind::from_code(it.code()) == Some(kind);
+            let problem = problems.iter().find(has_kind).unwrap().clone();
             assert_eq!(problem.clusters(), ["east"]);
             let finding = serde_json::to_value(Finding::from(problem)).unwrap();
             assert_eq!(

@@ -33,8 +33,8 @@ impl ActiveCluster {
             .map(|(claim, _)| claim)
     }
 
-    /// The claim of a service that begins to fail over manually. The oldest export stays active, also
-    /// if it is annotated last.
+    /// The claim of a service that begins to fail over manually. The oldest export stays active,
+    /// also if it is annotated last.
     pub fn initial<'a>(exports: impl IntoIterator<Item = &'a Export>) -> Option<Self> {
         let oldest = exports
             .into_iter()
@@ -45,8 +45,8 @@ impl ActiveCluster {
         })
     }
 
-    /// The term of a promotion at the clusterset's time `now`. The time lets it win against an earlier
-    /// promotion that is not among the `known` claims.
+    /// The term of a promotion at the clusterset's time `now`. The time lets it win against an
+    /// earlier promotion that is not among the `known` claims.
     pub fn next_term<'a>(known: impl IntoIterator<Item = &'a Self>, now: UnixMillis) -> u64 {
         let above_known = known.into_iter().map(|claim| claim.term.saturating_add(1));
         above_known.fold(now.0, u64::max)

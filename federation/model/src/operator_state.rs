@@ -210,8 +210,8 @@ impl Decisions {
             .0
             .retain(|subject, dated| dated.at >= latest || own.get(subject).is_some());
 
-        // A cluster that was removed and has joined again may have another CA, which only the servers
-        // can send. Until then, it stays removed.
+        // A cluster that was removed and has joined again may have another CA, which only the
+        // servers can send. Until then, it stays removed.
         for (subject, dated) in &mut missed.0 {
             if let Decision::Member(Member {
                 removal: Some(removal),

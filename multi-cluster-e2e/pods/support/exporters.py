@@ -3,7 +3,7 @@
 from support.callers import Caller
 from support.lab import PLAIN, POOL, Json, kubectl, wait_for
 from support.resources import CPU_SHARE, container, deployment, resource
-from workload import HTTP
+from workload import HTTP, TCP
 
 # How long a pod is not ready after its start, and how long it serves while it terminates.
 START_SECONDS = 4
@@ -20,10 +20,11 @@ def exporter(service: str, cluster: str, kind: str = "Deployment", replicas: int
     )
     workload = deployment(f"{cluster}-{service}", PLAIN, app, replicas=replicas, grace_seconds=STOP_SECONDS + 5) | {"kind": kind}
     selector = workload["spec"]["selector"]["matchLabels"]
+    ports = [{"name": "http", "port": HTTP}, {"name": "tcp", "port": TCP}]
 
     return [
         workload,
-        resource("Service", service, PLAIN, selector=selector, ports=[{"name": "http", "port": HTTP}]),
+        resource("Service", service, PLAIN, selector=selector, ports=ports),
         resource("ServiceExport", service, PLAIN),
     ]
 

@@ -184,12 +184,7 @@ fn best_destinations(world: &World, client: Name, service: Name) -> Destinations
         .unwrap_or_default()
 }
 
-fn usable_workload<'a>(
-    world: &'a World,
-    client: Name,
-    cluster: Name,
-    service: Name,
-) -> Option<&'a Workload> {
+fn usable_workload(world: &World, client: Name, cluster: Name, service: Name) -> Option<&Workload> {
     if !world.is_trusted(cluster)
         || world.denied == Some(cluster)
         || is_passive(world, cluster, service)

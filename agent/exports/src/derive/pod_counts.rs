@@ -33,8 +33,8 @@ pub(super) enum PodState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Startup {
     since: UnixMillis,
-    /// Whether the export has had no ready pod during this start. The pod then counts as missing, so
-    /// that the first ready pod does not get the traffic of all.
+    /// Whether the export has had no ready pod during this start. The pod then counts as missing,
+    /// so that the first ready pod does not get the traffic of all.
     is_from_zero: bool,
 }
 

@@ -143,7 +143,7 @@ mod tests {
                 Vec::from_iter(own.export.localities.iter().map(|it| (it.ready, it.total)));
             assert_eq!(
                 (localities, listed.len()),
-                (vec![(in_a, 5), (1, 1)], in_a as usize + 1),
+                (vec![(in_a, 4), (1, 1)], in_a as usize + 1),
                 "{percent}"
             );
 

@@ -16,12 +16,13 @@ use agent_policy::{Authorizer, AuthorizerProtocol, Semantics};
 use agent_testkit::resources::{Resources, settings};
 
 use agent_translate::{ExportInput, MeshSettings, Translation, Translator};
+use agent_view::{EffectiveView, Learned};
 use federation_model::bundle::CaCertificate;
 use federation_model::capacity::ClientLoad;
 use federation_model::testing::{self, parse};
 use federation_model::{
     Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Rate, Revision, Revoked, SpiffeId,
-    VipRanges,
+    UnixMillis, VipRanges,
 };
 use federation_testkit::ca::trust_domain;
 use serde::Deserialize;
@@ -127,6 +128,7 @@ impl Agent {
         );
         let exports = self.exports("east", &east);
         accept(&mut view, &exports, &settings);
+        let exports = assign_roles(exports, &view);
 
         let config = PlanConfig {
             cluster: parse("east"),
@@ -214,6 +216,14 @@ impl Agent {
 
         view
     }
+}
+
+/// Decides which exports of `east` are active, and which are standbys.
+fn assign_roles(exports: LocalView, catalog: &FederationView) -> LocalView {
+    let catalog = Arc::new(catalog.clone());
+    let mut view = EffectiveView::new(parse("east"), parse("lab"), &catalog, Learned::default());
+
+    Arc::unwrap_or_clone(view.with_claims(&exports.into(), UnixMillis(0)))
 }
 
 /// Adds exports to the federation. `demo/web` comes first, so that it has the same VIP in all

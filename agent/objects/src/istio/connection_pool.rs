@@ -66,6 +66,7 @@ struct TcpKeepalive {
 impl ConnectionPool {
     pub(super) fn tcp_timeouts(&self) -> TcpTimeouts {
         TcpTimeouts {
+            while_active: None,
             idle: self
                 .tcp
                 .idle_timeout

@@ -267,12 +267,17 @@ pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
         ),
     ]);
 
-    let name = match [timeouts.idle, timeouts.max_duration]
+    let mut name = match [timeouts.idle, timeouts.max_duration]
         .map(|time| time.unwrap_or_default().as_nanos())
     {
         [0, 0] => base.to_owned(),
         [idle, max] => format!("{base}_idle_{idle}ns_max_{max}ns"),
     };
+
+    // Envoy closes the connections of a chain that is removed.
+    if let Some(service) = timeouts.while_active {
+        name += &format!("_active_{:x}", service.0);
+    }
     chain(&name, filters.collect())
 }
 

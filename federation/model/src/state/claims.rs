@@ -1,5 +1,5 @@
-//! Keeps the active cluster of each service, and writes it into all exports that fail over manually.
-//! Each exporter thus finds it in its own export, whatever the scopes of the others.
+//! Keeps the active cluster of each service, and writes it into all exports that fail over
+//! manually. Each exporter thus finds it in its own export, whatever the scopes of the others.
 
 use std::sync::Arc;
 
@@ -42,7 +42,8 @@ impl State {
         }
     }
 
-    /// Records the claim of an export that is about to be stored. Returns the claim to store with it.
+    /// Records the claim of an export that is about to be stored. Returns the claim to store with
+    /// it.
     pub(super) fn resolve_claim(
         &mut self,
         new: &Export,

@@ -53,8 +53,8 @@ impl Admission {
 }
 
 impl FederationView {
-    /// Applies the removals, revocations, grants and drains that the servers have not sent yet. Only
-    /// the servers add a cluster or a CA. Exports stay, for [`Admission`] to remove.
+    /// Applies the removals, revocations, grants and drains that the servers have not sent yet.
+    /// Only the servers add a cluster or a CA. Exports stay, for [`Admission`] to remove.
     pub fn apply_decisions(&mut self, later: &Decisions, viewer: &ClusterId, now: UnixMillis) {
         for dated in later.iter() {
             match &dated.decision {

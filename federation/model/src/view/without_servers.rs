@@ -87,9 +87,9 @@ impl FederationView {
         changes.into_iter().min()
     }
 
-    /// Replaces what the view has about the cluster of `record` with the admitted part of the record.
-    /// A record adds no cluster, and changes no trust, drain or grant. `previous` is the last result,
-    /// from which exports keep their age.
+    /// Replaces what the view has about the cluster of `record` with the admitted part of the
+    /// record. A record adds no cluster, and changes no trust, drain or grant. `previous` is the
+    /// last result, from which exports keep their age.
     pub fn overlay(
         &mut self,
         record: &ClusterRecord,

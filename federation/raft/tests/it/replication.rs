@@ -379,7 +379,14 @@ async fn new_servers_continue_from_a_backup() {
                 .wait_applied(committed.revision, TIMEOUT)
                 .await
         );
-        assert_eq!(tokens(group.node(id)), BTreeSet::from([1, 2]), "{id}");
+
+        // A restore drops the first token, and keeps its audit record.
+        let created = group.node(id).read(|state, _| {
+            let actions = state.audit().after(0).map(|it| it.change.action());
+            actions.filter(|action| *action == "token_created").count()
+        });
+        assert_eq!(created, 2, "{id}");
+        assert_eq!(tokens(group.node(id)), BTreeSet::from([2]), "{id}");
     }
     assert_eq!(leader.status().members.len(), 3);
     group.stop().await;

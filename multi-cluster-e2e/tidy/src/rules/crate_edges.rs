@@ -109,6 +109,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-objects",
             "agent-policy",
             "agent-translate",
+            "agent-view",
             "agent-xds",
             "federation-model",
         ],

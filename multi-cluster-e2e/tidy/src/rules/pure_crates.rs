@@ -9,7 +9,7 @@ use crate::Problem;
 use crate::workspace::Member;
 
 /// The pure crates.
-const PURE: [&str; 14] = [
+const PURE: [&str; 15] = [
     "federation-model",
     "federation-health",
     "agent-policy",

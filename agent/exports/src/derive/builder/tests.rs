@@ -59,11 +59,15 @@ fn apply_edit(objects: &mut LocalObjects, edit: &Edit) {
     }
 }
 
-/// The view without the recorded failures and recoveries of endpoints.
-fn without_recovery(view: &LocalView) -> LocalView {
+/// The view without the failures and recoveries of endpoints, which depend on their history.
+fn without_history(view: &LocalView) -> LocalView {
     let mut view = view.clone();
     for own in view.exports.values_mut() {
-        Arc::make_mut(&mut Arc::make_mut(own).export).recovery = Recovery::Stable;
+        let export = Arc::make_mut(&mut Arc::make_mut(own).export);
+        export.recovery = Recovery::Stable;
+        for locality in &mut export.localities {
+            locality.total = locality.ready;
+        }
     }
     view
 }
@@ -80,7 +84,8 @@ proptest! {
         for edit in &edits {
             apply_edit(&mut objects, edit);
             let view = builder.build(&objects, UnixMillis(7));
-            prop_assert_eq!(without_recovery(&view), derive_local_view(&objects, &facts));
+            let fresh = derive_local_view(&objects, &facts);
+            prop_assert_eq!(without_history(&view), without_history(&fresh));
             for (id, export) in &view.exports {
                 let same = before.exports.get(id).filter(|before| *before == export);
                 prop_assert!(same.is_none_or(|before| Arc::ptr_eq(before, export)), "{} is a copy", id);

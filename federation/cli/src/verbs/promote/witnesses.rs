@@ -1,5 +1,5 @@
-//! The servers and the agents that a promotion reads. The catalog alone can lack an earlier promotion:
-//! after a restore, or if the promoted cluster is cut off.
+//! The servers and the agents that a promotion reads. The catalog alone can lack an earlier
+//! promotion: after a restore, or if the promoted cluster is cut off.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

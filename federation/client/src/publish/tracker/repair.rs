@@ -1,4 +1,5 @@
-//! Compares the published exports with the catalog, so that an export returns whatever has removed it.
+//! Compares the published exports with the catalog, so that an export returns whatever has removed
+//! it.
 
 use federation_model::{FederationView, ServiceId};
 

@@ -181,7 +181,7 @@ fn record_cannot_export_from_a_namespace_outside_of_its_grant() {
     let exports = ["demo/new", "payments/api"].map(|service| testing::export("west", service));
     view.overlay(
         &record("west", exports),
-        &parse("east"),
+        &admission(),
         &FederationView::default(),
         UnixMillis(0),
     );

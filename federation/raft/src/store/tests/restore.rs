@@ -75,16 +75,12 @@ async fn empty_store_starts_from_a_backup_with_configured_members() {
             (applied, applied)
         );
 
-        let (tokens, revision, last) = store.catalog.read(|state, _| {
-            let last = state.audit().after(0).last().unwrap();
-            (
-                state.tokens().count(),
-                state.revision(),
-                last.change.action(),
-            )
-        });
+        let (state, ..) = store.catalog.copy();
+        let actions = Vec::from_iter(state.audit().after(0).map(|it| it.change.action()));
+        assert_eq!(actions, ["token_created", "restored"]);
+        assert_eq!(state.tokens().count(), 0);
 
-        assert_eq!((tokens, last), (1, "restored"));
+        let revision = state.revision();
         assert!(
             revision.0 > 7 + 1_000_000,
             "not beyond the previous servers: {revision}"
