@@ -72,22 +72,16 @@ impl Claims {
             BTreeSet::from_iter(in_view.keys().chain(in_local.keys()).chain(before.keys()))
         {
             let known = before.get(service);
-            let is_exported = sources.view.exports.contains_key(service)
-                || sources.local.exports.contains_key(service);
-
-            let (is_kept, unused_since) = if is_exported {
-                (
-                    in_view.contains_key(service) || in_local.contains_key(service),
-                    None,
-                )
+            let unused_since = if sources.has_export(service) {
+                None
             } else {
-                let since = known.and_then(|it| it.unused_since).unwrap_or(now);
-                (
-                    now.since(since) < KEPT_MILLIS && before.len() <= MAX_CLAIMS,
-                    Some(since),
-                )
+                known.and_then(|it| it.unused_since).or(Some(now))
             };
 
+            let is_kept = match unused_since {
+                None => in_view.contains_key(service) || in_local.contains_key(service),
+                Some(since) => now.since(since) < KEPT_MILLIS && before.len() <= MAX_CLAIMS,
+            };
             if is_kept {
                 let claim = sources.latest(service, known.map(|it| &it.claim));
                 self.known.set(
@@ -178,6 +172,10 @@ impl Claims {
 }
 
 impl Sources<'_> {
+    fn has_export(&self, service: &ServiceId) -> bool {
+        self.view.exports.contains_key(service) || self.local.exports.contains_key(service)
+    }
+
     fn latest(&self, service: &ServiceId, known: Option<&Claim>) -> Claim {
         // An annotation without a term claims nothing.
         let annotated = self

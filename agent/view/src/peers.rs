@@ -113,7 +113,9 @@ impl Peers {
                     (stored, Some(export)) if stored != Some(export) => {
                         saved.changed.push(Arc::clone(export))
                     }
-                    (Some(_), None) => drop(saved.withdrawn.insert(service.clone())),
+                    (Some(_), None) => {
+                        saved.withdrawn.insert(service.clone());
+                    }
                     _ => {}
                 }
             }

@@ -32,8 +32,7 @@ pub mod servers;
 pub mod timing;
 pub mod watch;
 
-pub use admin_client::OutdatedCatalog;
-pub use admin_client::{AdminClient, TokenOptions};
+pub use admin_client::{AdminClient, OutdatedCatalog, TokenOptions};
 pub use agent_client::{AgentClient, AgentConfig, AgentHandle, AppliedRevisions};
 pub use connect::ChannelFactory;
 pub use counts::RequestCounts;

@@ -27,7 +27,6 @@ pub struct LocalViewBuilder {
     pub has_other_networks: bool,
     facts: ClusterFacts,
     derived: BTreeMap<ServiceId, CachedExport>,
-
     settings: SavedSettings,
     has_new_settings: bool,
     next_change_at: Option<UnixMillis>,

@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep};
 use super::connectivity::{self, Experiment, Outcome, Path, Results};
 use super::risks::{self, Risk};
 use super::status;
-use crate::saved_login::user_of;
 
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, counted, note};
+use crate::saved_login::user_of;
 
 /// Interval of the checks while waiting.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -18,7 +18,6 @@ pub(in crate::app) struct LocalViewCache {
     facts: ClusterFacts,
     builder: LocalViewBuilder,
     lister: EndpointLister,
-
     source: Option<Arc<SourceState>>,
     view: Arc<LocalView>,
 }
@@ -28,7 +27,6 @@ impl LocalViewCache {
         Self {
             builder: LocalViewBuilder::new(facts.clone()),
             lister: EndpointLister::default(),
-
             facts,
             source: None,
             view: Arc::default(),
