@@ -9,8 +9,11 @@ use serde_json::json;
 use super::*;
 
 async fn wait_unserved(lab: &Lab, from: &str, service: &str) -> anyhow::Result<()> {
+    let url = format!("http://{service}.demo.svc.clusterset.local:8080/");
+
     retry(&format!("{from} to lose {service}"), async || {
-        ensure!(answering_cluster(lab, from, service).await.is_err());
+        let response = lab.curl(from, &url).await;
+        ensure!(response.and_then(|it| it.backend()).is_err());
         Ok(())
     })
     .await

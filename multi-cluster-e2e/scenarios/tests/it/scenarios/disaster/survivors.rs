@@ -91,9 +91,13 @@ async fn override_ends_a_fence_without_servers_and_is_reported_later() -> anyhow
     ];
     let manifest = run_isthmus(&lab, &undrain).await?;
     assert!(manifest.stdout.contains("TrafficOverride"), "{manifest}");
+
+    // The fenced cluster and the cluster of the client both need it.
+    lab.save_manifest_text("west", "override.yaml", &manifest.stdout)?;
+    wait_served(&lab, "west", "whoami", "west").await?;
+    wait_served(&lab, "south", "whoami", "east").await?;
     lab.save_manifest_text("south", "override.yaml", &manifest.stdout)?;
     wait_served(&lab, "south", "whoami", "west").await?;
-    wait_served(&lab, "west", "whoami", "east").await?;
 
     lab.start("server-1").await?;
     wait_problem(&lab, "traffic_overridden").await?;
