@@ -147,6 +147,9 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
 async fn workload_can_have_thousands_of_connections() {
     const COUNT: usize = 1_200;
 
+    // The soft limit of a login shell is 1,024. Envoy inherits the new limit.
+    federation_kit::file_limit::raise_file_limit();
+
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east)]);
