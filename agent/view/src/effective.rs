@@ -13,7 +13,9 @@ use federation_model::operator_state::Decisions;
 use federation_model::traffic_override::TrafficOverride;
 use federation_model::view::{Admission, ClusterRecord, Source};
 use federation_model::vip::MAX_PROVISIONAL_VIPS;
-use federation_model::{ClusterId, ExportKind, FederationView, Item, TrustDomain, UnixMillis};
+use federation_model::{
+    ClusterId, ExportKind, FederationView, Item, ServiceId, TrustDomain, UnixMillis,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::Handover;
@@ -29,6 +31,8 @@ pub struct EffectiveView {
     peers: Peers,
     decisions: KnownDecisions,
     claims: Claims,
+    /// The services that were exported without servers, until the catalog has their VIPs.
+    provisional_vips: BTreeSet<ServiceId>,
     /// The last arguments of [`Self::with_peers`].
     catalog: Arc<FederationView>,
     answers: BTreeMap<ClusterId, Answer>,
@@ -98,6 +102,7 @@ impl EffectiveView {
             peers,
             decisions: KnownDecisions::new(clusterset, learned.decisions),
             claims: Claims::restore(learned.claims),
+            provisional_vips: BTreeSet::new(),
             catalog: Arc::clone(catalog),
             answers: BTreeMap::new(),
             with_peers: last.into(),
@@ -168,22 +173,23 @@ impl EffectiveView {
     }
 
     /// What the servers may have missed. `local` is the result of [`Self::with_claims`].
-    pub fn handover(&self, local: &LocalView) -> Handover {
-        let mut provisional_vips = BTreeSet::new();
-        if self.peers.is_outdated(&self.admission.viewer) {
+    pub fn handover(&mut self, local: &LocalView) -> Handover {
+        if self.is_disconnected {
             let without_vip = local.exports.iter().filter(|(id, own)| {
                 own.export.kind == ExportKind::ClusterSetIp && !self.catalog.vips.contains_key(*id)
             });
-            provisional_vips.extend(
-                without_vip
-                    .map(|(id, _)| id.clone())
-                    .take(MAX_PROVISIONAL_VIPS),
-            );
+            self.provisional_vips = without_vip
+                .map(|(id, _)| id.clone())
+                .take(MAX_PROVISIONAL_VIPS)
+                .collect();
+        } else {
+            self.provisional_vips
+                .retain(|id| local.exports.contains_key(id) && !self.catalog.vips.contains_key(id));
         }
 
         Handover {
             claims: self.claims.for_servers(&self.catalog),
-            provisional_vips,
+            provisional_vips: self.provisional_vips.clone(),
         }
     }
 

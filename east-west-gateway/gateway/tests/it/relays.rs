@@ -222,11 +222,14 @@ async fn relay_limits_each_cluster_and_follows_its_consent() {
     assert!(is_echoed(&mut local).await);
     assert!(client.connect(addresses.ingress, &name).await.is_err());
     let proxy = std::sync::Arc::clone(&relay.south.gateways[0].proxy);
-    assert_eq!(
-        [RefusalReason::RelayLimit, RefusalReason::WrongCluster]
-            .map(|reason| proxy.metrics.refusals(reason)),
-        [1, 1]
-    );
+
+    // The client can see its refusal before the gateway has counted it.
+    let reasons = [RefusalReason::RelayLimit, RefusalReason::WrongCluster];
+    eventually(DEADLINE, async || {
+        reasons.map(|reason| proxy.metrics.refusals(reason)) == [1, 1]
+    })
+    .await
+    .unwrap();
 
     relay
         .south
