@@ -1,6 +1,7 @@
 //! The Envoys of pods have the same node as in the previous release. `agent-xds` parses the same
 //! fixture.
 
+use federation_testkit::fixtures;
 use serde_json::{Value, json};
 
 use crate::gateway::GatewayPods;
@@ -53,8 +54,5 @@ fn record() -> String {
 
 #[test]
 fn pods_keep_their_node_metadata() {
-    assert_eq!(
-        record(),
-        include_str!("../../../federation/api/fixtures/ba4e20ca/envoy-pod-nodes.json")
-    );
+    fixtures::assert_unchanged("envoy-pod-nodes.json", record());
 }

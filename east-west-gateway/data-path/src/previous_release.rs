@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::machine::{self, AGENT_NAME, TUNNEL_NAME};
 use agent_data_plane::workload_info::WorkloadInfo;
-use agent_data_plane::{HTTP_ALPN, ServicePortId, UNREACHED_HEADER};
-use east_west_gateway_route::decide::{PREAMBLE_ALPN, TUNNEL_ALPN};
+use agent_data_plane::{ClusterTag, HTTP_ALPN, HTTP_POOL_ALPN, ServicePortId, UNREACHED_HEADER};
+use east_west_gateway_route::decide::{PREAMBLE_ALPN, PROXIED_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::pick::{self, Choice};
 use east_west_gateway_route::{ClientKey, PROBE_NAME, sni};
 use federation_model::EndpointId;
@@ -40,6 +40,14 @@ fn protocols_keep_their_names() {
     ];
 
     assert_unchanged("names.txt", names.join("\n") + "\n");
+}
+
+#[test]
+fn relays_and_pools_keep_their_names() {
+    let tagged = ClusterTag::prepend(Some(ClusterTag::of(&parse("west"))), "v2");
+    let names = [HTTP_POOL_ALPN, PROXIED_ALPN, &tagged];
+
+    assert_unchanged("relay-names.txt", names.join("\n") + "\n");
 }
 
 #[test]

@@ -1,15 +1,29 @@
 //! The node proxy parses the client that a waypoint of the previous release names.
 
 use federation_model::testing::parse;
+use federation_testkit::fixtures;
 
 use super::*;
 
 #[test]
+fn waypoints_keep_their_alpn_name_and_label() {
+    let names = [
+        agent_ir::waypoint::OWN_IDENTITY_ALPN,
+        agent_ir::waypoint::ROUTABLE_LABEL,
+    ];
+    fixtures::assert_unchanged("waypoint-names.txt", names.join("\n") + "\n");
+}
+
+#[test]
 fn node_proxy_parses_the_client_in_the_alpn_names() {
-    // `agent-xds` writes this fixture. Envoy replaces the command operators, and splits the list at
-    // the commas.
-    let format =
-        include_str!("../../../../federation/api/fixtures/ba4e20ca/waypoint-alpn.txt").trim_end();
+    // `agent-xds` writes this fixture.
+    for recording in fixtures::read("waypoint-alpn.txt") {
+        check_names(recording.text().trim_end());
+    }
+}
+
+/// Envoy replaces the command operators in `format`, and splits the list at the commas.
+fn check_names(format: &str) {
     let client = "spiffe://east.lab/ns/demo/sa/client";
 
     let waypoint = PodWaypoint {

@@ -109,45 +109,60 @@ fn describe(
     }
 }
 
-/// Converts the recorded messages to the model and back, and returns the values. `strategy` only
-/// serves to record them.
-fn round_trip<W, M>(name: &str, strategy: impl Strategy<Value = M>) -> Vec<M>
+/// The messages that one release has recorded. The strategies of each release give other values.
+struct Samples<M> {
+    directory: PathBuf,
+    values: Vec<M>,
+}
+
+impl<M> Samples<M> {
+    /// Compares what the current code derives from the values with what their release has derived.
+    fn assert_unchanged(&self, name: &str, written: &[u8]) {
+        let path = self.directory.join(name);
+        let recordings = fixtures::load(name, || written.to_vec());
+        let recording = recordings.iter().find(|found| found.path == path).unwrap();
+        assert_eq!(written, recording.bytes, "{}", path.display());
+    }
+}
+
+/// Converts the recorded messages of each release to the model and back, and returns the values.
+/// `strategy` only serves to record them.
+fn round_trip<W, M>(name: &str, strategy: impl Strategy<Value = M>) -> Vec<Samples<M>>
 where
     W: Message + Default + for<'a> From<&'a M>,
     M: TryFrom<W, Error: Debug>,
 {
     let encode = |value: &M| W::from(value).encode_length_delimited_to_vec();
-    let recorded = fixtures::load(name, || {
+    let recordings = fixtures::load(name, || {
         let mut runner = TestRunner::deterministic();
         (0..SAMPLES)
             .flat_map(|_| encode(&strategy.new_tree(&mut runner).unwrap().current()))
             .collect()
     });
 
-    let mut rest = recorded.as_slice();
-    let decode = |_| M::try_from(W::decode_length_delimited(&mut rest).unwrap()).unwrap();
-    let values: Vec<M> = (0..SAMPLES).map(decode).collect();
-    assert!(
-        values.iter().flat_map(encode).eq(recorded),
-        "{name} differs from the previous release"
-    );
+    let mut releases = Vec::new();
+    for recording in recordings {
+        let mut rest = recording.bytes.as_slice();
+        let values: Vec<M> = (0..SAMPLES)
+            .map(|_| M::try_from(W::decode_length_delimited(&mut rest).unwrap()).unwrap())
+            .collect();
 
-    values
+        assert!(
+            values.iter().flat_map(encode).eq(recording.bytes),
+            "the current code differs from {}",
+            recording.path.display()
+        );
+        releases.push(Samples {
+            directory: recording.path.parent().unwrap().to_owned(),
+            values,
+        });
+    }
+    releases
 }
 
 #[test]
 fn packages_keep_all_methods_fields_and_values() {
-    let current = schema();
-    let recorded = fixtures::load("grpc-schema.txt", || {
-        current
-            .iter()
-            .flat_map(|line| format!("{line}\n").into_bytes())
-            .collect()
-    });
-
-    let lines = str::from_utf8(&recorded).unwrap().lines();
-    let missing: Vec<_> = lines.filter(|line| !current.contains(*line)).collect();
-    assert!(missing.is_empty(), "removed or changed: {missing:#?}");
+    fixtures::assert_lines_remain("grpc-schema.txt", &schema());
 }
 
 #[test]
@@ -157,15 +172,16 @@ fn catalog_keeps_its_encoding_and_content_hashes() {
     let bundles =
         round_trip::<federation::Bundle, _>("grpc-bundles.bin", model::bundle_in_rotation());
     let exports = round_trip::<federation::Export, _>("grpc-exports.bin", model::export());
-    let hashes = bundles
-        .iter()
-        .map(ContentHash::of_bundle)
-        .chain(exports.iter().map(ContentHash::of_export));
 
-    fixtures::assert_unchanged(
-        "grpc-content-hashes.bin",
-        hashes.flat_map(ContentHash::to_vec).collect::<Vec<_>>(),
-    );
+    for (bundles, exports) in bundles.iter().zip(&exports) {
+        let of_bundles = bundles.values.iter().map(ContentHash::of_bundle);
+        let of_exports = exports.values.iter().map(ContentHash::of_export);
+        let hashes: Vec<u8> = of_bundles
+            .chain(of_exports)
+            .flat_map(ContentHash::to_vec)
+            .collect();
+        bundles.assert_unchanged("grpc-content-hashes.bin", &hashes);
+    }
 }
 
 #[test]
@@ -178,20 +194,20 @@ fn gateway_configuration_keeps_its_encoding() {
 
 #[test]
 fn traffic_reports_keep_their_encoding() {
-    let reports =
+    let releases =
         round_trip::<federation::Measurements, _>("grpc-measurements.bin", model::measurements());
-    let traffic = &reports
-        .iter()
-        .find(|report| !report.traffic.is_empty())
-        .unwrap()
-        .traffic;
 
-    let request = gateway::CalledRequest::from(traffic);
-    fixtures::assert_unchanged("grpc-called.bin", request.encode_to_vec());
+    for reports in releases {
+        let mut traffic = reports.values.iter().map(|report| &report.traffic);
+        let traffic = traffic.find(|traffic| !traffic.is_empty()).unwrap();
 
-    let read = TrafficReport::try_from(request).unwrap();
-    assert_eq!(
-        (&read.imports, &read.edges),
-        (&traffic.imports, &traffic.edges)
-    );
+        let request = gateway::CalledRequest::from(traffic);
+        reports.assert_unchanged("grpc-called.bin", &request.encode_to_vec());
+
+        let read = TrafficReport::try_from(request).unwrap();
+        assert_eq!(
+            (&read.imports, &read.edges),
+            (&traffic.imports, &traffic.edges)
+        );
+    }
 }

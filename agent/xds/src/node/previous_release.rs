@@ -21,9 +21,14 @@ fn parse_node(json: &serde_json::Value) -> NodeInfo {
 
 #[test]
 fn agent_parses_nodes_of_pods() {
-    // `agent-inject` writes this fixture. Kubernetes replaces the variables.
-    let recorded =
-        include_str!("../../../../federation/api/fixtures/ba4e20ca/envoy-pod-nodes.json");
+    // `agent-inject` writes this fixture.
+    for recording in fixtures::read("envoy-pod-nodes.json") {
+        check_nodes_of_pods(recording.text());
+    }
+}
+
+fn check_nodes_of_pods(recorded: &str) {
+    // Kubernetes replaces the variables.
     let recorded = recorded
         .replace("$(POD_NAME)", "web-0")
         .replace("$(POD_IPS)", "10.0.0.1,fd00::1");

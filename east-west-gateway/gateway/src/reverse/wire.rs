@@ -127,7 +127,36 @@ pub(super) fn framed<S: AsyncRead + AsyncWrite>(stream: S) -> Framed<S, LengthDe
 
 #[cfg(test)]
 mod tests {
+    use federation_testkit::fixtures;
+    use futures::SinkExt;
+    use prost::Message;
+
     use super::*;
+
+    #[tokio::test]
+    async fn session_and_callback_are_those_of_the_previous_release() {
+        let replica = ReplicaId::of("10.0.0.1:15443".parse().unwrap());
+        let ticket = Ticket(9);
+        let mut bytes = SERVER_NAME.as_bytes().to_vec();
+        for (ticket, is_proxied) in [(None, false), (Some(ticket), true)] {
+            let header = Header { replica, ticket }.encode();
+            bytes.extend(with_proxied(is_proxied, &header));
+        }
+
+        let response = Notice {
+            replica: replica.0,
+            replicas: vec![replica.0, 7],
+            ..Notice::default()
+        };
+        let mut session = framed(std::io::Cursor::new(Vec::new()));
+        for notice in [response, Notice::client(ticket, "hello".into())] {
+            let message = Bytes::from(notice.encode_to_vec());
+            session.send(message).await.unwrap();
+        }
+        bytes.extend(session.into_inner().into_inner());
+
+        fixtures::assert_unchanged("reverse-session.bin", bytes);
+    }
 
     #[tokio::test]
     async fn header_is_read_in_any_parts_and_leaves_the_following_bytes() {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use agent_ambient::Changes;
+use agent_ambient::{Changes, PROTOCOL_VERSION};
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, ExportedPort, Via};
 use agent_ir::{Clusterset, RemoteEndpoint};
@@ -68,7 +68,7 @@ fn clusterset() -> Clusterset {
 }
 
 /// The first messages to a node proxy and to a machine, and an update that removes entries.
-fn messages() -> Vec<String> {
+fn messages(version: u32) -> String {
     let web = service("web", "10.96.0.1", ("grpc", 80), &[parse(WEB)]);
     let all = [
         resources::parse(include_str!("protocol.yaml")),
@@ -84,31 +84,51 @@ fn messages() -> Vec<String> {
     });
     let second = waypoints::cluster([all[0].clone(), web].concat()).translate();
 
-    let mut updated = NodeStream::new("proxy-a", 1);
+    let mut updated = NodeStream::new("proxy-a", version);
     updated.message(&unexported);
 
     let messages = [
-        NodeStream::new("proxy-a", 1).message(&first),
-        NodeStream::new("demo/machine:vm", 1).message(&first),
+        NodeStream::new("proxy-a", version).message(&first),
+        NodeStream::new("demo/machine:vm", version).message(&first),
         updated.message(&second),
     ];
-    messages.map(Option::unwrap).into()
+    messages.map(|message| message.unwrap() + "\n").concat()
 }
 
 #[test]
 fn node_configuration_equals_that_of_the_previous_release() {
-    let lines = || messages().join("\n") + "\n";
-
-    let recorded =
-        String::from_utf8(fixtures::load("node-changes.jsonl", || lines().into())).unwrap();
+    let written = messages(1);
 
     // The default timeout is a value, not part of the format.
     let timeout = serde_json::to_string(&agent_data_plane::DEFAULT_CONNECT_TIMEOUT).unwrap();
-    let recorded = recorded.replace(r#"{"secs":1,"nanos":0}"#, &timeout);
-    assert_eq!(lines(), recorded);
+    for recording in fixtures::load("node-changes.jsonl", || written.clone().into()) {
+        let recorded = recording
+            .text()
+            .replace(r#"{"secs":1,"nanos":0}"#, &timeout);
+        assert_eq!(written, recorded, "{}", recording.path.display());
 
-    for line in recorded.lines() {
-        let changes: Changes = serde_json::from_str(line).unwrap();
-        assert_eq!(serde_json::to_string(&changes).unwrap(), line);
+        for line in recorded.lines() {
+            let changes: Changes = serde_json::from_str(line).unwrap();
+            assert_eq!(serde_json::to_string(&changes).unwrap(), line);
+        }
     }
+}
+
+#[test]
+fn later_protocol_versions_equal_those_of_the_previous_release() {
+    let mut compared = 0;
+    for version in 2..=PROTOCOL_VERSION {
+        let name = format!("node-changes-{version}.jsonl");
+        let written = messages(version);
+
+        for recording in fixtures::load_if_released(&name, || written.clone().into()) {
+            assert_eq!(written, recording.text(), "{}", recording.path.display());
+            for line in recording.text().lines() {
+                serde_json::from_str::<Changes>(line).unwrap();
+            }
+            compared += 1;
+        }
+    }
+
+    assert!(compared > 0, "no release has a later version");
 }

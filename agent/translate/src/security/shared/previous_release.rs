@@ -1,6 +1,7 @@
 //! Agents publish and decode shared policies as the previous release does.
 
 use federation_model::testing::{export, parse};
+use federation_testkit::fixtures;
 
 use super::*;
 
@@ -90,8 +91,7 @@ fn record() -> String {
 
 #[test]
 fn shared_policies_keep_their_text_and_meaning() {
-    let recorded =
-        include_str!("../../../../../federation/api/fixtures/ba4e20ca/shared-policies.jsonl");
-    assert_eq!(recorded.lines().count(), specs().len());
-    assert_eq!(record(), recorded);
+    let written = record();
+    assert_eq!(written.lines().count(), specs().len());
+    fixtures::assert_unchanged("shared-policies.jsonl", written);
 }

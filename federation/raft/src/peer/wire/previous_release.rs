@@ -1,16 +1,22 @@
 //! The payloads are compatible with those of the previous release.
 
+mod added;
 mod values;
 mod variants;
 
 use federation_model::{Batch, SessionNumber, UnixMillis, testing};
 use federation_testkit::fixtures;
+use federation_testkit::protobuf::strategies;
 use openraft::EntryPayload;
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::TestRunner;
 use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::store::codec::{decode, encode};
 use crate::types::{Entry, SnapshotMeta};
+
+const GENERATED_VALUES: usize = 8;
 
 fn check<T: Serialize + DeserializeOwned>(name: &str, value: &T) {
     let written = encode(value).unwrap();
@@ -145,6 +151,36 @@ fn server_info_has_defaults_for_new_fields() {
         view: GroupView::default(),
     };
 
-    let recorded = fixtures::load("raft-about.bin", || encode(&info).unwrap());
-    assert_eq!(decode::<ServerInfo>(&recorded).unwrap(), info);
+    for recording in fixtures::load("raft-about.bin", || encode(&info).unwrap()) {
+        assert_eq!(decode::<ServerInfo>(&recording.bytes).unwrap(), info);
+    }
+}
+
+/// Optional fields are generated, so that each release records the fields that it has added.
+#[test]
+fn generated_values_keep_their_encoding() {
+    round_trip("raft-registrations.bin", strategies::registration());
+    round_trip("raft-exports.bin", strategies::export());
+    round_trip("raft-bundles.bin", strategies::bundle_in_rotation());
+    round_trip("raft-failover-inputs.bin", strategies::failover_inputs());
+}
+
+fn round_trip<T>(name: &str, strategy: impl Strategy<Value = T>)
+where
+    T: Serialize + DeserializeOwned + std::fmt::Debug,
+{
+    let write = || {
+        let values = proptest::collection::vec(strategy, GENERATED_VALUES);
+        let tree = values.new_tree(&mut TestRunner::deterministic());
+        encode(&tree.unwrap().current()).unwrap()
+    };
+
+    for recording in fixtures::load(name, write) {
+        let values: Vec<T> = decode(&recording.bytes).unwrap();
+        assert!(
+            encode(&values).unwrap() == recording.bytes,
+            "the current code differs from {}",
+            recording.path.display()
+        );
+    }
 }

@@ -19,7 +19,8 @@ use crate::types::Entry;
 
 /// Lists samples of an enum. It does not compile if a variant has no sample.
 ///
-/// Name the variants that the previous release lacks at the end: `; added: A, B`.
+/// Name the variants that release 0.2 lacks at the end: `; added: A, B`. Their samples belong in
+/// `added.rs`.
 macro_rules! samples {
     (
         $enum:ident: $($variant:ident $({ $($fields:tt)* })? $(( $($values:tt)* ))?),* $(,)?
