@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::{StreamExt, stream};
 use multi_cluster_e2e_lab::client::journal::{RequestJournal, RequestJournalSpec, RequestRecord};
 pub use multi_cluster_e2e_lab::client::proxy::Proxy;
 use multi_cluster_e2e_lab::lab::Lab;
@@ -26,42 +27,24 @@ pub const SAMPLE: usize = 400;
 /// Number of consecutive requests after which traffic counts as stable.
 const STABLE: usize = 100;
 
-/// For tests on a busy machine. It delays answers of gateways, so that an exporter would count as
-/// more distant. It also prolongs outages, after which an exporter gets no requests for 30 s by
-/// default, as long as tests wait.
-const POLICY: &str = "\
-apiVersion: isthmus.dev/v1alpha1
-kind: FailoverPolicy
-metadata: {name: echo, namespace: demo}
-spec: {services: [echo], weights: {west: 1, south: 1}, return: {afterSeconds: 5, overSeconds: 5}}
-";
+/// The default policy prefers the nearer exporter. With these delays, both exporters stay in one
+/// tier unless a busy machine adds 80 ms to the median round trip of one link.
+const WAN: &str = "east-west=150ms,east-south=150ms,west-servers=0ms";
+/// By default, an exporter gets no requests for 30 s after an outage, and then a growing share.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(90);
+/// Maximum number of concurrent requests of a sample.
+const SAMPLE_CONCURRENCY: usize = 20;
 
-/// Starts a lab in which `west` and `south` export the service. `wan` has the syntax of
-/// `isthmus-lab up --wan`.
-pub async fn start_two_exporters(wan: &str, envoy: bool) -> anyhow::Result<Arc<Lab>> {
-    let wan = if wan.is_empty() {
-        Default::default()
-    } else {
-        wan.parse()?
+/// Starts a lab in which `west` and `south` export the service, without a FailoverPolicy.
+pub async fn start_two_exporters(envoy: bool) -> anyhow::Result<Arc<Lab>> {
+    let spec = LabSpec {
+        envoy,
+        wan: WAN.parse()?,
+        ..LabSpec::default()
     };
-
-    let lab = start_lab(
-        &["east", "west", "south"],
-        LabSpec {
-            envoy,
-            wan,
-            ..LabSpec::default()
-        },
-    )
-    .await?;
+    let lab = start_lab(&["east", "west", "south"], spec).await?;
 
     add_exporter(&lab, "south", SERVICE)?;
-
-    // `make soak` runs these tests again with the default policy, one at a time.
-    if std::env::var_os("ISTHMUS_DEFAULT_FAILOVER").is_none() {
-        lab.save_manifest_text("east", "policy.yaml", POLICY)?;
-    }
-
     for cluster in ["west", "south"] {
         wait_answered_by(&lab, cluster).await?;
     }
@@ -87,7 +70,7 @@ pub async fn wait_answered_by(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
 
     let answered = wait_until(
         &format!("{cluster} to respond to a request from east"),
-        TIMEOUT,
+        RETURN_TIMEOUT,
         check,
     )
     .await;
@@ -162,10 +145,14 @@ pub async fn request_spec(lab: &Lab, proxy: Proxy) -> anyhow::Result<RequestJour
 
 /// Sends [`SAMPLE`] requests from `east` to `service` and returns how many `west` responded to.
 pub async fn count_west(lab: &Lab, service: &str) -> anyhow::Result<usize> {
+    let url = format!("http://{service}.{NAMESPACE}.svc.clusterset.local:{SERVICE_PORT}/");
+    let mut responses = stream::iter(0..SAMPLE)
+        .map(|_| lab.curl("east", &url))
+        .buffer_unordered(SAMPLE_CONCURRENCY);
+
     let mut west = 0;
-    for _ in 0..SAMPLE {
-        let url = format!("http://{service}.{NAMESPACE}.svc.clusterset.local:{SERVICE_PORT}/");
-        west += usize::from(lab.curl("east", &url).await?.backend()?.cluster == "west");
+    while let Some(response) = responses.next().await {
+        west += usize::from(response?.backend()?.cluster == "west");
     }
     Ok(west)
 }

@@ -12,7 +12,7 @@ use multi_cluster_e2e_scenarios::wait_status_matches;
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_avoid_a_dead_link_until_it_recovers() -> anyhow::Result<()> {
     let envoy = Binaries::envoy().is_ok();
-    let lab = start_two_exporters("east-west=20ms,east-south=20ms", envoy).await?;
+    let lab = start_two_exporters(envoy).await?;
     let through_gateway = start_clients(&lab, Proxy::Gateway, 5).await?;
 
     let through_envoy = if envoy {

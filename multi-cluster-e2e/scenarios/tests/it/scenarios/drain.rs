@@ -116,7 +116,7 @@ const RAMP_UP: Duration = Duration::from_secs(10);
 #[tokio::test(flavor = "multi_thread")]
 async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<()> {
     let envoy = Binaries::envoy().is_ok();
-    let lab = start_two_exporters("", envoy).await?;
+    let lab = start_two_exporters(envoy).await?;
     drain(&lab, "west", 0, 0).await?;
     wait_west_count(&lab, "echo", 0..=0).await?;
 
@@ -127,6 +127,7 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
         &[Proxy::Gateway]
     } {
         let spec = RequestJournalSpec {
+            clients: 100,
             rate: 400,
             requests_per_connection: Some(1),
             ..request_spec(&lab, *proxy).await?

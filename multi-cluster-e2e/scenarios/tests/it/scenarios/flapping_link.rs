@@ -13,7 +13,7 @@ const REQUESTS_PER_STATE: usize = 30;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn flapping_link_does_not_cause_flapping_traffic() -> anyhow::Result<()> {
-    let lab = start_two_exporters("east-west=0ms", false).await?;
+    let lab = start_two_exporters(false).await?;
     let journal = start_clients(&lab, Proxy::Gateway, 3).await?;
     let mut returns = 0;
 

@@ -10,7 +10,7 @@ use multi_cluster_e2e_scenarios::failover::{
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_avoid_killed_gateways_and_workloads() -> anyhow::Result<()> {
     let envoy = Binaries::envoy().is_ok();
-    let lab = start_two_exporters("", envoy).await?;
+    let lab = start_two_exporters(envoy).await?;
 
     let proxies = if envoy {
         &[Proxy::Gateway, Proxy::Envoy][..]

@@ -12,7 +12,7 @@ const HOST: &str = "echo.demo.svc.clusterset.local";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_fail_immediately_without_reachable_exporter() -> anyhow::Result<()> {
-    let lab = start_two_exporters("east-west=0ms", false).await?;
+    let lab = start_two_exporters(false).await?;
     let vip = lab.dig("east", HOST, "A").await?.addresses()[0];
     let request = async || {
         let mut connection = Connection::open((vip, SERVICE_PORT).into()).await?;

@@ -9,7 +9,7 @@ const REQUESTS: usize = 60;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn packet_loss_to_the_servers_moves_no_traffic() -> anyhow::Result<()> {
-    let lab = start_two_exporters("west-servers=0ms", false).await?;
+    let lab = start_two_exporters(false).await?;
     let quality = QualityChange {
         delay: Some(std::time::Duration::from_millis(300)),
         loss: Some("30%".parse()?),

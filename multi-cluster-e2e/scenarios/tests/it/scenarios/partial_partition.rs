@@ -38,7 +38,7 @@ async fn wait_alive(lab: &Lab, alive: bool) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_disconnected_from_the_servers_keeps_its_traffic() -> anyhow::Result<()> {
-    let lab = start_two_exporters("west-servers=0ms", false).await?;
+    let lab = start_two_exporters(false).await?;
     set_link(&lab, ["west", "servers"], LinkStatus::Down)?;
     wait_alive(&lab, false).await?;
 
@@ -60,7 +60,7 @@ async fn cluster_disconnected_from_the_servers_keeps_its_traffic() -> anyhow::Re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_reachable_only_by_the_servers_gets_no_requests() -> anyhow::Result<()> {
-    let lab = start_two_exporters("east-west=0ms", false).await?;
+    let lab = start_two_exporters(false).await?;
     let journal = start_clients(&lab, Proxy::Gateway, 5).await?;
     set_link(&lab, ["east", "west"], LinkStatus::Down)?;
     wait_all_answered_by(&journal, "south").await?;
