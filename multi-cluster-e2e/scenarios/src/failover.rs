@@ -32,7 +32,8 @@ const STABLE: usize = 100;
 const WAN: &str = "east-west=150ms,east-south=150ms,west-servers=0ms";
 /// By default, an exporter gets no requests for 30 s after an outage, and then a growing share.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(90);
-/// Maximum number of concurrent requests of a sample.
+/// Number of concurrent requests of a sample over simulated links. Without their delay, concurrent
+/// requests would only queue for the CPU.
 const SAMPLE_CONCURRENCY: usize = 20;
 
 /// Starts a lab in which `west` and `south` export the service, without a FailoverPolicy.
@@ -146,9 +147,14 @@ pub async fn request_spec(lab: &Lab, proxy: Proxy) -> anyhow::Result<RequestJour
 /// Sends [`SAMPLE`] requests from `east` to `service` and returns how many `west` responded to.
 pub async fn count_west(lab: &Lab, service: &str) -> anyhow::Result<usize> {
     let url = format!("http://{service}.{NAMESPACE}.svc.clusterset.local:{SERVICE_PORT}/");
+    let concurrency = if lab.wan().is_ok() {
+        SAMPLE_CONCURRENCY
+    } else {
+        1
+    };
     let mut responses = stream::iter(0..SAMPLE)
         .map(|_| lab.curl("east", &url))
-        .buffer_unordered(SAMPLE_CONCURRENCY);
+        .buffer_unordered(concurrency);
 
     let mut west = 0;
     while let Some(response) = responses.next().await {

@@ -7,10 +7,7 @@ use super::*;
 
 #[test]
 fn waypoints_keep_their_alpn_name_and_label() {
-    let names = [
-        agent_ir::waypoint::OWN_IDENTITY_ALPN,
-        agent_ir::waypoint::ROUTABLE_LABEL,
-    ];
+    let names = [OWN_IDENTITY_ALPN, agent_ir::waypoint::ROUTABLE_LABEL];
     fixtures::assert_unchanged("waypoint-names.txt", names.join("\n") + "\n");
 }
 

@@ -154,6 +154,7 @@ impl Sidecar {
         let client = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
+            .tls_certs_only([])
             .timeout(Duration::from_secs(20))
             .build()
             .unwrap();

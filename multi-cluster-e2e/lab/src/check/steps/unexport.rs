@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use anyhow::Context;
+use tokio::net::TcpStream;
 
 use crate::check::context::{CHANGE_TIMEOUT, CheckContext, EAST, WEST, visible_refusal};
 use crate::samples::ExportTo;
@@ -13,6 +14,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     let lab = &context.lab;
     let client = context.east_gateway_client().await?;
     let exported = lab.sample_manifest(WEST, "echo")?;
+    let vip = context.call("echo").await?.dialed;
     let started = Instant::now();
     lab.save_manifest(WEST, &exported.clone().exported_to(ExportTo::NoCluster))?;
     context.wait_nxdomain("echo").await?;
@@ -40,6 +42,17 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
         .err()
         .context("the gateway still accepts requests for echo")?;
     let refused_after = started.elapsed().as_millis();
+
+    // Otherwise, a late gateway of east would answer from its old configuration, and close the
+    // listener during the next step.
+    let poll = || async {
+        Ok(match TcpStream::connect(vip).await {
+            Ok(_) => Condition::NotMet("it accepts connections".to_owned()),
+            Err(_) => Condition::Met(()),
+        })
+    };
+    let what = format!("the gateway of {EAST} to close {vip}");
+    wait_until(&what, CHANGE_TIMEOUT, poll).await?;
 
     lab.save_manifest(WEST, &exported)?;
     let callable_after = context.wait_callable("echo", CHANGE_TIMEOUT).await?;

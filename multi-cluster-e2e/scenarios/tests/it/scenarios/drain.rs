@@ -127,7 +127,7 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
         &[Proxy::Gateway]
     } {
         let spec = RequestJournalSpec {
-            clients: 100,
+            clients: 40,
             rate: 400,
             requests_per_connection: Some(1),
             ..request_spec(&lab, *proxy).await?
@@ -137,7 +137,6 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
 
     drain(&lab, "west", 100, RAMP_UP.as_secs()).await?;
     let start = Instant::now();
-    wait_west_count(&lab, "echo", 140..=260).await?;
 
     for (_, journal) in &journals {
         let check = || async {
@@ -195,5 +194,6 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
         );
     }
 
+    wait_west_count(&lab, "echo", 140..=260).await?;
     lab.down().await
 }
