@@ -8,13 +8,17 @@ ARGS ?=
 SEEDS ?= 1000
 # Duration of each target of `make fuzz`.
 FUZZ_SECONDS ?= 300
-# The parts of `make soak`. Those in POD_PARTS are the markers `slow` and `releases`, and the files of multi-cluster-e2e/pods/soak.
+# The parts of `make verify` and `make soak`; multi-cluster-e2e/verify/parts.py has their names.
+PARTS ?=
+# The time for `make verify`, without builds. With PARTS, it has no limit by default.
+MINUTES ?= $(if $(PARTS),,45)
+# These parts are also targets.
 POD_PARTS := slow releases $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
-PARTS ?= default-failover with-telemetry wan $(POD_PARTS) conformance gateway-conformance
 # The test binaries of the two conformance suites.
-MCS_SUITE ?= $(SUITE)
-GATEWAY_SUITE ?= $(SUITE)
+export MCS_SUITE ?= $(SUITE)
+export GATEWAY_SUITE ?= $(SUITE)
 PYTEST := multi-cluster-e2e/pods/run.sh
+VERIFY := "$$(deploy/setup/python.sh)/python" multi-cluster-e2e/verify/main.py
 # `make check` checks the files that differ from this commit.
 BASE ?= HEAD
 
@@ -38,11 +42,14 @@ export NEXTEST_TEST_THREADS ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN
 SYSTEM_CRATES := $(addprefix multi-cluster-e2e-,bench fuzz history kube lab packets scenarios sim torture)
 SYSTEM_TESTS := $(foreach crate,$(SYSTEM_CRATES),package($(crate)) |) \
 	(binary_id(federation-server::it) & test(/^dashboard::/)) | test(/real_disks|power_failure|haproxy/) | \
-	test(renewed_certificate_of_the_same_key)
+	test(/renewed_certificate_of_the_same_key|only_the_kubelet_bypasses|rejects_or_ignores_the_rules|exceed_the_limit_of_an_argument/)
+# These system tests check the simulator and the benchmarks, not the product. They are parts of `make verify`.
+SIMULATOR_TESTS := package(multi-cluster-e2e-sim) & test(/finds_every_planted_defect|runs_of_a_seed_are_identical/)
+BENCHMARK_TESTS := binary_id(multi-cluster-e2e-bench::small_runs)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test lint test-system check e2e soak lab-programs programs optimized next rust-tests system-tests docs docs-check site chart-check \
-	lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan $(POD_PARTS) torture bench sim traffic-sim fuzz setup envoy \
+.PHONY: help lab test lint test-system check e2e soak verify lab-programs programs test-programs optimized rust-tests system-tests docs docs-check site chart-check \
+	verify-check lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan simulator benchmarks $(POD_PARTS) fixtures torture bench sim traffic-sim fuzz setup envoy \
 	acme istio-crds kubernetes prometheus chromium luacheck namespace-tools network-tools build dist fmt deny clean kind kind-down images conformance \
 	gateway-conformance interop upgrade
 
@@ -59,16 +66,19 @@ lint: ## Check formatting and lints
 	@deploy/setup/stages.sh --keep-going lint-rust lint-scripts
 
 test-system: ## Run the tests with API servers, long links, disk images, a browser and pods, and the simulation; needs root
-	@deploy/setup/stages.sh setup programs docs-check site chart-check system-tests pod-tests
+	@deploy/setup/stages.sh setup programs docs-check site chart-check verify-check system-tests pod-tests
 
 check: ## Lint and test what the working tree has changed; or a branch: make check BASE=origin/main; or a crate: make check CRATE=agent-xds
 	@deploy/setup/stages.sh check-changes
 
-e2e: next ## Test the whole product in one kind lab; or one phase, and keep the lab: make e2e ARGS="-m policy --keep"
-	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --other-binaries=$(abspath $(TARGET))/next $(ARGS)
+e2e: optimized ## Test the whole product in one kind lab; or one phase, and keep the lab: make e2e ARGS="-m policy --keep"
+	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized $(ARGS)
 
 soak: ## Run the tests that need real time or outside suites; or some of them: make soak PARTS="churn flagger"
-	@deploy/setup/stages.sh --keep-going $(PARTS)
+	@ISTHMUS_REQUIRE=all $(VERIFY) $(or $(PARTS),soak) $(ARGS)
+
+verify: ## Run the parts of e2e and soak whose last pass is oldest, and record their passes: make verify MINUTES=45; or PARTS="nat churn"
+	@$(VERIFY) $(addprefix --minutes=,$(MINUTES)) $(PARTS) $(ARGS)
 
 # The stages of the targets above.
 lab-programs:
@@ -77,23 +87,19 @@ lab-programs:
 programs:
 	$(BUILD) --bins
 
+test-programs: setup programs
+	$(NEXTEST) --no-run
+
 optimized:
 	$(BUILD) --profile optimized $(LAB)
 
-# The second image of the upgrade test. Its programs differ only by an unused section.
-next: optimized
-	mkdir -p $(TARGET)/next
-	for program in $(SHIPPED); do \
-		objcopy --add-section .next=LICENSE $(TARGET)/optimized/$$program $(TARGET)/next/$$program || exit; \
-	done
-
 # The only documentation tests are those of agent-objects.
 rust-tests:
-	$(NEXTEST) $(addprefix --exclude ,$(SYSTEM_CRATES)) --filterset 'not ($(SYSTEM_TESTS))' $(ARGS)
+	$(NEXTEST) --profile $@ $(addprefix --exclude ,$(SYSTEM_CRATES)) --filterset 'not ($(SYSTEM_TESTS))' $(ARGS)
 	$(CARGO) test --locked --doc -p agent-objects
 
 system-tests:
-	$(NEXTEST) --filterset '$(SYSTEM_TESTS)' $(ARGS)
+	$(NEXTEST) --profile $@ --filterset '($(SYSTEM_TESTS)) - ($(SIMULATOR_TESTS)) - ($(BENCHMARK_TESTS))' $(ARGS)
 
 # Only clippy compiles the examples, which take long to link.
 lint-rust:
@@ -115,22 +121,30 @@ chart-check:
 	@deploy/chart/test.sh
 	@deploy/kind/test.sh
 
+verify-check:
+	@"$$(deploy/setup/python.sh)/pytest" --quiet -p no:cacheprovider multi-cluster-e2e/verify
+
 lab-check:
 	$(TARGET)/debug/isthmus-lab check --require-envoy $(ARGS)
 
-# The default FailoverPolicy follows measured latency, which parallel tests distort.
+# `make test-system` also runs these scenarios.
 default-failover: envoy programs
-	ISTHMUS_DEFAULT_FAILOVER=1 $(CARGO) test --locked -p multi-cluster-e2e-scenarios --test it -- --test-threads 1 \
-		$(addprefix scenarios::,dead_link drain flapping_link killed_targets no_reachable_exporter packet_loss_to_servers partial_partition)
+	$(NEXTEST) -- $(addprefix scenarios::,dead_link drain flapping_link killed_targets no_reachable_exporter packet_loss_to_servers partial_partition)
 
 wan: network-tools programs ## Test connections, leases and the leader for ten minutes on long and lossy links (requires root)
-	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(CARGO) test --locked -p multi-cluster-e2e-scenarios --test it -- \
-		--test-threads 3 wan::endurance wan::paths
+	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(NEXTEST) --profile $@ --test-threads 3 wan::endurance wan::paths
+
+simulator: programs
+	$(NEXTEST) --profile $@ --filterset '$(SIMULATOR_TESTS)'
+
+benchmarks: envoy network-tools programs
+	$(NEXTEST) --profile $@ --filterset '$(BENCHMARK_TESTS)'
 
 pod-tests:
 	@$(PYTEST) --binaries=$(abspath $(TARGET))/debug -m smoke $(ARGS)
 
-# The slow tests of the phase `install` continue with the state of its other tests.
+# Unlike `make soak`, these targets pass ARGS to pytest, and use a kept lab. The slow tests of the phase `install` continue with the
+# state of its other tests.
 $(POD_PARTS): optimized
 	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --junitxml=$(abspath $(TARGET))/soak/$@/junit.xml \
 		$(if $(BOOKINFO),--bookinfo=$(abspath $(BOOKINFO))) $(if $(CERT_MANAGER),--cert-manager=$(abspath $(CERT_MANAGER))) \
@@ -138,7 +152,13 @@ $(POD_PARTS): optimized
 
 # Telemetry changes all filter chains, so the tests of routes and policies run with it too.
 with-telemetry: envoy
-	ISTHMUS_TELEMETRY=1 $(CARGO) test --locked -p agent-agent --test it -- access:: ingress:: routing::
+	ISTHMUS_TELEMETRY=1 $(NEXTEST) --profile $@ --filterset 'binary_id(agent-agent::it) & test(/(access|ingress|routing)::/)'
+
+fixtures: ## Record the wire formats of this commit in federation/api/fixtures, after it was released
+	rm -rf $(TARGET)/fixtures
+	mkdir -p $(TARGET)/fixtures
+	ISTHMUS_RECORD=$(abspath $(TARGET))/fixtures $(NEXTEST) previous_release
+	cp -R $(TARGET)/fixtures/. federation/api/fixtures/$$(git rev-parse --short=8 HEAD)
 
 torture: ## Inject faults into real servers under load, and check the recorded history: make torture ROUNDS=100 ARGS="--servers 5"
 	$(BUILD) $(addprefix --bin ,isthmus isthmus-lab isthmus-server isthmus-torture)

@@ -1,4 +1,5 @@
 # A tag such as v0.4.0 pushes and signs the image and the chart, deploys the manual, and attaches the other files to a draft release.
+# Nothing is published unless all parts of verify.yaml pass on the tag.
 # A maintainer publishes the draft. The repository needs the variable REGISTRY, the host of GitHub's container registry, and GitHub Pages.
 name: release
 
@@ -55,8 +56,11 @@ jobs:
       - uses: actions/upload-artifact@v4
         with: {name: "dist-${{ matrix.runner }}", path: dist}
 
+  verify:
+    uses: ./.github/workflows/verify.yaml
+
   publish:
-    needs: [addresses, build]
+    needs: [addresses, build, verify]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -46,7 +46,7 @@ jobs:
         run: |
           # Ubuntu restricts user namespaces by default.
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-          make test
+          deploy/setup/as-user.sh make test
       - name: make lint
         if: matrix.target == 'lint'
         run: |

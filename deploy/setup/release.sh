@@ -18,6 +18,9 @@ if [ ! -d "$checkout" ]; then
     git -C "$here/../.." archive "$1" | tar -x -C "$checkout.new"
     mv "$checkout.new" "$checkout"
 fi
+# Release 0.1 has no node proxy.
+node=''
+[ ! -d "$checkout/east-west-gateway/node" ] || node=--bin=isthmus-node
 (cd "$checkout" && CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target --workspace \
-    --bin isthmus --bin isthmus-agent --bin isthmus-gateway --bin isthmus-server --bin isthmus-lab) >&2
+    --bin isthmus --bin isthmus-agent --bin isthmus-gateway --bin isthmus-server --bin isthmus-lab $node) >&2
 printf '%s\n' "$checkout"

@@ -22,13 +22,13 @@ PHASES = {
     "isolation": "the resources of one namespace change nothing for the others",
     "istio": "both semantics, and Istio's gateways and extensions",
     "disruption": "crashes, rollouts, failed nodes and a CA rotation",
-    "upgrade": "an upgrade to another image, and its rollback",
     "nat": "a cluster behind NAT, and a relay around a cut link",
     "global_dns": "one public name, spill-over and a rehearsed loss of a cluster",
     "uninstall": "`isthmus uninstall`",
     "disaster": "the loss of the cluster with the only server, in a new lab",
     "compromise": "the runbook for stolen credentials, in a new lab",
-    "releases": "an upgrade from the previous release and its rollback, in a new lab",
+    "upgrade": "an upgrade from the previous release and its rollback, in a new lab",
+    "releases": "upgrades from earlier releases, each in a new lab",
     "soak": "tests that need real time, another lab or outside software",
     "cost": "measurements of CPU time and memory",
 }
@@ -37,7 +37,6 @@ PHASES = {
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("isthmus")
     group.addoption("--binaries", type=Path, metavar="DIR", help="the build to test (default: what a running lab has)")
-    group.addoption("--other-binaries", type=Path, metavar="DIR", help="another build, for the upgrade")
     group.addoption("--keep", action="store_true", help="do not remove a lab that this run creates")
     group.addoption("--all-cases", action="store_true", help="in the phase nat, test all behaviors and all kinds of rules")
     group.addoption("--bookinfo", type=Path, metavar="DIR", help="the directory samples/bookinfo of Istio's repository")

@@ -69,6 +69,7 @@ def test_all_paths_have_both_ip_families() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("all_pods")
 def test_replaced_agents_servers_and_ca_cost_nothing(tmp_path: Path) -> None:
     """The new CA comes from a Secret in Istio's format."""
     root = uuid.uuid4().hex

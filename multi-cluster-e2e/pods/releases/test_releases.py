@@ -1,4 +1,7 @@
-"""`isthmus upgrade` from earlier releases, and its rollback. Each test continues with the state of the previous one."""
+"""`isthmus upgrade` from releases before the previous one, and its rollback.
+
+Each test continues with the state of the previous one.
+"""
 
 import time
 from functools import partial
@@ -8,22 +11,20 @@ import pytest
 from support import kind, resources
 from support.cli import EAST, WEST, isthmus
 from support.components import AGENT, GATEWAY, helm, images, pods_of, wait_rolled_out
-from support.lab import DEPLOY, MESHED, STATE, SYSTEM, apply, kubectl, node_address, replace_pods, run, wait_for, wait_ready
+from support.lab import MESHED, STATE, SYSTEM, apply, kubectl, node_address, replace_pods, wait_for, wait_ready
 from support.load import load, set_up
 
 CLUSTERS = ("east", "west")
-PREVIOUS = "4688807e"
-# The share of the requests that an upgrade may fail. db25686 has a single agent.
-RELEASES = {PREVIOUS: 0.0, "ba4e20ca": 0.0, "db25686": 0.02}
-OLDER = [pytest.param(commit, marks=pytest.mark.soak) for commit in RELEASES if commit != PREVIOUS]
+# Releases 0.3, 0.2 and 0.1, with the share of the requests that an upgrade may fail. db25686 has a single agent.
+RELEASES = {"4688807e": 0.0, "ba4e20ca": 0.0, "db25686": 0.02}
+pytestmark = pytest.mark.soak
 
 
-@pytest.fixture(scope="module", autouse=True, params=[PREVIOUS, *OLDER])
+@pytest.fixture(scope="module", autouse=True, params=RELEASES)
 def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
-    checkout = run(DEPLOY / "setup/release.sh", request.param, seconds=kind.CREATE_SECONDS).stdout.strip()
+    checkout = kind.build_release(request.param)
     lab.create(*"--clusters east,west --workers west=1 --set gateway.drainSeconds=30 --release".split(), checkout)
-    run("ln", "-sf", lab.binaries / "isthmus", STATE / "bin")
-    kind.load_build(lab.binaries, "next")
+    lab.offer_as_upgrade()
     resources.prepare_nodes()
     set_up()
     if request.param == "db25686":
@@ -62,13 +63,8 @@ def upgrade() -> str:
 def test_requests_continue_during_the_upgrade(release: str) -> None:
     with load() as results:
         output = upgrade()
-    assert f"kind-east: {MESHED}/client" in output
-    # In west, nodes redirect the connections. So its pods differ from new pods only by their version annotation.
-    # The workspace keeps the version of the previous release until the next one is prepared.
-    annotation = r"{.items[0].metadata.annotations.isthmus\.dev/sidecar-version}"
-    old_version = kubectl("-n", MESHED, "get", "pods", f"--output=jsonpath={annotation}").strip()
-    has_new_version = f"Upgraded to {old_version}:" not in output
-    assert (f"kind-west: {MESHED}/client" in output) == has_new_version
+    for cluster in CLUSTERS:
+        assert f"kind-{cluster}: {MESHED}/client" in output
     assert "routes" in kubectl("explain", "virtualservices.spec.hosts")
     assert images() == {"isthmus:next"}
     wait_for(direct_services, 1)

@@ -13,7 +13,7 @@ from support.components import AGENT, issue_short_certificates
 from support.lab import AMBIENT, MESHED, SYSTEM, clusters, docker, kubectl, nodes, replace_pods, run, wait_for
 from support.load import EACH_PROXY, load, wait_for_all
 
-pytestmark = pytest.mark.usefixtures("load_pods")
+pytestmark = pytest.mark.usefixtures("all_pods", "load_pods")
 LIFETIME_SECONDS, RENEWALS = 120, 4
 SHORT_LIVED = {"agent_listener", "gateway", "envoy", "ambient_pod"}
 
@@ -27,7 +27,7 @@ def kinds_with_a_short_valid_certificate() -> set[str]:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def short_certificates(load_pods: None) -> None:
+def short_certificates(all_pods: None, load_pods: None) -> None:
     issue_short_certificates(LIFETIME_SECONDS)
     # A node proxy keeps the certificate of a running pod until its renewal is due.
     replace_pods(AMBIENT, "server")

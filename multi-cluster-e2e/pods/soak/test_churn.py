@@ -13,7 +13,7 @@ from support.lab import AMBIENT, MESHED, address, applied, clusters, docker, hos
 from support.load import load, wait_for_all
 from workload import HTTP
 
-pytestmark = pytest.mark.usefixtures("load_pods")
+pytestmark = pytest.mark.usefixtures("few_pods", "load_pods")
 CHURN_SECONDS = 1800
 IDLE_EXPORTS = 2
 # Without pauses, the API servers and kube-proxies of the lab fall behind on two cores.

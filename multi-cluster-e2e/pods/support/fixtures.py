@@ -4,22 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from support import kind, load, machine, resources, sample
-from support.callers import CALLERS, PLAIN_AND_SIDECAR
-from support.lab import (
-    DEPLOY,
-    HERE,
-    NAMESPACES,
-    ROOT,
-    STATE,
-    WITH_NODE_PROXY,
-    WITHOUT_NODE_PROXY,
-    apply,
-    clusters,
-    kubectl,
-    nodes,
-    run,
-)
+from support import kind, load, resources, sample
+from support.lab import DEPLOY, HERE, ROOT, STATE, clusters, kubectl, nodes, run
 from support.observability import STORE
 
 
@@ -53,36 +39,38 @@ def workload_image(mesh: None) -> None:
 
 
 @pytest.fixture(scope="session")
-def sidecar_pods(lab: kind.Lab, workload_image: None) -> None:
-    """Clients and servers with and without a sidecar."""
+def no_outdated_pods(lab: kind.Lab, workload_image: None) -> None:
+    """Removes the shared pods of another build or workload from a kept lab."""
     assert len(nodes()) > 1, "these tests need a lab of their own; remove the running one: make kind-down"
-    deployed, current = STATE / "shared-pods", lab.build() + kind.fingerprint(*sorted(HERE.glob("workload/*.py")))
+    deployed = STATE / "shared-pods"
+    current = lab.build() + kind.fingerprint(*sorted(HERE.glob("workload/*.py")))
     if deployed.exists() and deployed.read_text() != current:
         resources.tear_down()
-    resources.deploy(WITHOUT_NODE_PROXY)
     deployed.write_text(current)
-    resources.wait_deployed(WITHOUT_NODE_PROXY, PLAIN_AND_SIDECAR)
+
+
+@pytest.fixture(scope="session")
+def sidecar_pods(no_outdated_pods: None) -> None:
+    """Clients, servers and ingress gateways, with and without a sidecar."""
+    resources.deploy_without_node_proxy()
 
 
 @pytest.fixture(scope="session")
 def all_pods(lab: kind.Lab, sidecar_pods: None) -> None:
     """Also ambient pods, a waypoint and a machine."""
-    resources.deploy(WITH_NODE_PROXY)
-    apply(*resources.waypoint())
-    if not machine.has_joined():
-        machine.create(lab.binaries)
-    resources.wait_deployed(NAMESPACES, CALLERS)
+    resources.deploy_with_node_proxy(lab.binaries)
 
 
 @pytest.fixture(scope="session")
-def load_pods(all_pods: None) -> None:
+def load_pods(no_outdated_pods: None) -> None:
+    """For `load()`. Its paths EACH_PROXY also need `all_pods`."""
     load.set_up()
 
 
 @pytest.fixture(scope="session")
-def few_pods(all_pods: None) -> None:
+def few_pods(no_outdated_pods: None) -> None:
     """Without ingress gateways, the waypoint and the machine, which slow down each rollout. No later test may need them."""
-    resources.remove_gateways_and_machine()
+    resources.deploy_without_gateways_and_machine()
 
 
 @pytest.fixture(scope="module")

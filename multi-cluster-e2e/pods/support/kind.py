@@ -15,6 +15,7 @@ OPTIONS = "--clusters east,west --workers west=1 --dual-stack --nftables east --
 VALUES = HERE / "values.yaml"
 # Exists in a lab of the tests. It has the fingerprint of the installed build, and is empty while the lab is of no use to other tests.
 INSTALLED = STATE / "tested-build"
+PREVIOUS_RELEASE = (HERE / "upgrade/previous-release").read_text().strip()
 # On a new machine, this includes the build of a node image.
 CREATE_SECONDS = 3600
 
@@ -41,12 +42,9 @@ def require_engine() -> None:
         pytest.skip("these tests require Docker")
 
 
-def load_build(binaries: Path, tag: str) -> None:
-    """Gives the nodes a second image `isthmus`."""
-    run("env", f"DOCKER_HOST={docker_host()}", DEPLOY / "images/build.sh", "--tag", tag, "--from", binaries)
-    layers = docker("image", "inspect", "--format={{.RootFS.Layers}}", "isthmus:kind", f"isthmus:{tag}").splitlines()
-    assert len(set(layers)) == 2, f"the lab already runs the build in {binaries}"
-    run(DEPLOY / "kind/load.sh", f"isthmus:{tag}")
+def build_release(commit: str) -> Path:
+    """Returns its checkout, which has the binaries in target/debug."""
+    return Path(run(DEPLOY / "setup/release.sh", commit, seconds=CREATE_SECONDS).stdout.strip())
 
 
 @dataclass
@@ -84,6 +82,14 @@ class Lab:
             for cluster in clusters():
                 wait_rolled_out(cluster)
         self.mark_installed()
+
+    def offer_as_upgrade(self) -> None:
+        """Gives a lab of an earlier release the CLI of this build, and its image as `isthmus:next`."""
+        run("ln", "-sf", self.binaries / "isthmus", STATE / "bin")
+        run("env", f"DOCKER_HOST={docker_host()}", DEPLOY / "images/build.sh", "--tag", "next", "--from", self.binaries)
+        layers = docker("image", "inspect", "--format={{.RootFS.Layers}}", "isthmus:kind", "isthmus:next").splitlines()
+        assert len(set(layers)) == 2, f"the lab already runs the build in {self.binaries}"
+        run(DEPLOY / "kind/load.sh", "isthmus:next")
 
     def reboot(self, node: str) -> None:
         """No daemon restores the routes, the packet filter and the simulated link of a node."""

@@ -45,5 +45,11 @@ def create(binaries: Path) -> None:
     shell("sed -i /access_log/s/false/true/ /etc/isthmus-node.toml; systemctl restart isthmus-node")
 
 
+def upgrade(binaries: Path) -> None:
+    """As in docs/tasks/machines.md."""
+    docker("cp", str(binaries / "isthmus-node"), f"{MACHINE_HOST}:/opt/")
+    shell("install /opt/isthmus-node /usr/local/bin/ && systemctl restart isthmus-node")
+
+
 def remove() -> None:
     docker("rm", "--force", "--volumes", MACHINE_APP, MACHINE_HOST)

@@ -2,10 +2,11 @@
 
 import json
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from support import machine
-from support.callers import LOCAL_PLAIN, PLAIN_AND_SIDECAR, POD_CALLERS, Caller
+from support.callers import CALLERS, LOCAL_PLAIN, PLAIN_AND_SIDECAR, POD_CALLERS, Caller
 from support.lab import (
     AMBIENT,
     HERE,
@@ -15,6 +16,8 @@ from support.lab import (
     PLAIN,
     POOL,
     WAYPOINT,
+    WITH_NODE_PROXY,
+    WITHOUT_NODE_PROXY,
     Json,
     apply,
     clusters,
@@ -195,15 +198,21 @@ def prepare_nodes() -> None:
 
 
 def deploy(namespaces: list[str]) -> None:
-    """Each namespace gets its clients, a server and an ingress gateway."""
+    """Each namespace gets its clients and a server."""
     callers = [Caller(cluster, namespace) for cluster in ("west", "east") for namespace in namespaces]
     for caller in callers:
         *namespace_and_files, pod = client(caller)
         apply(*namespace_and_files, *([pod] if caller in POD_CALLERS else []), cluster=caller.cluster)
+    for namespace in namespaces:
+        apply(*(machines() if namespace == MACHINE else server("server", namespace, args=["all"])))
     for caller in set(callers) & set(POD_CALLERS):
         wait_ready(caller.namespace, "client", caller.cluster)
+
+
+def deploy_with_ingress(namespaces: list[str]) -> None:
+    deploy(namespaces)
     for namespace in namespaces:
-        apply(*(machines() if namespace == MACHINE else server("server", namespace, args=["all"])), *ingress(namespace))
+        apply(*ingress(namespace))
 
 
 def wait_deployed(namespaces: list[str], callers: list[Caller]) -> None:
@@ -213,12 +222,32 @@ def wait_deployed(namespaces: list[str], callers: list[Caller]) -> None:
         wait_for(partial(LOCAL_PLAIN.call, "status", host(INGRESS, namespace)), 200)
 
 
-def remove_gateways_and_machine() -> None:
+def deploy_without_node_proxy() -> None:
+    deploy_with_ingress(WITHOUT_NODE_PROXY)
+    wait_deployed(WITHOUT_NODE_PROXY, PLAIN_AND_SIDECAR)
+
+
+def deploy_with_node_proxy(binaries: Path) -> None:
+    """The machine gets its node proxy from `binaries`."""
+    deploy_with_ingress(WITH_NODE_PROXY)
+    apply(*waypoint())
+    if not machine.has_joined():
+        machine.create(binaries)
+    wait_deployed(NAMESPACES, CALLERS)
+
+
+def deploy_without_gateways_and_machine() -> None:
+    """Removes them if an earlier test has created them."""
+    namespaces = [PLAIN, MESHED, AMBIENT]
     machine.remove()
-    kubectl("delete", "namespace", WAYPOINT, MACHINE, "--wait=false")
+    kubectl("delete", "namespace", WAYPOINT, MACHINE, "--ignore-not-found", "--wait=false")
     kinds = ",".join(f"{kind}.gateway.networking.k8s.io" for kind in VERSIONS["gateway.networking.k8s.io/v1"])
-    for namespace in (PLAIN, MESHED, AMBIENT):
+    for namespace in namespaces:
         kubectl("-n", namespace, "delete", kinds, "--all", "--wait=false")
+
+    deploy(namespaces)
+    for namespace in namespaces:
+        wait_reachable("server", namespace, POD_CALLERS)
 
 
 def tear_down(*more_namespaces: str) -> None:

@@ -1,31 +1,93 @@
-"""An upgrade to another image of the same programs, and the rollback of one cluster. `releases/test_releases.py` has earlier releases."""
+"""`isthmus upgrade` from the previous release, with sidecars, ambient pods, a waypoint and a machine.
+
+Each test continues with the state of the previous one. `releases/test_releases.py` has the earlier releases.
+"""
 
 import re
+from functools import partial
 
 import pytest
+import yaml
 
-from support import kind
+from support import kind, machine, resources
+from support.ambient import system
+from support.callers import LOCAL_AMBIENT, REMOTE_AMBIENT
 from support.cli import report
-from support.components import helm, images, wait_rolled_out
-from support.lab import MESHED
-from support.load import load
+from support.components import AGENT, helm, images, wait_rolled_out
+from support.lab import DEPLOY, MACHINE, MESHED, SYSTEM, applied, host, kubectl, replace_pods, wait_for
+from support.load import EACH_PROXY, load, set_up, wait_for_all
+from support.resources import resource
+
+OLD_IMAGE, NEW_IMAGE = "isthmus:kind", "isthmus:next"
 
 
-@pytest.mark.usefixtures("load_pods", "few_pods")
-def test_upgrade_and_rollback_fail_no_request(pytestconfig: pytest.Config) -> None:
-    assert pytestconfig.option.other_binaries, "name a second build with --other-binaries"
-    kind.load_build(pytestconfig.option.other_binaries, "next")
-    # West stays with that build. The next run in a kept lab replaces it.
-    kind.INSTALLED.write_text("next")
-    with load() as results:
+@pytest.fixture(scope="module", autouse=True)
+def previous_release(lab: kind.Lab) -> None:
+    previous = kind.Lab(kind.build_release(kind.PREVIOUS_RELEASE) / "target/debug")
+    previous.create(*kind.OPTIONS, "--values", kind.VALUES)
+    resources.prepare_nodes()
+    resources.deploy_without_node_proxy()
+    resources.deploy_with_node_proxy(previous.binaries)
+    set_up()
+    lab.offer_as_upgrade()
+
+
+def node_proxy_images() -> set[str]:
+    return set(system("get", "daemonset/isthmus-node", "-o", "jsonpath={..containers[*].image}").split())
+
+
+def has_new_version() -> bool:
+    """The workspace keeps the version of the previous release until the next one is prepared."""
+    annotation = r"{.items[0].metadata.annotations.isthmus\.dev/sidecar-version}"
+    old_version = kubectl("-n", MESHED, "get", "pods", "-l", "app=client", f"--output=jsonpath={annotation}")
+    return bool(old_version != yaml.safe_load((DEPLOY / "chart/Chart.yaml").read_text())["version"])
+
+
+def test_upgrade_fails_no_request() -> None:
+    with load(EACH_PROXY) as results:
         upgraded = report("upgrade", "--set=image.tag=next")
-        assert images() == {"isthmus:next"}
-        for release in ("isthmus", "isthmus-server"):
-            helm("rollback", release, "--wait", cluster="east")
-        wait_rolled_out("east")
-    assert (images("east"), images("west")) == ({"isthmus:kind"}, {"isthmus:next"})
+        for cluster in ("east", "west"):
+            wait_rolled_out(cluster)
+
+    assert images() == node_proxy_images() == {NEW_IMAGE}
     assert not results.failed("request", "lookup", "pod")
     assert report("snapshot", "inspect", upgraded["backup"])["clusterset"] == "lab"
+
     deployments = {re.sub(r"(-\w+){2}$", "", pod) for pod in upgraded["old_sidecars"]}
-    # Envoy's image is the same, and the pods in west have no init container with the image of Isthmus.
-    assert deployments == {f"kind-east: {MESHED}/{name}" for name in ("client", "east")}
+    in_east = {name for name in deployments if name.startswith("kind-east:")}
+    assert in_east == {f"kind-east: {MESHED}/{name}" for name in ("client", "east")}
+    # In west, nodes redirect the connections. So its pods differ from new pods only by their version annotation.
+    assert (deployments != in_east) == has_new_version()
+
+
+def test_machine_of_the_previous_release_follows_a_new_policy() -> None:
+    def are_allowed() -> list[bool]:
+        local = LOCAL_AMBIENT.call("status", host("server", MACHINE))
+        remote = REMOTE_AMBIENT.call("status", host("server", MACHINE, "clusterset"))
+        return [local == 200, remote == 200]
+
+    rule = {"from": [{"source": {"principals": ["east.lab/*"]}}]}
+    with applied(resource("AuthorizationPolicy", "only-east", MACHINE, rules=[rule])):
+        wait_for(are_allowed, [False, True])
+    wait_for(are_allowed, [True, True])
+
+
+def test_rollback_of_one_cluster_fails_no_request() -> None:
+    with load(EACH_PROXY) as results:
+        helm("rollback", "isthmus", "--wait", cluster="east")
+        wait_rolled_out("east")
+
+    agent_image = partial(kubectl, "-n", SYSTEM, "get", f"deployment/{AGENT}", "-o", "jsonpath={..containers[*].image}")
+    assert (agent_image(cluster="east"), agent_image(cluster="west")) == (OLD_IMAGE, NEW_IMAGE)
+    assert not results.failed("request", "lookup", "pod")
+
+
+def test_new_sidecars_and_machines_work_beside_old_ones(lab: kind.Lab) -> None:
+    """East runs the previous release again. In west, only the client gets a new sidecar."""
+    replace_pods(MESHED, "client")
+    machine.upgrade(lab.binaries)
+    wait_for_all(EACH_PROXY)
+
+    with load(EACH_PROXY) as results:
+        replace_pods(SYSTEM, AGENT)
+    assert not results.failures
