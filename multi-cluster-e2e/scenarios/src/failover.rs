@@ -34,7 +34,7 @@ const WAN: &str = "east-west=150ms,east-south=150ms,west-servers=0ms";
 const RETURN_TIMEOUT: Duration = Duration::from_secs(90);
 /// Number of concurrent requests of a sample over simulated links. Without their delay, concurrent
 /// requests would only queue for the CPU.
-const SAMPLE_CONCURRENCY: usize = 20;
+const SAMPLE_CONCURRENCY: usize = 10;
 
 /// Starts a lab in which `west` and `south` export the service, without a FailoverPolicy.
 pub async fn start_two_exporters(envoy: bool) -> anyhow::Result<Arc<Lab>> {

@@ -127,7 +127,6 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
         &[Proxy::Gateway]
     } {
         let spec = RequestJournalSpec {
-            clients: 40,
             rate: 400,
             requests_per_connection: Some(1),
             ..request_spec(&lab, *proxy).await?
