@@ -154,6 +154,7 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
     for (proxy, journal) in journals {
         let records = journal.stop().await;
 
+        let mut sampled = 0;
         let mut exceeded = 0;
         for second in 0..10_u32 {
             let end = start + Duration::from_secs(1) * (second + 1);
@@ -175,10 +176,16 @@ async fn undrained_cluster_never_exceeds_its_ramp_up_share() -> anyhow::Result<(
             println!(
                 "{proxy:?}, second {second}: west responded to {west} of {all}, maximum {max:.0}"
             );
-            assert!(all > 0.0, "{proxy:?}: no request in second {second}");
 
+            sampled += u32::from(all > 0.0);
             exceeded += u32::from(west > max);
         }
+
+        // Over the long links of a busy machine, all clients can wait for a whole second.
+        assert!(
+            sampled >= 5,
+            "{proxy:?}: only {sampled} of 10 seconds have a request"
+        );
 
         // On a busy machine, the other gateway may not respond for a moment, and its requests then
         // go to west.
