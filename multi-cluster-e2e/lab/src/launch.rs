@@ -2,16 +2,15 @@
 //! step waits until the next one can start, and the last step waits until the example commands
 //! work.
 
+mod first_calls;
+
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anyhow::Context;
 
 use crate::ca::write_secret;
-use crate::client::{dns, http};
 use crate::lab::{Lab, Progress};
 use crate::layout::create_private_dir;
 use crate::plan::LabSpec;
@@ -21,16 +20,10 @@ use crate::render::gateway::gateway_toml;
 use crate::render::manifests::{PodEntry, ServiceManifest, common_files, sample_files};
 use crate::render::prometheus::prometheus_yml;
 use crate::render::server::server_toml;
-use crate::samples::{ExportTo, NAMESPACE, samples};
 use crate::state::write_atomically;
-use crate::topology::{LabCluster, SERVICE_PORT, Trust};
-use crate::wait::{Condition, wait_until};
+use crate::topology::{LabCluster, Trust};
 use crate::{ca, envoy};
 
-/// How long a sample service may take to become callable after all processes are ready.
-const CONVERGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// After this time, an agent has reported its earlier calls.
-const CALLS_REPORTED: Duration = Duration::from_secs(6);
 /// Lifetime of a join token. The agents use theirs at once.
 const TOKEN_SECONDS: u64 = 600;
 /// The number of the pod that [`add_exporter`] adds to a cluster, after those of the samples.
@@ -123,7 +116,7 @@ pub(crate) async fn start_all(
     }
     if spec.samples {
         progress("waiting until every cluster can call the services exported to it");
-        wait_samples_callable(lab).await?;
+        first_calls::wait_samples_callable(lab).await?;
     }
     lab.save()
 }
@@ -316,93 +309,4 @@ pub fn add_exporter(lab: &Lab, cluster: &str, service: &str) -> anyhow::Result<(
         cluster.id.as_str(),
         &ServiceManifest::exported(cluster, service, pod),
     )
-}
-
-/// Waits until every sample service can be called from every cluster that it is exported to.
-async fn wait_samples_callable(lab: &Lab) -> anyhow::Result<()> {
-    if call_samples(lab).await? {
-        return Ok(());
-    }
-    // The services count as down for a minute if the last report about their calls contains these
-    // failures.
-    tokio::time::sleep(CALLS_REPORTED).await;
-    call_samples(lab).await.map(drop)
-}
-
-/// Calls the sample services until each has answered. Returns whether the first calls succeeded.
-async fn call_samples(lab: &Lab) -> anyhow::Result<bool> {
-    let ids = lab.cluster_ids();
-
-    let mut at_once = true;
-    for (index, exporter) in lab.topology().clusters.iter().enumerate() {
-        for sample in samples(index, &ids) {
-            if edited_by_user(lab, exporter, sample.name) {
-                continue;
-            }
-
-            for importer in &lab.topology().clusters {
-                let exported = match &sample.export_to {
-                    ExportTo::NoCluster => false,
-                    ExportTo::AllClusters => true,
-                    ExportTo::Cluster(cluster) => cluster == &importer.id,
-                };
-                if exported && importer.has_path_to(exporter) {
-                    at_once &= wait_callable(lab, importer, sample.name, sample.headless).await?;
-                }
-            }
-        }
-    }
-
-    Ok(at_once)
-}
-
-/// Whether the user of an earlier lab in this directory has changed a sample's manifest.
-fn edited_by_user(lab: &Lab, exporter: &LabCluster, service: &str) -> bool {
-    let Ok(sample) = lab.sample_manifest(exporter.id.as_str(), service) else {
-        return true;
-    };
-    let text =
-        std::fs::read_to_string(exporter.manifests.join(sample.file_name())).unwrap_or_default();
-    text != sample.to_yaml()
-}
-
-/// Returns whether the first call succeeded. A headless service is not called, but its name must be
-/// resolved.
-async fn wait_callable(
-    lab: &Lab,
-    importer: &LabCluster,
-    service: &str,
-    headless: bool,
-) -> anyhow::Result<bool> {
-    let host = format!("{service}.{NAMESPACE}.svc.clusterset.local");
-    let url = format!("http://{host}:{SERVICE_PORT}/");
-    let failed = AtomicBool::new(false);
-
-    let poll = || async {
-        lab.expect_running(&importer.agent_name())?;
-        lab.expect_running(&importer.gateway_name())?;
-
-        let answer = match dns::query(importer.dns, &host, "A").await {
-            Ok(answer) => answer,
-            Err(error) => return Ok(Condition::NotMet(format!("{error:#}"))),
-        };
-        if answer.addresses().is_empty() {
-            return Ok(Condition::NotMet(answer.brief()));
-        }
-
-        if headless {
-            return Ok(Condition::Met(()));
-        }
-
-        let called = http::get(importer, &url)
-            .await
-            .and_then(|response| response.backend());
-        failed.fetch_or(called.is_err(), Ordering::Relaxed);
-        Ok(Condition::from_result(called.map(drop)))
-    };
-
-    let what = format!("{service} to be callable from {}", importer.id);
-    let waited = wait_until(&what, CONVERGE_TIMEOUT, poll).await;
-    waited.map_err(|error| lab.with_log(&error, &importer.agent_name()))?;
-    Ok(!failed.into_inner())
 }
