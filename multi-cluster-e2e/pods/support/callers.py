@@ -8,7 +8,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from support.lab import AMBIENT, MACHINE, MACHINE_APP, MESHED, PLAIN, POOL, docker, kubectl, pod_field, wait_for
+from support import clients
+from support.lab import AMBIENT, MACHINE, MACHINE_APP, MESHED, PLAIN, POOL, docker, docker_host, pod_field, run, wait_for
 
 
 @dataclass(frozen=True)
@@ -19,15 +20,19 @@ class Caller:
     def __str__(self) -> str:
         return f"{self.cluster}/{self.namespace}"
 
-    def exec(self, *command: str, stdin: str = "") -> str:
+    def inside(self, *command: str) -> clients.Command:
         if self.namespace == MACHINE:
-            return docker("exec", "-i", MACHINE_APP, *command, stdin=stdin)
+            return ("docker", "--host", docker_host(), "exec", "-i", MACHINE_APP, *command)
         in_client = ("-n", self.namespace, "exec", "-i", "deployment/client", "-c", "app", "--")
-        return kubectl(*in_client, *command, cluster=self.cluster, stdin=stdin)
+        return ("kubectl", "--context", f"kind-{self.cluster}", *in_client, *command)
+
+    def exec(self, *command: str, stdin: str = "") -> str:
+        return run(*self.inside(*command), stdin=stdin).stdout
 
     def call_at(self, calls: Sequence[Sequence[object]], concurrency: int = 1000) -> list[Any]:
         """Each call is its start in seconds, a function of `workload`, and the arguments."""
-        return list(json.loads(self.exec("python3", "-m", "workload.client", str(concurrency), stdin=json.dumps(calls))))
+        command = self.inside("python3", "-m", "workload.client", str(concurrency))
+        return list(json.loads(clients.ask(command, json.dumps(calls))))
 
     def call_all(self, calls: Sequence[Sequence[object]], interval_seconds: float = 0.01) -> list[Any]:
         return self.call_at([(index * interval_seconds, *call) for index, call in enumerate(calls)])

@@ -30,11 +30,14 @@ NAMESPACES = WITHOUT_NODE_PROXY + WITH_NODE_PROXY
 # The containers of the virtual machine: one with systemd, and one with the workload in the same network namespace.
 MACHINE_HOST, MACHINE_APP = "west-machine", "west-machine-app"
 POOL = ThreadPoolExecutor(32)
+COMMAND_SECONDS = 600
 
 Json = dict[str, Any]
 
 
-def run(*command: str | Path, stdin: str = "", check: bool = True, seconds: int = 600) -> subprocess.CompletedProcess[str]:
+def run(
+    *command: str | Path, stdin: str = "", check: bool = True, seconds: int = COMMAND_SECONDS
+) -> subprocess.CompletedProcess[str]:
     result = subprocess.run(command, input=stdin, capture_output=True, text=True, env=ENVIRONMENT, timeout=seconds, check=False)
     assert result.returncode == 0 or not check, f"{command}: {result.stderr}"
     return result

@@ -1,6 +1,7 @@
-"""Runs calls side by side. Input: a JSON list of `[start in seconds, module.function, argument...]`. Output: their results.
+"""Runs calls side by side, for each line of its input. The optional argument is the maximum number of concurrent calls.
 
-The optional argument is the maximum number of concurrent calls.
+A line is a JSON list of `[start in seconds, module.function, argument...]`. The answer is an empty line at once, and then a line
+with the results.
 """
 
 import importlib
@@ -8,26 +9,46 @@ import json
 import os
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from typing import Any
 
 from workload import QUIET_SECONDS
 
 
-def main() -> None:
-    calls = json.load(sys.stdin)
-    pool, runs, began = ThreadPoolExecutor(int(sys.argv[1]) if sys.argv[1:] else len(calls)), [], time.monotonic()
+def result(run: Future[Any]) -> Any:
+    error = run.exception() if run.done() else TimeoutError()
+    return {"error": " ".join(repr(error).split())[:200]} if error else run.result()
+
+
+def run_all(calls: list[list[Any]]) -> list[Any]:
+    pool = ThreadPoolExecutor(int(sys.argv[1]) if sys.argv[1:] else len(calls))
+    began = time.monotonic()
+
+    runs = []
     for start, name, *arguments in calls:
         time.sleep(max(0, began + start - time.monotonic()))
         module, function = name.split(".")
         runs.append(pool.submit(getattr(importlib.import_module(f"workload.{module}"), function), *arguments))
+
     # A call of `Caller.during` lasts as long as its test.
     wait(runs, QUIET_SECONDS + 60 if len(runs) > 1 else None)
-    errors = [run.exception() if run.done() else TimeoutError() for run in runs]
-    results = [
-        {"error": " ".join(repr(error).split())[:200]} if error else run.result() for run, error in zip(runs, errors, strict=True)
-    ]
-    print(json.dumps(results), flush=True)
-    os._exit(0)
+    return [result(run) for run in runs]
+
+
+def main() -> None:
+    importlib.import_module("workload.calls")
+    for line in sys.stdin:
+        print(flush=True)
+
+        # The end of the child closes the connections of its calls, and ends those that hang.
+        if os.fork() == 0:
+            os.dup2(os.open(os.devnull, os.O_RDONLY), sys.stdin.fileno())
+            print(json.dumps(run_all(json.loads(line))), flush=True)
+            os._exit(0)
+
+        _, status = os.wait()
+        if status != 0:
+            sys.exit(1)
 
 
 main()
