@@ -70,11 +70,12 @@ def run_part(part: Part, commit: str | None) -> Outcome:
     return Outcome("passed", seconds=seconds)
 
 
-def run_parts(candidates: list[Candidate], seconds: float, outcomes: dict[str, Outcome]) -> None:
+def run_parts(candidates: list[Candidate], seconds: float, keeps_lab: bool, outcomes: dict[str, Outcome]) -> None:
     commit = record.tested_commit()
-    is_lab_damaged = False
+    # The lab of an earlier run has an unknown state.
+    is_lab_damaged = True
     while candidate := take_next(candidates, seconds):
-        if is_lab_damaged:
+        if is_lab_damaged and not keeps_lab:
             remove_lab()
 
         [part] = named([candidate.name])
@@ -102,7 +103,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--minutes", type=float, default=math.inf, help="the time for the parts, without their builds")
     parser.add_argument("--dry-run", action="store_true", help="only print the parts that would run")
     parser.add_argument("--list", action="store_true", help="only print the names of the parts, as JSON")
-    parser.add_argument("--keep", action="store_true", help="keep the last kind lab")
+    parser.add_argument("--keep", action="store_true", help="use a kept kind lab, and keep it also after a failure")
 
     arguments = parser.parse_args()
     try:
@@ -137,10 +138,8 @@ def main() -> int:
         print_outcomes(arguments.parts, outcomes)
         return 0
 
-    # A lab of an earlier run has an unknown state.
-    remove_lab()
     try:
-        run_parts(candidates, seconds, outcomes)
+        run_parts(candidates, seconds, arguments.keep, outcomes)
     except KeyboardInterrupt:
         return 130
     finally:

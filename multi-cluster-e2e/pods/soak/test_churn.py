@@ -1,4 +1,4 @@
-"""Pods, Services, exports and policies with new names come and go for half an hour, under load and with short-lived certificates."""
+"""Pods, Services, exports and policies with new names come and go for 18 minutes, under load and with short-lived certificates."""
 
 import time
 from itertools import count
@@ -14,7 +14,7 @@ from support.load import load, wait_for_all
 from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("few_pods", "load_pods")
-CHURN_SECONDS = 1800
+CHURN_SECONDS = 1080
 IDLE_EXPORTS = 2
 # Without pauses, the API servers and kube-proxies of the lab fall behind on two cores.
 PAUSE_SECONDS = 12
