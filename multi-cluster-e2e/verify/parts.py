@@ -108,6 +108,7 @@ E2E_WITH_FEW_PODS = [phase(name) for name in ("disruption", "nat", "global-dns")
 SOAK_IN_SHARED_LAB = [
     on_pods("http-proxy", programs=("squid",)),
     on_pods("databases"),
+    on_pods("monitoring"),
     on_pods("flagger"),
     on_pods("alerts"),
     on_pods("outages"),

@@ -47,7 +47,7 @@ def signal_proxy(namespace: str, app: str, signal: str) -> None:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def faults(sidecar_pods: None, collectors: None) -> Iterator[None]:
+def faults(observed_pods: None) -> Iterator[None]:
     # The traffic of earlier tests counts for five minutes.
     wait_for(lambda: [expected for expected in EXPECTED if fires(*expected)], [], 330)
     route = {

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from support import kind, load, resources, sample
-from support.lab import DEPLOY, HERE, ROOT, STATE, clusters, kubectl, nodes, run
+from support.lab import DEPLOY, HERE, ROOT, STATE, WITHOUT_NODE_PROXY, clusters, kubectl, nodes, run
 from support.observability import STORE
 
 
@@ -75,9 +75,21 @@ def few_pods(no_outdated_pods: None) -> None:
 
 @pytest.fixture(scope="module")
 def collectors(mesh: None) -> Iterator[None]:
-    """Prometheus, Jaeger and a sample with constant traffic. They would slow down all later tests."""
+    """Prometheus, Jaeger and a sample with constant traffic. They would slow down all later tests.
+
+    It removes the shared pods. After the transparency test, these have 30,000 series, which overload Prometheus on two cores.
+    """
+    resources.tear_down()
     run(DEPLOY / "kind/telemetry/deploy.sh")
     yield
     for cluster in clusters():
         kubectl("delete", "clusterrole,clusterrolebinding", "prometheus", cluster=cluster)
         kubectl("delete", "namespace", "observability", STORE, "--wait=false", cluster=cluster)
+
+
+@pytest.fixture(scope="module")
+def observed_pods(no_outdated_pods: None, collectors: None) -> None:
+    """New clients and servers, with and without a sidecar."""
+    resources.deploy(WITHOUT_NODE_PROXY)
+    for namespace in WITHOUT_NODE_PROXY:
+        resources.wait_reachable("server", namespace)

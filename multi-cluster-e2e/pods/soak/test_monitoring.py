@@ -11,7 +11,7 @@ from support.observability import IMPORTED, STORE, edges, get, send, sums
 from support.resources import resource, server
 from workload import HTTP
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("sidecar_pods", "collectors")]
+pytestmark = pytest.mark.usefixtures("observed_pods")
 
 
 def test_requests_are_counted_exactly() -> None:
