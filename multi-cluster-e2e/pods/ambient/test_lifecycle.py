@@ -76,7 +76,8 @@ def test_descriptors_return_after_pods_have_ended() -> None:
 
     before = namespaces()
     with applied(deployment("short", AMBIENT, container(command=["sleep", "infinity"]), replicas=5)):
-        wait_for(namespaces, before + 5)
+        # Both the node proxy and the setup process of the node hold the namespace of each pod.
+        wait_for(namespaces, before + 2 * 5)
     # Listeners and connections keep the namespace of their pod open.
     wait_for(namespaces, before)
 
