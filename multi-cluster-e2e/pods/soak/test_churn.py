@@ -9,20 +9,29 @@ import pytest
 from support import resources
 from support.callers import LOCAL, LOCAL_AMBIENT, REMOTE, REMOTE_AMBIENT, REMOTE_PLAIN
 from support.components import issue_short_certificates
-from support.lab import AMBIENT, MESHED, address, applied, clusters, docker, host, nodes, wait_ready
-from support.load import load, wait_for_all
+from support.lab import AMBIENT, MESHED, address, applied, apply, clusters, docker, host, nodes, wait_ready
+from support.load import load, set_up, wait_for_all
 from workload import HTTP
 
-pytestmark = pytest.mark.usefixtures("few_pods", "load_pods")
 CHURN_SECONDS = 1080
 IDLE_EXPORTS = 2
 # Without pauses, the API servers and kube-proxies of the lab fall behind on two cores.
 PAUSE_SECONDS = 12
-# By how many kB the median of the last third may exceed that of the middle third. The Raft log and the audit log of a server are
+# By how many kB the median of the last third may exceed that of the middle third. The logs and the history of a server are
 # bounded, but do not reach their bounds in this time.
-TOLERANCE_KB, SERVER_TOLERANCE_KB = 3072, 12288
+TOLERANCE_KB, SERVER_TOLERANCE_KB = 3072, 6144
 
 Usage = dict[str, tuple[int, int]]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def only_needed_pods(no_outdated_pods: None) -> None:
+    """With the pods of earlier tests, a new workload keeps two slow cores busy for longer than a request waits."""
+    resources.tear_down("demo")
+    set_up()
+    for caller in (LOCAL_AMBIENT, REMOTE_AMBIENT):
+        apply(*resources.client(caller), cluster=caller.cluster)
+        wait_ready(caller.namespace, "client", caller.cluster)
 
 
 def usage() -> Usage:
@@ -66,7 +75,8 @@ def test_churn_fails_no_request_and_leaks_nothing() -> None:
     issue_short_certificates(120)
     samples: list[Usage] = []
     deadline = time.monotonic() + CHURN_SECONDS
-    with load() as results:
+    # The new workloads test the webhook.
+    with load(creates_pods=False) as results:
         for number in count():
             samples.append(usage())
             if time.monotonic() >= deadline:

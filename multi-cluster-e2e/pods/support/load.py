@@ -59,6 +59,7 @@ def set_up() -> None:
     for caller in BETWEEN_CLUSTERS:
         pods, service, export = resources.server(caller.cluster, caller.namespace, resources=resources.CPU_SHARE)
         pods["spec"]["template"]["spec"]["nodeSelector"] = resources.ON_CONTROL_PLANE
+        pods["spec"]["template"]["metadata"]["annotations"] = resources.PROXY_CPU_SHARE
         service["spec"]["ipFamilyPolicy"] = "PreferDualStack"
         strict = resources.resource("PeerAuthentication", "load", selector=pods["spec"]["selector"], mtls={"mode": "STRICT"})
         apply(

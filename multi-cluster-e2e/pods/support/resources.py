@@ -55,6 +55,8 @@ INGRESS = "edge-isthmus"
 TERMINATED_TLS = 7443
 # Without it, a pod gets no CPU time for seconds while a rollout keeps all cores busy.
 CPU_SHARE = {"requests": {"cpu": "50m"}}
+# With the lab's default of 10m, the processes of a test starve a sidecar until its connect timeout of 5 s expires.
+PROXY_CPU_SHARE = {"isthmus.dev/proxy-cpu": CPU_SHARE["requests"]["cpu"]}
 
 
 def resource(kind: str, name: str, namespace: str = MESHED, **spec: Any) -> Json:
@@ -89,11 +91,7 @@ def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, 
     pod["nodeSelector"] = ON_CONTROL_PLANE if name == "client" else {SERVERS_LABEL: "true"}
     template: Json = {"metadata": {"labels": labels}, "spec": pod}
     if namespace == MESHED and name in ("client", "server"):
-        # With the lab's default of 10m, the processes of a test starve the sidecar until its connect timeout of 5 s expires.
-        template["metadata"]["annotations"] = {
-            "isthmus.dev/proxy-cpu": CPU_SHARE["requests"]["cpu"],
-            "isthmus.dev/refuse-when-closed": str(CLOSED),
-        }
+        template["metadata"]["annotations"] = PROXY_CPU_SHARE | {"isthmus.dev/refuse-when-closed": str(CLOSED)}
     return resource("Deployment", name, namespace, replicas=replicas, selector={"matchLabels": labels}, template=template)
 
 
