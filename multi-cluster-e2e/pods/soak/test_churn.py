@@ -11,7 +11,7 @@ from support.callers import LOCAL, LOCAL_AMBIENT, REMOTE, REMOTE_AMBIENT, REMOTE
 from support.components import issue_short_certificates
 from support.lab import AMBIENT, MESHED, address, applied, apply, clusters, docker, host, nodes, wait_ready
 from support.load import load, set_up, wait_for_all
-from workload import HTTP
+from workload import HTTP, TCP
 
 CHURN_SECONDS = 1080
 IDLE_EXPORTS = 2
@@ -50,6 +50,8 @@ def call_new_workload(number: int) -> None:
     """Creates an exported Deployment and some more exports, calls the pod by its name and its address, and deletes all of it."""
     name, namespace = f"churn-{number}", (MESHED, AMBIENT)[number % 2]
     pods, service, export = resources.server(name, namespace, resources=resources.CPU_SHARE)
+    # With all twelve ports, the updates of kube-proxy and the sidecars can starve the gateways of CPU time.
+    service["spec"]["ports"] = [port for port in service["spec"]["ports"] if port["port"] in (HTTP, TCP)]
     pods["spec"]["template"]["spec"]["serviceAccountName"] = name
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name, "namespace": namespace}}
     rules = [{"to": [{"operation": {"ports": [str(HTTP)], "paths": [f"/{name}"]}}]}]
