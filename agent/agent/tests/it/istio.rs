@@ -83,10 +83,15 @@ async fn apply(sidecar: &mut Sidecar, resources: &[Value]) {
         .wait_stat("cluster_manager.warming_clusters", 0)
         .await;
 
-    sidecar
-        .envoy
-        .wait_stat("listener_manager.total_listeners_warming", 0)
-        .await;
+    // The end of a drain closes the client's idle connections, and could reset a request.
+    for gauge in [
+        "listener_manager.total_listeners_warming",
+        "listener_manager.total_listeners_draining",
+        "listener_manager.total_filter_chains_draining",
+    ] {
+        sidecar.envoy.wait_stat(gauge, 0).await;
+    }
+
     exchange(sidecar.address("idle"), "", "/", "").await;
 }
 
