@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 
 use crate::client::{dns, http};
 use crate::lab::Lab;
@@ -91,11 +91,11 @@ async fn wait_configured(lab: &Lab, import: &Import<'_>) -> anyhow::Result<()> {
 
     let has_port = async || {
         let status = lab.observer().status(importer.gateway_http).await?;
-        let mut ports = status["egress"].as_array().into_iter().flatten();
+        let egress = status.get("egress").context("its status has no ports")?;
+        let mut ports = egress.as_array().into_iter().flatten();
         ensure!(
-            ports.any(|port| port["service"] == service),
-            "its ports are {}",
-            status["egress"]
+            ports.any(|port| port.get("service").is_some_and(|name| *name == service)),
+            "its ports are {egress}"
         );
         Ok(())
     };
