@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use serde_json::Value;
 
 use crate::client::{dns, http};
 use crate::lab::Lab;
@@ -20,6 +21,7 @@ const CALLS_REPORTED: Duration = Duration::from_secs(6);
 /// A sample service, and a cluster that can call it.
 struct Import<'a> {
     importer: &'a LabCluster,
+    exporter: &'a LabCluster,
     service: &'static str,
     is_headless: bool,
 }
@@ -63,6 +65,7 @@ fn imports(lab: &Lab) -> Vec<Import<'_>> {
                 if is_exported && importer.has_path_to(exporter) {
                     imports.push(Import {
                         importer,
+                        exporter,
                         service: sample.name,
                         is_headless: sample.headless,
                     });
@@ -84,31 +87,44 @@ fn edited_by_user(lab: &Lab, exporter: &LabCluster, service: &str) -> bool {
     text != sample.to_yaml()
 }
 
-/// Waits until the importer's gateway has a port for the service.
+/// Waits until the importer's agent knows this export, and its gateway has a port for the service.
+/// The port alone could be that of another exporter.
 async fn wait_configured(lab: &Lab, import: &Import<'_>) -> anyhow::Result<()> {
     let importer = import.importer;
     let service = format!("{NAMESPACE}/{}", import.service);
+    let exporter = import.exporter.id.as_str();
 
-    let has_port = async || {
-        let status = lab.observer().status(importer.gateway_http).await?;
-        let egress = status.get("egress").context("its status has no ports")?;
-        let mut ports = egress.as_array().into_iter().flatten();
+    let is_configured = async || {
+        let agent = lab.observer().status(importer.agent_http).await?;
+        let imported = entry(&agent, "imports", &service).context("the agent has no import")?;
         ensure!(
-            ports.any(|port| port.get("service").is_some_and(|name| *name == service)),
-            "its ports are {egress}"
+            elements(imported, "clusters").any(|cluster| cluster == exporter),
+            "the agent has {imported}"
         );
+
+        let gateway = lab.observer().status(importer.gateway_http).await?;
+        entry(&gateway, "egress", &service).context("the gateway has no port")?;
         Ok(())
     };
     let poll = || async {
         lab.expect_running(&importer.agent_name())?;
         lab.expect_running(&importer.gateway_name())?;
-        Ok(Condition::from_result(has_port().await))
+        Ok(Condition::from_result(is_configured().await))
     };
 
-    let what = format!("the gateway of {} to import {service}", importer.id);
+    let what = format!("{} to import {service} from {exporter}", importer.id);
     let waited = wait_until(&what, CONVERGE_TIMEOUT, poll).await;
     waited.map_err(|error| lab.with_log(&error, &importer.agent_name()))?;
     Ok(())
+}
+
+fn elements<'a>(object: &'a Value, field: &str) -> std::slice::Iter<'a, Value> {
+    let array = object.get(field).and_then(Value::as_array);
+    array.map(|array| array.iter()).unwrap_or_default()
+}
+
+fn entry<'a>(status: &'a Value, list: &str, service: &str) -> Option<&'a Value> {
+    elements(status, list).find(|entry| entry.get("service").is_some_and(|name| name == service))
 }
 
 /// Calls the services until each has answered. Returns whether the first calls succeeded.
