@@ -62,7 +62,7 @@ if [ "$verb" = down ]; then
     # Also removes the context if the cluster no longer exists.
     one_at_a_time "$cache/.kubeconfig.lock"
     "$kind" delete cluster --quiet --name "$name" --kubeconfig "$kubeconfig" || fail "could not delete the cluster $name"
-    rm -f "$cache/$name".*conflist "$cache/$name.kubeconfig"
+    rm -rf "$cache/$name".*conflist "$cache/$name.kubeconfig" "$cache/$name.patches"
     exit 0
 fi
 [ "$verb" = up ] || usage "unknown command $verb"
@@ -147,8 +147,17 @@ describe_node() {
    "ipam": {"type": "host-local", "ranges": [$ranges], "routes": [$routes]}},
   {"type": "portmap", "capabilities": {"portMappings": true}}]}
 JSON
-    echo "  extraMounts: [{hostPath: \"$cache/$name.$1.conflist\", containerPath: /etc/cni/net.d/10-bridge.conflist}]"
+    echo "  extraMounts:"
+    echo "  - {hostPath: \"$cache/$name.$1.conflist\", containerPath: /etc/cni/net.d/10-bridge.conflist}"
+    echo "  - {hostPath: \"$cache/$name.patches\", containerPath: /kind/patches}"
 }
+# A request is also the pod's weight on a busy machine. With kubeadm's 650m for the control plane, a gateway with 50m gets less CPU
+# time than it needs during a rollout. With similar requests, the busiest pods wait, and those are the API server and the controllers.
+mkdir -p "$cache/$name.patches"
+for request in kube-apiserver=60m etcd=30m kube-controller-manager=30m kube-scheduler=20m; do
+    component=${request%=*}
+    echo "spec: {containers: [{name: $component, resources: {requests: {cpu: ${request#*=}}}}]}" >"$cache/$name.patches/$component.yaml"
+done
 config=$(mktemp "$cache/.$name.XXXXXX")
 trap 'rm -f "$config"' EXIT
 trap 'exit 130' INT
@@ -185,6 +194,9 @@ if [ -z "${ISTHMUS_NODE_IMAGE:-}" ]; then
   kind: InitConfiguration
   nodeRegistration: {kubeletExtraArgs: {housekeeping-interval: 1m}}
 - |
+  kind: InitConfiguration
+  patches: {directory: /kind/patches}
+- |
   apiVersion: kubeadm.k8s.io/v1beta3
   kind: JoinConfiguration
   nodeRegistration: {kubeletExtraArgs: {housekeeping-interval: 1m}}
@@ -209,6 +221,11 @@ fi
 output=$("$kind" create cluster --image "$image" --config "$config" --kubeconfig "$cache/$name.kubeconfig" --wait 120s 2>&1) ||
     fail "kind could not create the cluster $name: $output"
 connect_nodes
+# By default, a busy kubelet and containerd leave the pods a third of the node's CPU time. These weights leave them two thirds.
+[ -n "${ISTHMUS_NODE_IMAGE:-}" ] || for node in $(seq 0 "$workers"); do
+    docker exec "$(node_name "$node")" sh -ec \
+        'systemctl set-property kubelet.slice CPUWeight=400; systemctl set-property kubelet.service CPUWeight=50'
+done
 # A ready node does not yet have the default service account and a running CoreDNS.
 in_node() {
     docker exec "$name-control-plane" kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=0 "$@" >/dev/null
@@ -222,7 +239,7 @@ fi
 [ "$proxy_mode" = iptables ] || docker exec --env KUBECONFIG=/etc/kubernetes/admin.conf "$name-control-plane" sh -ec \
     'kubectl -n kube-system get configmap kube-proxy -o yaml | sed "/^ *clusterCIDR:/d" | kubectl replace -f - >/dev/null'
 # Without a request, kube-proxy can take more than 10 s for an update on a busy machine.
-in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=200m
+in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=50m
 in_node wait --for=create serviceaccount/default --timeout=120s &&
     in_node -n kube-system rollout status deployment/coredns --timeout=120s ||
     fail "the cluster $name was created, but CoreDNS does not become ready; run: kubectl -n kube-system describe pods"
