@@ -4,7 +4,7 @@ import json
 import subprocess
 from typing import Any
 
-from support.lab import ENVIRONMENT, STATE, kubectl, run
+from support.lab import COMMAND_SECONDS, ENVIRONMENT, STATE, kubectl, run
 
 EAST, WEST = "--context=kind-east", "--context=kind-west"
 # The objects of each cluster before the installation.
@@ -18,15 +18,15 @@ def start(*arguments: str) -> subprocess.Popen[str]:
     return subprocess.Popen(["isthmus", *arguments], env=ENVIRONMENT, cwd="/", stdout=pipe, stderr=pipe, text=True)
 
 
-def isthmus(*arguments: str) -> str:
+def isthmus(*arguments: str, seconds: int = COMMAND_SECONDS) -> str:
     process = start(*arguments)
-    output, progress = process.communicate(timeout=600)
+    output, progress = process.communicate(timeout=seconds)
     assert process.returncode == 0, progress + output
     return output
 
 
-def report(*arguments: str) -> Any:
-    return json.loads(isthmus(*arguments, "--output=json"))
+def report(*arguments: str, seconds: int = COMMAND_SECONDS) -> Any:
+    return json.loads(isthmus(*arguments, "--output=json", seconds=seconds))
 
 
 def problems() -> dict[str, str]:
@@ -37,7 +37,7 @@ def problems() -> dict[str, str]:
 
 def fails(*arguments: str, cause: str, next_step: str) -> None:
     process = start(*arguments)
-    output = "".join(reversed(process.communicate(timeout=600)))
+    output = "".join(reversed(process.communicate(timeout=COMMAND_SECONDS)))
     assert process.returncode not in (0, 101), output
     after_cause = output.partition(cause)[2]
     assert next_step in after_cause, output

@@ -14,22 +14,47 @@ from support.ambient import system
 from support.callers import LOCAL_AMBIENT, REMOTE_AMBIENT
 from support.cli import report
 from support.components import AGENT, helm, images, wait_rolled_out
-from support.lab import DEPLOY, MACHINE, MESHED, SYSTEM, applied, host, kubectl, replace_pods, wait_for
+from support.lab import (
+    AMBIENT,
+    DEPLOY,
+    MACHINE,
+    MESHED,
+    SYSTEM,
+    WAYPOINT,
+    WITH_NODE_PROXY,
+    applied,
+    apply,
+    host,
+    kubectl,
+    replace_pods,
+    wait_for,
+    wait_ready,
+)
 from support.load import EACH_PROXY, load, set_up, wait_for_all
 from support.resources import resource
 
 OLD_IMAGE, NEW_IMAGE = "isthmus:kind", "isthmus:next"
+# For the rollouts of all components in both clusters, one after another.
+UPGRADE_SECONDS = 1200
 
 
 @pytest.fixture(scope="module", autouse=True)
 def previous_release(lab: kind.Lab) -> None:
     previous = kind.Lab(kind.build_release(kind.PREVIOUS_RELEASE) / "target/debug")
-    previous.create(*kind.OPTIONS, "--values", kind.VALUES)
+    previous.create(*kind.OPTIONS, "--values", kind.VALUES, "--set", "globalDns.enabled=false")
     resources.prepare_nodes()
-    resources.deploy_without_node_proxy()
-    resources.deploy_with_node_proxy(previous.binaries)
     set_up()
+
+    # Only the pods of EACH_PROXY. With all shared pods, a rollout of unoptimized binaries overloads two cores.
+    resources.deploy([MESHED, *WITH_NODE_PROXY])
+    apply(*resources.ingress(MESHED), *resources.waypoint())
+    machine.create(previous.binaries)
     lab.offer_as_upgrade()
+
+    for namespace in (MESHED, AMBIENT, WAYPOINT):
+        wait_ready(namespace, "server")
+    wait_ready(MESHED, resources.INGRESS)
+    wait_ready(WAYPOINT, "waypoint-isthmus")
 
 
 def node_proxy_images() -> set[str]:
@@ -45,7 +70,7 @@ def has_new_version() -> bool:
 
 def test_upgrade_fails_no_request() -> None:
     with load(EACH_PROXY) as results:
-        upgraded = report("upgrade", "--set=image.tag=next")
+        upgraded = report("upgrade", "--set=image.tag=next", seconds=UPGRADE_SECONDS)
         for cluster in ("east", "west"):
             wait_rolled_out(cluster)
 
