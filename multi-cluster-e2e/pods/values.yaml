@@ -3,7 +3,8 @@ ambient: {enabled: true, machines: true, istioLabel: true, accessLog: true, drai
 # With the default requests, a rollout preempts the pods of the tests on a node with two cores.
 agent: {resources: {requests: {cpu: 50m}}}
 gateway:
-  resources: {requests: {cpu: 50m}}
+  # Each request between the clusters passes it, so it must outweigh the agents and the control plane on a busy node.
+  resources: {requests: {cpu: 200m}}
   # The least with which no request of a sidecar fails.
   drainSeconds: 20
 telemetry:
