@@ -239,7 +239,7 @@ fi
 [ "$proxy_mode" = iptables ] || docker exec --env KUBECONFIG=/etc/kubernetes/admin.conf "$name-control-plane" sh -ec \
     'kubectl -n kube-system get configmap kube-proxy -o yaml | sed "/^ *clusterCIDR:/d" | kubectl replace -f - >/dev/null'
 # Without a request, kube-proxy can take more than 10 s for an update on a busy machine.
-in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=50m
+in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=150m
 in_node wait --for=create serviceaccount/default --timeout=120s &&
     in_node -n kube-system rollout status deployment/coredns --timeout=120s ||
     fail "the cluster $name was created, but CoreDNS does not become ready; run: kubectl -n kube-system describe pods"

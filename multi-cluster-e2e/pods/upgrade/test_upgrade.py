@@ -41,7 +41,8 @@ UPGRADE_SECONDS = 1200
 @pytest.fixture(scope="module", autouse=True)
 def previous_release(lab: kind.Lab) -> None:
     previous = kind.Lab(kind.build_release(kind.PREVIOUS_RELEASE) / "target/debug")
-    previous.create(*kind.OPTIONS, "--values", kind.VALUES, "--set", "globalDns.enabled=false")
+    # On two slow cores, the agent and kube-proxy can need more than the default of 10 s to remove a stopping gateway.
+    previous.create(*kind.OPTIONS, "--values", kind.VALUES, "--set", "globalDns.enabled=false,gateway.preStopSeconds=20")
     resources.prepare_nodes()
     set_up()
 
