@@ -30,6 +30,7 @@ clusters=$(cat "$state/clusters" 2>/dev/null) || clusters=east
 case " $clusters " in *" east "*) ;; *) fail "the running lab has no cluster east; remove it first: deploy/kind/down.sh" ;; esac
 # With the default requests, the pods of parallel tests do not fit on a node with two cores.
 lab_for_suite "$(printf %s "$clusters" | tr ' ' ,)" agent.resources.requests.cpu=30m,gateway.resources.requests.cpu=10m
+in_cluster east -n kube-system set resources daemonset/kube-proxy --requests=cpu=50m >/dev/null
 
 for image in $(docker image ls --format '{{.Repository}}:{{.Tag}}' | grep "^$IMAGES"); do
     load_images "$image"

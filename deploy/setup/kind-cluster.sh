@@ -151,8 +151,8 @@ JSON
     echo "  - {hostPath: \"$cache/$name.$1.conflist\", containerPath: /etc/cni/net.d/10-bridge.conflist}"
     echo "  - {hostPath: \"$cache/$name.patches\", containerPath: /kind/patches}"
 }
-# A request is also the pod's weight on a busy machine. With kubeadm's 650m for the control plane, a gateway with 50m gets less CPU
-# time than it needs during a rollout. With similar requests, the busiest pods wait, and those are the API server and the controllers.
+# A CPU request is also the pod's weight on a busy machine. With kubeadm's 650m, the control plane starves the gateways and the sidecars
+# during a rollout.
 mkdir -p "$cache/$name.patches"
 for request in kube-apiserver=60m etcd=30m kube-controller-manager=30m kube-scheduler=20m; do
     component=${request%=*}
